@@ -1,9 +1,10 @@
 /**
- * Our server beside etcd's, three members each, in turn in one run, under the same clients: `h2load`
+ * Our server beside etcd's, three members and one, in turn in one run, under the same clients: `h2load`
  * with gRPC bodies, which repeats one request, and clients of our own with many keys and many watchers.
  * For each row: requests a second, median and 99th percentile, and the processor time that all members
- * took for a request, which is the steadiest figure and the one that is aimed at. Then servers that
- * have just started; then a million keys: memory, and how soon a member answers after a restart.
+ * took for a request, which is the steadiest figure and the one that is aimed at. Besides: servers
+ * that have just started; Kubernetes' API server, where it is installed; and a million keys: memory, and
+ * how soon a member answers after a restart.
  *
  * `npm run bench -- etcd [OPTIONS]`
  *
@@ -13,17 +14,18 @@
  * - `--rounds N`, `--seconds N` of a row in a round
  * - `--keys N` instead of a million, 0 for none
  * - `--short` everything once and briefly, to see that it runs
- * - `--profile` where our leader's time goes in each row whose aim is missed
+ * - `--profile` where our leader's time goes, by folder and function, in each row whose aim is missed
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { killClusters } from './etcd/cluster.ts';
-import { type Contender, etcd, quorate } from './etcd/contenders.ts';
+import { etcd, quorate } from './etcd/contenders.ts';
+import { measureKubernetes } from './etcd/kubernetes.ts';
 import { measureLarge } from './etcd/large.ts';
 import { endClients } from './etcd/load.ts';
-import { tables } from './etcd/rows.ts';
+import { sizes } from './etcd/rows.ts';
 import { measureTables } from './etcd/running.ts';
 import { measureYoung } from './etcd/young.ts';
 
@@ -45,10 +47,12 @@ const seconds = Number(values.seconds ?? (short ? 1 : 4));
 const keys = Number(values.keys ?? (short ? 20_000 : 1_000_000));
 
 const young = { 'young, one member': 1, 'young, three members': 3 };
+const kubernetes = 'kubernetes';
 const large = 'a million keys';
 const names = [
-  ...tables.flatMap(({ rows }) => rows.map(({ what }) => what)),
+  ...sizes.flatMap(({ tables }) => tables).flatMap(({ rows }) => rows.map(({ what }) => what)),
   ...Object.keys(young),
+  kubernetes,
   large,
 ];
 
@@ -75,18 +79,20 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => 
 const wanted = chosen();
 // The servers inherit it.
 if (profile) process.env.QUORATE_BENCH_PROFILE = join(folder, 'profile');
-const contenders: Contender[] = [undefined, ...values.ours].map((folder) =>
-  quorate(folder, profile),
-);
-if (!values.alone) contenders.push(etcd());
+const builds = [undefined, ...values.ours];
+const peers = values.alone ? [] : [etcd()];
+const contenders = [...builds.map((build) => quorate(build, false)), ...peers];
+const underLoad = [...builds.map((build) => quorate(build, profile)), ...peers];
 
 for (const [name, members] of Object.entries(young)) {
   if (wanted.has(name)) await measureYoung(contenders, { members, rounds, folder });
 }
-const chosenTables = tables
-  .map((table) => ({ ...table, rows: table.rows.filter(({ what }) => wanted.has(what)) }))
-  .filter(({ rows }) => rows.length > 0);
-if (chosenTables.length > 0) {
-  await measureTables(contenders, chosenTables, { rounds, seconds, folder, profile });
+for (const { members, tables } of sizes) {
+  const chosenTables = tables
+    .map((table) => ({ ...table, rows: table.rows.filter(({ what }) => wanted.has(what)) }))
+    .filter(({ rows }) => rows.length > 0);
+  if (chosenTables.length === 0) continue;
+  await measureTables(underLoad, chosenTables, { members, rounds, seconds, folder, profile });
 }
+if (wanted.has(kubernetes)) await measureKubernetes(contenders, { rounds, folder });
 if (wanted.has(large) && keys > 0) await measureLarge(contenders, { count: keys, rounds });

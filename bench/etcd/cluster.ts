@@ -185,7 +185,7 @@ function microsOf(file: string): number {
   return (Number(fields[11]) + Number(fields[12])) * 10_000;
 }
 
-async function freePorts(count: number): Promise<number[]> {
+export async function freePorts(count: number): Promise<number[]> {
   const servers = Array.from({ length: count }, () => createServer());
   const ports = await Promise.all(
     servers.map(

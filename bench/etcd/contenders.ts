@@ -21,7 +21,8 @@ const program = join(checkout, '.cache/etcd/etcd');
 /** @param profiled whether the server takes profiles when it gets a SIGUSR2 */
 export function quorate(directory: string | undefined, profiled: boolean): Contender {
   const folder = directory === undefined ? checkout : resolve(directory);
-  const main = join(folder, 'dist/cli/main.js');
+  // The bundle does not tell of which folder a function is.
+  const main = join(folder, profiled ? 'dist/src/cli/main.js' : 'dist/cli/main.js');
   const hook = profiled ? ['--import', pathToFileURL(worker).href] : [];
   return {
     name: directory === undefined ? 'quorate' : basename(folder),

@@ -1,5 +1,5 @@
 /** Puts a load on a server, by h2load or by one of the clients beside this file. */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -38,18 +38,26 @@ export function endClients(): void {
   for (const client of clients) client.kill('SIGKILL');
 }
 
+export function startClient(
+  [program, ...args]: readonly [string, ...string[]],
+  stdio: StdioOptions,
+): ChildProcess {
+  const child = spawn(program, args, { stdio });
+  clients.add(child);
+  return child.once('close', () => clients.delete(child));
+}
+
 /** Runs a program; `line` hears what it says. Answers all that it said. */
 async function run(
-  [program, ...args]: readonly [string, ...string[]],
+  command: readonly [string, ...string[]],
   seconds: number,
   line: (text: string) => void = () => {},
 ): Promise<string> {
-  const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'] });
-  clients.add(child);
+  const child = startClient(command, ['ignore', 'pipe', 'inherit']);
   const timer = setTimeout(() => child.kill('SIGKILL'), seconds * 1000 + patienceMs);
   let output = '';
   let told = 0;
-  child.stdout.setEncoding('utf8').on('data', (text: string) => {
+  child.stdout!.setEncoding('utf8').on('data', (text: string) => {
     output += text;
     for (let end = output.indexOf('\n', told); end !== -1; end = output.indexOf('\n', told)) {
       line(output.slice(told, end));
@@ -58,8 +66,7 @@ async function run(
   });
   const code = await new Promise((resolve) => child.once('close', resolve));
   clearTimeout(timer);
-  clients.delete(child);
-  if (code !== 0) throw new Error(`${program} ended with ${code}`);
+  if (code !== 0) throw new Error(`${command[0]} ended with ${code}`);
   return output;
 }
 

@@ -44,7 +44,7 @@ const of4 = { connections: 4, streams: 1 };
 const of16 = { connections: 16, streams: 1 };
 
 /** Many clients come before few: they warm a server up. */
-export const tables: readonly Table[] = [
+const ofThree: readonly Table[] = [
   {
     title: 'Writes of many clients',
     reads: false,
@@ -87,3 +87,28 @@ export const tables: readonly Table[] = [
     ],
   },
 ];
+
+const ofOne: readonly Table[] = [
+  {
+    title: 'Writes to one member',
+    reads: false,
+    rows: [
+      { what: 'one member: put 256', ...of256, load: put },
+      { what: 'one member: txn 64 many keys', ...of64, load: many('txn') },
+      { what: 'one member: put 1', ...of1, load: put },
+    ],
+  },
+  {
+    title: 'Reads of one member',
+    reads: true,
+    rows: [
+      { what: 'one member: range 256', ...reads256, load: range },
+      { what: 'one member: range 1', ...of1, load: range },
+    ],
+  },
+];
+
+export const sizes = [
+  { members: 3, tables: ofThree },
+  { members: 1, tables: ofOne },
+] as const;

@@ -13,6 +13,7 @@ import * as table from './table.ts';
 import { Connection } from './unary.ts';
 
 export interface Settings {
+  readonly members: number;
   readonly rounds: number;
   /** Of each row in each round. */
   readonly seconds: number;
@@ -20,7 +21,6 @@ export interface Settings {
   readonly profile: boolean;
 }
 
-const members = 3;
 /** Before the first row that writes or reads, until V8 has compiled what that needs. */
 const warmUpSeconds = 3;
 /** Before each row, of its own requests. */
@@ -41,7 +41,7 @@ export async function measureTables(
 ): Promise<void> {
   const clusters: Cluster[] = [];
   for (const contender of contenders) {
-    const cluster = await Cluster.start(contender, members);
+    const cluster = await Cluster.start(contender, settings.members);
     clusters.push(cluster);
     await prepare(
       cluster,
@@ -103,17 +103,15 @@ async function measureRow(
   row: Row,
   settings: Settings,
 ): Promise<Found> {
-  const rounds = clusters.map((): table.Measured[] => []);
-  for (let round = 0; round < settings.rounds; round++) {
-    const order = round % 2 === 0 ? [...clusters.keys()] : [...clusters.keys()].reverse();
-    for (const at of order) rounds[at]!.push(await measure(clusters[at]!, row, settings));
-  }
-  const middles = rounds.map((each): table.Measured => table.middle(each));
+  const middles = await table.inTurns(clusters, settings.rounds, (each) =>
+    measure(each, row, settings),
+  );
   const etcd = clusters.findIndex(({ contender }) => !contender.eventLoop);
   const most = row.aim ?? middles[etcd]?.cpuMicros;
   const { met, text } = table.verdict({ ours: middles[0]!.cpuMicros, most, unit: 'µs' });
   console.log(table.line(row.what, middles.map(table.loadCells), text));
-  if (!met && settings.profile) await showProfile(clusters[0]!, row, settings);
+  const isLoopMet = middles[0]!.busiestMicros <= (row.eventLoopAim ?? Number.POSITIVE_INFINITY);
+  if (settings.profile && !(met && isLoopMet)) await showProfile(clusters[0]!, row, settings);
   return { row, middles };
 }
 

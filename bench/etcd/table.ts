@@ -31,12 +31,26 @@ export function median(values: readonly number[]): number {
 }
 
 /** The middle of several rounds, each figure by itself. */
-export function middle<Figures extends object>(
+function middle<Figures extends object>(
   rounds: readonly Figures[],
 ): { [Name in keyof Figures]: number } {
   const names = Object.keys(rounds[0]!) as (keyof Figures)[];
   const middles = names.map((name) => [name, median(rounds.map((each) => Number(each[name])))]);
   return Object.fromEntries(middles) as { [Name in keyof Figures]: number };
+}
+
+/** Measures each of several once a round, in an order that turns; answers the middle of each. */
+export async function inTurns<Each, Figures extends object>(
+  all: readonly Each[],
+  rounds: number,
+  measure: (each: Each) => Promise<Figures>,
+): Promise<{ [Name in keyof Figures]: number }[]> {
+  const found = all.map((): Figures[] => []);
+  const order = [...all.keys()];
+  for (let round = 0; round < rounds; round++, order.reverse()) {
+    for (const at of order) found[at]!.push(await measure(all[at]!));
+  }
+  return found.map((each) => middle(each));
 }
 
 const firstWidth = 34;

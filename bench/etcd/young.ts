@@ -7,7 +7,7 @@ import { Cluster } from './cluster.ts';
 import type { Contender } from './contenders.ts';
 import { h2load } from './load.ts';
 import { put } from './rows.ts';
-import { heading, line, middle, oneCell, oneColumn, verdict } from './table.ts';
+import { heading, inTurns, line, oneCell, oneColumn, verdict } from './table.ts';
 
 const putsCount = 5000;
 const firstCount = 10;
@@ -36,16 +36,10 @@ export async function measureYoung(
   contenders: readonly Contender[],
   { members, rounds, folder }: { members: number; rounds: number; folder: string },
 ): Promise<void> {
-  const found = new Map<Contender, Young[]>(contenders.map((contender) => [contender, []]));
-  for (let round = 0; round < rounds; round++) {
-    for (const contender of round % 2 === 0 ? contenders : [...contenders].reverse()) {
-      found.get(contender)!.push(await measure(contender, members, folder));
-    }
-  }
+  const middles = await inTurns(contenders, rounds, (each) => measure(each, members, folder));
   const title = members === 1 ? 'Just started, one member' : `Just started, ${members} members`;
   const names = contenders.map(({ name }) => name);
   console.log(heading(title, names, oneColumn));
-  const middles = contenders.map((contender) => middle(found.get(contender)!));
   for (const [figure, what, aims] of lines) {
     const cells = middles.map((each) => oneCell(each[figure]));
     const { text } = verdict({ ours: middles[0]![figure], most: aims[members], unit: 'ms' });

@@ -1,17 +1,21 @@
-/** Where the time goes: the functions that took the most of it, from V8's CPU profiles. */
+/** Where the time goes: the folders and functions that took the most of it, from V8's CPU profiles. */
 import fs from 'node:fs';
 import { join } from 'node:path';
 
+interface Frame {
+  readonly functionName: string;
+  readonly url: string;
+  readonly lineNumber: number;
+}
+
+interface Share {
+  readonly name: string;
+  readonly share: number;
+}
+
 /** What of a `.cpuprofile` is needed. */
 export interface CpuProfile {
-  readonly nodes: readonly {
-    readonly id: number;
-    readonly callFrame: {
-      readonly functionName: string;
-      readonly url: string;
-      readonly lineNumber: number;
-    };
-  }[];
+  readonly nodes: readonly { readonly id: number; readonly callFrame: Frame }[];
   readonly samples: readonly number[];
   readonly timeDeltas: readonly number[];
 }
@@ -23,7 +27,8 @@ const SKIPPED_MS = 3000;
 export interface Profile {
   readonly busyMs: number;
   /** By self time, the most first. */
-  readonly functions: readonly { readonly name: string; readonly share: number }[];
+  readonly functions: readonly Share[];
+  readonly folders: readonly Share[];
 }
 
 /** All profiles of a folder, the busiest first: that is the leader's. */
@@ -39,35 +44,51 @@ export function profileOf(
   { nodes, samples, timeDeltas }: CpuProfile,
   skippedMs = SKIPPED_MS,
 ): Profile {
-  const names = new Map(
-    nodes.map(({ id, callFrame: { functionName, url, lineNumber } }) => {
-      const place = url === '' ? '' : `  ${url.replace(/^.*\/dist\//, '')}:${lineNumber + 1}`;
-      return [id, `${functionName || '(anonymous)'}${place}`];
-    }),
-  );
-  const self = new Map<string, number>();
+  const frames = new Map(nodes.map(({ id, callFrame }) => [id, callFrame]));
+  const times = new Map<Frame, number>();
   let busyUs = 0;
   let passedUs = 0;
   for (const [at, id] of samples.entries()) {
-    const name = names.get(id)!;
+    const frame = frames.get(id)!;
     const tookUs = timeDeltas[at]!;
     passedUs += tookUs;
-    if (name === '(idle)' || passedUs < skippedMs * 1000) continue;
+    if (frame.functionName === '(idle)' || passedUs < skippedMs * 1000) continue;
     busyUs += tookUs;
-    self.set(name, (self.get(name) ?? 0) + tookUs);
+    times.set(frame, (times.get(frame) ?? 0) + tookUs);
   }
-  const functions = [...self]
-    .map(([name, tookUs]) => ({ name, share: tookUs / busyUs }))
-    .sort((a, b) => b.share - a.share);
-  return { busyMs: busyUs / 1000, functions };
+  const sharesBy = (nameOf: (frame: Frame) => string): Share[] => {
+    const shares = new Map<string, number>();
+    for (const [frame, tookUs] of times) {
+      const name = nameOf(frame);
+      shares.set(name, (shares.get(name) ?? 0) + tookUs / busyUs);
+    }
+    return [...shares].map(([name, share]) => ({ name, share })).sort((a, b) => b.share - a.share);
+  };
+  return { busyMs: busyUs / 1000, folders: sharesBy(folderOf), functions: sharesBy(functionOf) };
 }
 
-/** A profile for people: its first `count` functions. */
-export function profileLines({ busyMs, functions }: Profile, count: number): readonly string[] {
+function functionOf({ functionName, url, lineNumber }: Frame): string {
+  const place = url === '' ? '' : `  ${url.replace(/^.*\/dist\//, '')}:${lineNumber + 1}`;
+  return `${functionName || '(anonymous)'}${place}`;
+}
+
+function folderOf({ functionName, url }: Frame): string {
+  if (url === '') return functionName.startsWith('(') ? functionName : '(native, system calls)';
+  if (url.startsWith('node:')) return "(Node's modules)";
+  return /\/(?:node_modules|dist\/src)\/([^/]+)/.exec(url)?.[1] ?? '(other)';
+}
+
+/** A profile for people: the folders that take a hundredth or more, and its first `count` functions. */
+export function profileLines(
+  { busyMs, folders, functions }: Profile,
+  count: number,
+): readonly string[] {
+  const lineOf = ({ name, share }: Share): string =>
+    `${(share * 100).toFixed(1).padStart(6)} %  ${name}`;
   return [
-    `${Math.round(busyMs).toLocaleString('en')} ms of work, by self time`,
-    ...functions
-      .slice(0, count)
-      .map(({ name, share }) => `${(share * 100).toFixed(1).padStart(6)} %  ${name}`),
+    `${Math.round(busyMs).toLocaleString('en')} ms of work; self time by folder`,
+    ...folders.filter(({ share }) => share >= 0.01).map(lineOf),
+    'by function',
+    ...functions.slice(0, count).map(lineOf),
   ];
 }
