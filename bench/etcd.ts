@@ -1,6 +1,7 @@
 /**
  * Our server beside etcd's, three members and one, in turn in one run, under the same clients: `h2load`
- * with gRPC bodies, which repeats one request, and clients of our own with many keys and many watchers.
+ * with gRPC bodies, which repeats one request, etcd's Go client, and clients of our own with many keys
+ * and many watchers.
  * For each row: requests a second, median and 99th percentile, and the processor time that all members
  * took for a request, which is the steadiest figure and the one that is aimed at. Besides: servers
  * that have just started; Kubernetes' API server, where it is installed; and a million keys: memory, and
@@ -10,7 +11,7 @@
  *
  * - `--only TEXT` the rows of that name, or else those whose name holds the text; may be repeated
  * - `--ours DIR` another built checkout of ours as well, to compare before and after; may be repeated
- * - `--alone` without etcd
+ * - `--alone` without etcd, and without its client unless `--only` asks for that
  * - `--rounds N`, `--seconds N` of a row in a round
  * - `--keys N` instead of a million, 0 for none
  * - `--short` everything once and briefly, to see that it runs
@@ -58,7 +59,8 @@ const names = [
 
 /** What is to be measured, by name. */
 function chosen(): ReadonlySet<string> {
-  if (only.length === 0) return new Set(names);
+  if (only.length === 0)
+    return new Set(names.filter((name) => !(values.alone && name.endsWith('Go client'))));
   return new Set(
     only.flatMap((text) => {
       const found = names.includes(text) ? [text] : names.filter((name) => name.includes(text));

@@ -1,7 +1,8 @@
 /** What is measured side by side: this checkout, others of ours, and etcd as it is today. */
 import { spawnSync } from 'node:child_process';
 import { basename, join, resolve } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { pathToFileURL } from 'node:url';
+import { checkout, goProgram } from './go-programs.ts';
 import { worker } from './load.ts';
 
 /** One kind of server. */
@@ -12,11 +13,6 @@ export interface Contender {
   /** One thread does nearly all of its work, and is where a large machine ends. */
   readonly eventLoop: boolean;
 }
-
-// Only TypeScript is copied to dist: the Go module stays where it is.
-const checkout = fileURLToPath(new URL('../../../', import.meta.url));
-const module = join(checkout, 'bench/etcd/server');
-const program = join(checkout, '.cache/etcd/etcd');
 
 /** @param profiled whether the server takes profiles when it gets a SIGUSR2 */
 export function quorate(directory: string | undefined, profiled: boolean): Contender {
@@ -31,19 +27,8 @@ export function quorate(directory: string | undefined, profiled: boolean): Conte
   };
 }
 
-/** Builds the server, which takes a minute once and a moment where Go has it in its cache. */
 export function etcd(): Contender {
-  const { status, error, stderr } = spawnSync('go', ['build', '-o', program, '.'], {
-    cwd: module,
-    encoding: 'utf8',
-  });
-  if (error !== undefined || status !== 0) {
-    const why = error === undefined ? stderr.trim() : 'Go is not installed';
-    throw new Error(
-      `etcd is built from source with Go 1.26 or newer, which failed: ${why}\n` +
-        '`--alone` measures without etcd.',
-    );
-  }
+  const program = goProgram('server');
   const [, version] = /etcd Version: (\S+)/.exec(
     spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout,
   )!;

@@ -3,6 +3,7 @@ import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { goProgram } from './go-programs.ts';
 import { percentile } from './unary.ts';
 
 /** What the client with many keys is asked for. */
@@ -75,12 +76,14 @@ export const worker = fileURLToPath(new URL('./worker.js', import.meta.url));
 
 /** Runs one of the clients; `begun` when it has warmed up, `done` when it has measured. */
 export async function clientLoad(
-  client: 'many-keys' | 'watchers',
+  client: 'many-keys' | 'watchers' | 'go',
   asked: LoadAsked | WatchAsked,
   { begun, done }: { readonly begun: () => void; readonly done: () => void },
 ): Promise<LoadFound> {
   let found: LoadFound | undefined;
-  await run([process.execPath, worker, client, JSON.stringify(asked)], asked.seconds, (text) => {
+  const command: [string, ...string[]] =
+    client === 'go' ? [goProgram('client')] : [process.execPath, worker, client];
+  await run([...command, JSON.stringify(asked)], asked.seconds, (text) => {
     if (text === 'begin') return begun();
     done();
     found = JSON.parse(text) as LoadFound;

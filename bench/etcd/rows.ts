@@ -16,7 +16,7 @@ export interface Row {
   readonly streams: number;
   readonly load:
     | { readonly by: 'h2load'; readonly path: string; readonly body: Buffer }
-    | { readonly by: 'many keys'; readonly kind: LoadAsked['kind'] }
+    | { readonly by: 'many-keys' | 'go'; readonly kind: LoadAsked['kind'] }
     | { readonly by: 'watchers'; readonly watchers: number };
 }
 
@@ -33,7 +33,8 @@ export const put = { by: 'h2load', path: paths.put, body: putOf(oneKey) } as con
 export const range = { by: 'h2load', path: paths.range, body: rangeOf(oneKey) } as const;
 const local = { by: 'h2load', path: paths.range, body: rangeOf(oneKey, true) } as const;
 const thousand = { by: 'h2load', path: paths.range, body: thousandKeys } as const;
-const many = (kind: LoadAsked['kind']) => ({ by: 'many keys', kind }) as const;
+const many = (kind: LoadAsked['kind']) => ({ by: 'many-keys', kind }) as const;
+const go = (kind: 'put' | 'txn' | 'range') => ({ by: 'go', kind }) as const;
 const watchers = { by: 'watchers', watchers: 1000 } as const;
 
 const of64 = { connections: 16, streams: 4 };
@@ -54,6 +55,8 @@ const ofThree: readonly Table[] = [
       { what: 'put 256 many keys', aim: 90, ...of256, load: many('put') },
       { what: 'put 64 many keys', ...of64, load: many('put') },
       { what: 'txn 64 many keys', aim: 150, ...of64, load: many('txn') },
+      { what: 'put 256 Go client', ...of256, load: go('put') },
+      { what: 'txn 64 Go client', ...of64, load: go('txn') },
       { what: 'event to 1000 watchers', connections: 10, streams: 10, load: watchers },
     ],
   },
@@ -73,6 +76,7 @@ const ofThree: readonly Table[] = [
     rows: [
       { what: 'range 256', aim: 15, ...reads256, load: range },
       { what: 'serializable range 256', aim: 12, eventLoopAim: 8, ...reads256, load: local },
+      { what: 'range 256 Go client', ...reads256, load: go('range') },
       { what: 'range 64 many keys', ...of64, load: many('range') },
       { what: 'serializable range 64 many keys', ...of64, load: many('serializable') },
     ],

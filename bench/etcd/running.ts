@@ -170,8 +170,9 @@ async function load(
       marks.done();
       return found;
     }
-    case 'many keys':
-      return clientLoad('many-keys', { ...asked, kind: load.kind }, marks);
+    case 'many-keys':
+    case 'go':
+      return clientLoad(load.by, { ...asked, kind: load.kind }, marks);
     case 'watchers':
       return clientLoad('watchers', { ...asked, watchers: load.watchers }, marks);
   }

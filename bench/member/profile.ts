@@ -52,7 +52,7 @@ export function profileOf(
     const frame = frames.get(id)!;
     const tookUs = timeDeltas[at]!;
     passedUs += tookUs;
-    if (frame.functionName === '(idle)' || passedUs < skippedMs * 1000) continue;
+    if (isNoWork(frame) || passedUs < skippedMs * 1000) continue;
     busyUs += tookUs;
     times.set(frame, (times.get(frame) ?? 0) + tookUs);
   }
@@ -65,6 +65,11 @@ export function profileOf(
     return [...shares].map(([name, share]) => ({ name, share })).sort((a, b) => b.share - a.share);
   };
   return { busyMs: busyUs / 1000, folders: sharesBy(folderOf), functions: sharesBy(functionOf) };
+}
+
+/** `dispatch` is the inspector, while it starts the profiler. */
+function isNoWork({ functionName, url }: Frame): boolean {
+  return url === '' && (functionName === '(idle)' || functionName === 'dispatch');
 }
 
 function functionOf({ functionName, url, lineNumber }: Frame): string {
