@@ -43,6 +43,8 @@ const known = new WeakMap<HttpHeaders, Metadata>();
 
 /** The metadata among header fields; values of `-bin` that are no base64 are left out. */
 export function metadataFromHeaders(headers: HttpHeaders): Metadata {
+  // With a deadline they come once, and to remember costs more than to read.
+  if (headers['grpc-timeout'] !== undefined) return readMetadata(headers);
   let metadata = known.get(headers);
   if (metadata === undefined) {
     metadata = readMetadata(headers);

@@ -11,6 +11,7 @@ import { SharedRoom } from '../base/shared-room.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Compression } from '../ports/compression.ts';
 import type { HttpExchange, HttpHeaders } from '../ports/http.ts';
+import { Deadlines } from './deadlines.ts';
 import { encodeMessage, timeoutMs } from './metadata.ts';
 import type { Method } from './method.ts';
 import {
@@ -59,8 +60,6 @@ export interface EndedCall {
 
 const assemblyBytesMaxDefault = 256 * 1024 * 1024;
 const unsentBytesMaxDefault = 1024 * 1024 * 1024;
-/** A deadline further away than a timer reaches is none. */
-const deadlineMsMax = 2 ** 31 - 1;
 
 type MethodFacts = Pick<Method<never, unknown>, 'path' | 'requestStream' | 'responseStream'>;
 
@@ -84,6 +83,7 @@ export class GrpcServer {
   readonly #services = new Set<string>();
   readonly #calls = new RecentTable<OpenCall>();
   #nextCall = 0;
+  readonly #deadlines: Deadlines;
   readonly #host: CallHost;
   /** What requests take that are not whole yet; others that take requests may share it. */
   readonly unfinished: SharedRoom;
@@ -97,10 +97,11 @@ export class GrpcServer {
     this.unfinished = new SharedRoom(options.assemblyBytesMax ?? assemblyBytesMaxDefault);
     this.unsent = new SharedRoom(options.unsentBytesMax ?? unsentBytesMaxDefault);
     const { clock, compression, messageBytesMax } = options;
+    this.#deadlines = new Deadlines(clock);
     this.#host = {
       compression,
       messageBytesMax,
-      after: (delayMs, callback) => clock.after(Math.min(delayMs, deadlineMsMax), callback),
+      after: (delayMs, callback) => this.#deadlines.after(delayMs, callback),
       statusOfError: (error) => statusFrom(error) ?? options.statusOfError(error),
       unfinished: this.unfinished,
       unsent: this.unsent,
@@ -177,6 +178,7 @@ export class GrpcServer {
   /** Takes no more calls, and ends those that stream with this status; unary ones finish. */
   drain(status: Status): void {
     this.#draining = status;
+    this.#deadlines.setTimers();
     for (const call of this.#calls.values()) {
       const method = this.#routes.get(call.path)?.method;
       if (method?.requestStream || method?.responseStream) call.finish(status);

@@ -53,14 +53,15 @@ export class FieldDecoder {
   decode(bytes: Uint8Array): FieldBlock {
     if (bytes.length > rememberedBytesMax) return this.#read(bytes).block;
     if (this.#last !== undefined && equalBytes(this.#last.bytes, bytes)) return this.#last.block;
-    const key = latin1(bytes, 0, bytes.length);
-    const known = this.#remembered.get(key);
+    // Nothing is ever remembered of clients that put each deadline into the table.
+    const known = this.#remembered.size === 0 ? undefined : this.#remembered.get(latin1(bytes));
     if (known !== undefined) {
       this.#last = { bytes: bytes.slice(), block: known };
       return known;
     }
     const { block, changed } = this.#read(bytes);
-    if (!changed && this.#remembered.size < rememberedMax) this.#remembered.set(key, block);
+    if (!changed && this.#remembered.size < rememberedMax)
+      this.#remembered.set(latin1(bytes), block);
     return block;
   }
 
@@ -87,7 +88,7 @@ export class FieldDecoder {
       listBytes += sizeOf(field);
       if (listBytes <= this.#listBytesMax) fields.push(field);
     }
-    if (changed) {
+    if (changed && this.#remembered.size > 0) {
       this.#remembered.clear();
       this.#last = undefined;
     }

@@ -50,7 +50,8 @@ export function areTrailers(fields: readonly Field[]): boolean {
   return fields.every(({ name, value }) => !name.startsWith(':') && isSound(name, value));
 }
 
-function isSound(name: string, value: string): boolean {
+/** Whether a request may have such a field. */
+export function isSound(name: string, value: string): boolean {
   if (!nameRule.test(name) || valueRule.test(value) || connectionFields.has(name)) return false;
   return name !== 'te' || value === 'trailers';
 }

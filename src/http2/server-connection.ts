@@ -31,7 +31,8 @@ import {
   windowBytesMax,
 } from './frame.ts';
 import { Outgoing } from './outgoing.ts';
-import { areTrailers, type RequestHead, requestHead } from './request-head.ts';
+import { RecentHeads } from './recent-heads.ts';
+import { areTrailers } from './request-head.ts';
 import { ServerStream, type StreamOwner, type StreamPeer } from './server-stream.ts';
 
 /** What one client may have sent that nobody has taken. */
@@ -67,7 +68,7 @@ export class ServerConnection implements StreamOwner {
   readonly #abuse: Abuse;
   readonly #out = new Outgoing();
   readonly #sender: AnswerSender;
-  readonly #heads = new WeakMap<FieldBlock, RequestHead | null>();
+  readonly #heads = new RecentHeads();
   /** By what {@link streamNumber} makes of their ids. */
   readonly #streams = new RecentTable<ServerStream>();
   readonly #brokenOff = new Set<number>();
@@ -350,12 +351,8 @@ export class ServerConnection implements StreamOwner {
       if (this.#abuse.refused(this.#host.nowMs())) this.#tooManyResets();
       return;
     }
-    let head = this.#heads.get(fields);
-    if (head === undefined) {
-      head = requestHead(fields.fields) ?? null;
-      this.#heads.set(fields, head);
-    }
-    if (head === null && !fields.tooMany) {
+    const head = this.#heads.read(fields.fields);
+    if (head === undefined && !fields.tooMany) {
       this.#resetId(id, reasons.protocol);
       return this.#broken();
     }

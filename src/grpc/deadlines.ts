@@ -1,0 +1,53 @@
+/**
+ * The deadlines of calls. Nearly all calls end long before theirs, so a call gets a timer only if it is
+ * still there when all are looked at, a few times a second. A deadline is met as exactly as with a timer
+ * from the start.
+ */
+import { RecentTable } from '../base/recent-table.ts';
+import type { Cancel } from '../ports/callbacks.ts';
+import { type Clock, timerDelayMsMax } from '../ports/clock.ts';
+
+const lookAfterMs = 200;
+
+interface Deadline {
+  readonly dueMs: number;
+  readonly passed: () => void;
+  cancelTimer: Cancel | undefined;
+}
+
+export class Deadlines {
+  readonly #clock: Clock;
+  readonly #withoutTimer = new RecentTable<Deadline>();
+  #next = 0;
+  #cancelLook: Cancel | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** As {@link Clock.after}; a delay beyond the reach of timers ends there. */
+  after(delayMs: number, passed: () => void): Cancel {
+    if (delayMs <= lookAfterMs) return this.#clock.after(delayMs, passed);
+    const dueMs = this.#clock.monotonicMs() + delayMs;
+    const deadline: Deadline = { dueMs, passed, cancelTimer: undefined };
+    const number = this.#next++;
+    this.#withoutTimer.add(number, deadline);
+    this.#cancelLook ??= this.#clock.after(lookAfterMs, () => this.setTimers());
+    return () => {
+      this.#withoutTimer.take(number);
+      deadline.cancelTimer?.();
+    };
+  }
+
+  /** Gives each deadline a timer of its own: no other is left that would keep a process alive. */
+  setTimers(): void {
+    this.#cancelLook?.();
+    this.#cancelLook = undefined;
+    const nowMs = this.#clock.monotonicMs();
+    for (const deadline of this.#withoutTimer.values()) {
+      const leftMs = Math.min(Math.max(0, deadline.dueMs - nowMs), timerDelayMsMax);
+      deadline.cancelTimer = this.#clock.after(leftMs, deadline.passed);
+    }
+    this.#withoutTimer.clear();
+  }
+}

@@ -1,0 +1,37 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { RecentHeads } from './recent-heads.ts';
+import { requestHead } from './request-head.ts';
+import type { Field } from './static-table.ts';
+
+const post = (path: string, more: readonly Field[] = []): Field[] => [
+  { name: ':method', value: 'POST' },
+  { name: ':scheme', value: 'http' },
+  { name: ':path', value: path },
+  ...more,
+];
+
+test('a head is what its own fields say, whatever came before it', () => {
+  const field = fc.record({
+    name: fc.constantFrom('grpc-timeout', 'grpc-timeout', 'token', 'content-length', '__proto__'),
+    value: fc.constantFrom('1', '2', '5S', ' 1'),
+  });
+  const request = fc.tuple(fc.constantFrom('/a', '/b'), fc.array(field, { maxLength: 2 }));
+  fc.assert(
+    fc.property(fc.array(request, { minLength: 60, maxLength: 100 }), (requests) => {
+      const heads = new RecentHeads();
+      const all = requests.map(([path, more]) => post(path, more));
+      expect(all.map((fields) => heads.read(fields))).toEqual(all.map(requestHead));
+    }),
+  );
+});
+
+test('only the latest heads are kept, and no long one', () => {
+  const heads = new RecentHeads();
+  const first = heads.read(post('/'));
+  expect(heads.read(post('/'))).toBe(first);
+  for (let at = 0; at < 16; at++) heads.read(post(`/${at}`));
+  expect(heads.read(post('/'))).not.toBe(first);
+  const long = '/'.repeat(3000);
+  expect(heads.read(post(long))).not.toBe(heads.read(post(long)));
+});

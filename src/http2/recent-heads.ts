@@ -1,0 +1,68 @@
+/**
+ * The heads of a connection's latest requests. A client sends the same few again and again, except for
+ * the deadline, which gRPC gives in microseconds: so a head that differs in nothing else is not read and
+ * checked anew.
+ */
+import { isSound, type RequestHead, requestHead } from './request-head.ts';
+import type { Field } from './static-table.ts';
+
+const deadlineName = 'grpc-timeout';
+/** Heads that are remembered, and the letters that each may have. */
+const headsMax = 16;
+const headLettersMax = 2_048;
+
+interface Known {
+  readonly fields: readonly Field[];
+  readonly head: RequestHead;
+  /** Which of the fields is the one deadline; −1 if there is none, or several. */
+  readonly deadlineAt: number;
+}
+
+export class RecentHeads {
+  /** The newest first. */
+  readonly #known: Known[] = [];
+
+  /** As {@link requestHead}. */
+  read(fields: readonly Field[]): RequestHead | undefined {
+    for (const known of this.#known) {
+      if (known.fields === fields) return known.head;
+      if (!isAlike(known, fields)) continue;
+      const { head, deadlineAt } = known;
+      return deadlineAt < 0 ? head : withDeadline(head, fields[deadlineAt]!.value);
+    }
+    const head = requestHead(fields);
+    if (head !== undefined) this.#remember(fields, head);
+    return head;
+  }
+
+  #remember(fields: readonly Field[], head: RequestHead): void {
+    const letters = fields.reduce((sum, { name, value }) => sum + name.length + value.length, 0);
+    if (letters > headLettersMax) return;
+    const at = fields.findIndex(isDeadline);
+    const deadlineAt = at === fields.findLastIndex(isDeadline) ? at : -1;
+    if (this.#known.unshift({ fields, head, deadlineAt }) > headsMax) this.#known.pop();
+  }
+}
+
+function isDeadline({ name }: Field): boolean {
+  return name === deadlineName;
+}
+
+function isAlike({ fields: known, deadlineAt }: Known, fields: readonly Field[]): boolean {
+  if (known.length !== fields.length) return false;
+  for (let at = 0; at < fields.length; at++) {
+    const one = known[at]!;
+    const other = fields[at]!;
+    if (one === other) continue;
+    if (one.name !== other.name || (at !== deadlineAt && one.value !== other.value)) return false;
+  }
+  return true;
+}
+
+function withDeadline({ request, bodyBytes }: RequestHead, value: string): RequestHead | undefined {
+  if (!isSound(deadlineName, value)) return undefined;
+  const { version, method, path, authority } = request;
+  const headers = { ...request.headers };
+  headers[deadlineName] = value;
+  return { request: { version, method, path, authority, headers }, bodyBytes };
+}
