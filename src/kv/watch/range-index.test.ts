@@ -39,4 +39,24 @@ describe('who is interested in a key', () => {
       { numRuns: 30 },
     );
   });
+
+  it('is found among a few ranges that last without looking at each', () => {
+    const index = new RangeIndex<number>();
+    const seen = new Set<number>();
+    for (let at = 0; at < 100; at++) {
+      const interval = {
+        get from() {
+          seen.add(at);
+          return Uint8Array.of(at);
+        },
+        to: Uint8Array.of(at + 1),
+      };
+      index.add(interval, false, at);
+    }
+    for (let at = 0; at < 100; at++) {
+      seen.clear();
+      expect(index.count(Uint8Array.of(at, 1))).toBe(1);
+    }
+    expect(seen.size).toBeLessThan(10);
+  });
 });

@@ -15,6 +15,8 @@ interface Range<T> {
 
 /** Ranges that are looked at one by one before they are sorted in. */
 const RECENT_MAX = 256;
+/** What sorting costs for each range: once looking at the recent ones has cost that, they are sorted in. */
+const LOOKS_A_RANGE = 8;
 /** So many that nobody wants any more are left where they are, and so is a third of all ranges. */
 const EMPTIED_MAX = 256;
 
@@ -27,6 +29,8 @@ export class RangeIndex<T> {
   #recent: Range<T>[] = [];
   /** Ranges in `sorted` that nobody is interested in any more. */
   #emptied = 0;
+  /** How often a recent range was looked at since the last sorting. */
+  #recentLooks = 0;
 
   /** @param single the one key `interval.from` */
   add(interval: KeyInterval, single: boolean, member: T): void {
@@ -69,6 +73,8 @@ export class RangeIndex<T> {
 
   /** Calls `found` for everyone who is interested in the key. */
   each(key: Uint8Array, found: (member: T) => void): void {
+    this.#recentLooks += this.#recent.length;
+    if (this.#recentLooks > LOOKS_A_RANGE * this.#ranges.size) this.#sort();
     const members = this.#single.size === 0 ? undefined : this.#single.get(latin1(key));
     if (members !== undefined) for (const member of members) found(member);
     for (const range of this.#recent) {
@@ -109,6 +115,7 @@ export class RangeIndex<T> {
     this.#sorted = [...this.#sorted.filter(wanted), ...recent].sort(byBeginning);
     this.#recent = [];
     this.#emptied = 0;
+    this.#recentLooks = 0;
     this.#reach = new Array<Uint8Array | undefined>(this.#sorted.length);
     this.#measure(0, this.#sorted.length);
   }
