@@ -188,6 +188,13 @@ export class ByteReader {
     return count;
   }
 
+  /** A count, and as many things that take at least `bytesEach`. */
+  list<Item>(bytesEach: number, read: () => Item): Item[] {
+    const items: Item[] = [];
+    for (let left = this.count(bytesEach); left > 0; left--) items.push(read());
+    return items;
+  }
+
   /** Nothing may follow. */
   end(): void {
     if (this.remaining > 0) throw this.#fault(`${this.remaining} bytes follow the end`);

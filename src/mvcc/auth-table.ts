@@ -66,9 +66,7 @@ export function encodeUser({ passwordHash, noPassword, roles }: AuthUser): Uint8
 export function decodeUser(name: string, reader: ByteReader): AuthUser {
   const passwordHash = reader.bytes().slice();
   const noPassword = reader.flag();
-  const roles = Array.from({ length: reader.count(1) }, () =>
-    new TextDecoder().decode(reader.bytes()),
-  );
+  const roles = reader.list(1, () => new TextDecoder().decode(reader.bytes()));
   return { name, passwordHash, noPassword, roles };
 }
 
@@ -81,7 +79,7 @@ export function encodeRole({ permissions }: AuthRole): Uint8Array {
 }
 
 export function decodeRole(name: string, reader: ByteReader): AuthRole {
-  const permissions = Array.from({ length: reader.count(3) }, () => {
+  const permissions = reader.list(3, () => {
     const type = permissionTypes[reader.byte()]!;
     return { type, key: reader.bytes().slice(), rangeEnd: reader.bytes().slice() };
   });

@@ -7,6 +7,7 @@
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
+import { latin1 } from '../base/latin1.ts';
 import { rangeEndOf } from './layout.ts';
 import type {
   DeleteRangeRequest,
@@ -32,14 +33,21 @@ export function checkRequest(
   checkOperation(request, operationsMax);
   if (request.type !== 'txn') return;
   // After the other checks, which bound how much there is to compare.
-  findDuplicates(request.success);
-  findDuplicates(request.failure);
+  if (areSeveral(request.success)) findDuplicates(request.success);
+  if (areSeveral(request.failure)) findDuplicates(request.failure);
+}
+
+/** Most branches have one operation, which collides with no other. */
+function areSeveral(operations: readonly TxnOperation[]): boolean {
+  return operations.length > 1 || operations[0]?.type === 'txn';
 }
 
 /** Whether a transaction only reads; one with another inside it counts as writing, as in etcd. */
 export function onlyReads({ success, failure }: TxnRequest): boolean {
-  return [...success, ...failure].every(({ type }) => type === 'range');
+  return success.every(isRange) && failure.every(isRange);
 }
+
+const isRange = ({ type }: TxnOperation): boolean => type === 'range';
 
 function checkOperation(request: TxnOperation, operationsMax: number): void {
   switch (request.type) {
@@ -106,19 +114,12 @@ function findDuplicates(operations: readonly TxnOperation[]): Written {
     deletions.push(...whenTrue.deletions, ...whenFalse.deletions);
   }
   for (const operation of operations) {
-    if (operation.type === 'put') add(operation.key, textOf(operation.key), none);
+    if (operation.type === 'put') add(operation.key, latin1(operation.key), none);
   }
   return { puts, deletions };
 }
 
 const none: ReadonlyMap<string, unknown> = new Map();
-
-/** A key as a string of its bytes, by which it can be looked up. */
-function textOf(key: Uint8Array): string {
-  let text = '';
-  for (const byte of key) text += String.fromCharCode(byte);
-  return text;
-}
 
 function covers({ key: from, rangeEnd }: DeleteRangeRequest, key: Uint8Array): boolean {
   const end = rangeEndOf(rangeEnd);

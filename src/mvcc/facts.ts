@@ -59,7 +59,7 @@ export class Facts implements WrittenFacts {
     this.compactedThrough = reader.number() - 1;
     this.layers = reader.number();
     this.hash = reader.number();
-    this.alarms = Array.from({ length: reader.count(9) }, () => ({
+    this.alarms = reader.list(9, () => ({
       alarm: alarmTypes[reader.byte()] ?? 'corrupt',
       memberId: new DataView(reader.raw(8).slice().buffer).getBigUint64(0),
     }));

@@ -65,9 +65,8 @@ export function writeTransaction(writer: ByteWriter, request: TxnRequest): void 
 /** @throws QuorateError `malformed-message` */
 export function readTransaction(reader: ByteReader, depth = 0): TxnRequest {
   if (depth > depthMax) throw malformed('holds too many transactions inside each other');
-  const compare = Array.from({ length: reader.count(5) }, () => readCompare(reader));
-  const branch = (): TxnOperation[] =>
-    Array.from({ length: reader.count(3) }, () => readOperation(reader, depth));
+  const compare = reader.list(5, () => readCompare(reader));
+  const branch = (): TxnOperation[] => reader.list(3, () => readOperation(reader, depth));
   return { type: 'txn', compare, success: branch(), failure: branch() };
 }
 

@@ -141,14 +141,16 @@ export function chosenRanges(
   const writer = new KeyWriter(parts);
   const path = choose(parts, writer, request);
   check(parts, writer, path);
-  const ranges = [...stepsOf(path)].filter((step) => step.type === 'range');
+  const ranges = stepsOf(path).filter((step) => step.type === 'range');
   return { succeeded: path.succeeded, ranges };
 }
+
+type Step = Exclude<TxnOperation, TxnRequest>;
 
 /** A transaction with its branch chosen, and likewise those inside it. */
 interface Path {
   readonly succeeded: boolean;
-  readonly steps: readonly (Exclude<TxnOperation, TxnRequest> | Path)[];
+  readonly steps: readonly (Step | Path)[];
 }
 
 function choose(parts: ModelParts, writer: KeyWriter, request: TxnRequest): Path {
@@ -162,22 +164,25 @@ function choose(parts: ModelParts, writer: KeyWriter, request: TxnRequest): Path
 
 /** First all puts, then all ranges, as in etcd: that decides which refusal a client is told. */
 function check(parts: ModelParts, writer: KeyWriter, path: Path): void {
-  for (const step of stepsOf(path)) {
+  const steps = stepsOf(path);
+  for (const step of steps) {
     if (step.type !== 'put') continue;
     checkPut(writer, step);
     if (step.lease !== 0n) parts.leases.usable(step.lease);
   }
-  for (const step of stepsOf(path)) {
+  for (const step of steps) {
     if (step.type !== 'range' || step.revision === 0) continue;
     checkRevision(readable(parts, writer), step.revision);
   }
 }
 
-function* stepsOf({ steps }: Path): Generator<Exclude<TxnOperation, TxnRequest>> {
+/** The steps of a path and of those inside it, in order. */
+function stepsOf({ steps }: Path, all: Step[] = []): Step[] {
   for (const step of steps) {
-    if ('steps' in step) yield* stepsOf(step);
-    else yield step;
+    if ('steps' in step) stepsOf(step, all);
+    else all.push(step);
   }
+  return all;
 }
 
 function* execute(parts: ModelParts, writer: KeyWriter, path: Path): Steps<TxnOperationResponse[]> {

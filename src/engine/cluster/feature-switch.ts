@@ -51,7 +51,7 @@ export class FeatureSwitch {
   applied(replica: Replica, body: Uint8Array): void {
     const reader = new ByteReader(body);
     const features = readFeatures(reader);
-    const met = new Set(Array.from({ length: reader.count(1) }, () => reader.number()));
+    const met = new Set(reader.list(1, () => reader.number()));
     const isSystem = replica.id === SYSTEM_GROUP;
     if (isSystem && !this.#cluster.system.state.members.every(({ id }) => met.has(id))) return;
     replica.state.features = new Set([...replica.state.features, ...features]);

@@ -143,7 +143,7 @@ function readValue(reader: ByteReader, depth: number): unknown {
     case tags.bytes:
       return reader.bytes().slice();
     case tags.array:
-      return Array.from({ length: reader.count(1) }, () => readValue(reader, depth + 1));
+      return reader.list(1, () => readValue(reader, depth + 1));
     case tags.object:
       return readObject(reader, depth);
     default:

@@ -11,9 +11,7 @@ export function writeFeatures(writer: ByteWriter, features: Features): ByteWrite
 
 /** @throws QuorateError `version-mismatch` where this release does not know one: a later one does */
 export function readFeatures(reader: ByteReader): Features {
-  const names = Array.from({ length: reader.count(1) }, () =>
-    new TextDecoder().decode(reader.bytes()),
-  );
+  const names = reader.list(1, () => new TextDecoder().decode(reader.bytes()));
   for (const name of names) if (!isKnown(name)) throw featureMissing(name);
   return new Set(names as Feature[]);
 }

@@ -157,7 +157,7 @@ export class Sessions {
       const client = decoder.decode(reader.bytes());
       const floor = reader.number();
       let { bytes } = emptySession(client);
-      const answers = Array.from({ length: reader.count(2) }, () => {
+      const answers = reader.list(2, () => {
         const answer = { sequence: reader.number(), bytes: reader.bytes().slice() };
         bytes += answerBytes(answer.bytes);
         return answer;

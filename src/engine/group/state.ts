@@ -135,7 +135,7 @@ export function decodeKeptState(
     throw new QuorateError('group-deleted', 'the store holds the state of a deleted group');
   }
   const autoLeave = reader.flag();
-  const list = (): number[] => Array.from({ length: reader.count(1) }, () => reader.number());
+  const list = (): number[] => reader.list(1, () => reader.number());
   const [voters, votersOutgoing, learners, learnersNext] = [list(), list(), list(), list()];
   state.decode(reader.raw(reader.remaining));
   return { voters, votersOutgoing, learners, learnersNext, autoLeave };

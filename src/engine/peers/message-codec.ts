@@ -244,7 +244,7 @@ function writeConfiguration(writer: ByteWriter, configuration: ConfigurationStat
 }
 
 function readConfiguration(reader: ByteReader): ConfigurationState {
-  const members = (): number[] => Array.from({ length: reader.count(1) }, () => reader.number());
+  const members = (): number[] => reader.list(1, () => reader.number());
   return {
     voters: members(),
     votersOutgoing: members(),

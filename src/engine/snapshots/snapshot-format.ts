@@ -125,7 +125,7 @@ export function decodeFacts(header: Piece, path: string): SnapshotFacts {
   const [clusterId, group] = [reader.number(), reader.number()];
   const [index, term] = [reader.number(), reader.number()];
   const autoLeave = reader.byte() === 1;
-  const list = (): number[] => Array.from({ length: reader.count(1) }, () => reader.number());
+  const list = (): number[] => reader.list(1, () => reader.number());
   const [voters, votersOutgoing, learners, learnersNext] = [list(), list(), list(), list()];
   reader.end();
   const configuration = { voters, votersOutgoing, learners, learnersNext, autoLeave };

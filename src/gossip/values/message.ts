@@ -168,5 +168,5 @@ function readList<T>(
   itemBytesMin: number,
   read: (reader: ByteReader) => T,
 ): T[] {
-  return Array.from({ length: reader.count(itemBytesMin) }, () => read(reader));
+  return reader.list(itemBytesMin, () => read(reader));
 }

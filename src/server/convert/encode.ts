@@ -146,6 +146,8 @@ let lastMember: { clusterId: bigint; memberId: bigint; bytes: Uint8Array } = {
 };
 
 function memberBytes({ clusterId, memberId }: pb.ResponseHeader): Uint8Array {
+  // Headers inside a transaction name nobody, and must not push the member out.
+  if (clusterId === 0n && memberId === 0n) return noBytes;
   if (lastMember.clusterId !== clusterId || lastMember.memberId !== memberId) {
     const writer = FieldWriter.ofSize(numberField(clusterId) + numberField(memberId));
     writer.number(varint(1), clusterId);

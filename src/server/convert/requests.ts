@@ -26,9 +26,9 @@ const depthMax = 64;
 
 /** An exact number for 64 bits: clamped to ±(2^53 − 1). */
 export function exact(value: bigint): number {
-  if (value > 9007199254740991n) return Number.MAX_SAFE_INTEGER;
-  if (value < -9007199254740991n) return Number.MIN_SAFE_INTEGER;
-  return Number(value);
+  // Most are left out, and to convert one is a call into V8's runtime.
+  if (value === 0n) return 0;
+  return Math.min(Math.max(Number(value), Number.MIN_SAFE_INTEGER), Number.MAX_SAFE_INTEGER);
 }
 
 export function rangeRequest(request: pb.RangeRequest): RangeRequest {
