@@ -54,6 +54,8 @@ export async function bundleProgram(root, program, into) {
     dir: into,
     entryFileNames: '[name].js',
     chunkFileNames: '[name].js',
+    // They would be read at each start.
+    comments: { jsdoc: false, annotation: false },
   });
   await bundle.close();
   const modules = output.flatMap((part) => (part.type === 'chunk' ? part.moduleIds : []));
