@@ -15,7 +15,7 @@
  * - `--rounds N`, `--seconds N` of a row in a round
  * - `--keys N` instead of a million, 0 for none
  * - `--short` everything once and briefly, to see that it runs
- * - `--profile` where our leader's time goes, by folder and function, in each row whose aim is missed
+ * - `--profile` where our leader's time goes, by folder and function, in each row
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -46,7 +46,7 @@ export async function measureLarge(
   ];
   const etcd = contenders.findIndex(({ eventLoop }) => !eventLoop);
   for (const { what, unit, figures } of lines) {
-    const { text } = verdict({ ours: figures[0]!, most: figures[etcd], unit });
+    const text = verdict({ ours: figures[0]!, most: figures[etcd], unit });
     console.log(line(what, figures.map(oneCell), text));
   }
   await Promise.all(all.map(({ cluster }) => cluster.stop()));

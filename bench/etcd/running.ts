@@ -74,7 +74,7 @@ function printEventLoops(names: readonly string[], all: readonly Found[]): void 
   for (const { row, middles } of all) {
     const cells = middles.map(({ busiestMicros }) => table.oneCell(busiestMicros));
     const aim = { ours: middles[0]!.busiestMicros, most: row.eventLoopAim, unit: 'µs' };
-    console.log(table.line(row.what, cells, table.verdict(aim).text));
+    console.log(table.line(row.what, cells, table.verdict(aim)));
   }
 }
 
@@ -108,10 +108,9 @@ async function measureRow(
   );
   const etcd = clusters.findIndex(({ contender }) => !contender.eventLoop);
   const most = row.aim ?? middles[etcd]?.cpuMicros;
-  const { met, text } = table.verdict({ ours: middles[0]!.cpuMicros, most, unit: 'µs' });
+  const text = table.verdict({ ours: middles[0]!.cpuMicros, most, unit: 'µs' });
   console.log(table.line(row.what, middles.map(table.loadCells), text));
-  const isLoopMet = middles[0]!.busiestMicros <= (row.eventLoopAim ?? Number.POSITIVE_INFINITY);
-  if (settings.profile && !(met && isLoopMet)) await showProfile(clusters[0]!, row, settings);
+  if (settings.profile) await showProfile(clusters[0]!, row, settings);
   return { row, middles };
 }
 

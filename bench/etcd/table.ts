@@ -88,10 +88,10 @@ export interface Aim {
   readonly unit: string;
 }
 
-export function verdict(aim: Aim | undefined): { readonly met: boolean; readonly text: string } {
-  if (aim?.most === undefined) return { met: true, text: '' };
+export function verdict(aim: Aim | undefined): string {
+  if (aim?.most === undefined) return '';
   const met = aim.ours <= aim.most;
-  return { met, text: `≤ ${Number(digits(aim.most))} ${aim.unit}: ${met ? 'met' : 'missed'}` };
+  return `≤ ${Number(digits(aim.most))} ${aim.unit}: ${met ? 'met' : 'missed'}`;
 }
 
 export function line(what: string, cells: readonly (readonly string[])[], end: string): string {

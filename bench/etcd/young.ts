@@ -42,7 +42,7 @@ export async function measureYoung(
   console.log(heading(title, names, oneColumn));
   for (const [figure, what, aims] of lines) {
     const cells = middles.map((each) => oneCell(each[figure]));
-    const { text } = verdict({ ours: middles[0]![figure], most: aims[members], unit: 'ms' });
+    const text = verdict({ ours: middles[0]![figure], most: aims[members], unit: 'ms' });
     console.log(line(what, cells, text));
   }
 }
