@@ -9,7 +9,7 @@ import { removedError } from '../errors.ts';
 import type { Replica } from '../group/replica.ts';
 import { SYSTEM_GROUP } from '../ids.ts';
 import type { PeerRecord } from '../peers/greeter.ts';
-import { nextStep } from './reconcile.ts';
+import { allVote, nextStep, type Wanted } from './reconcile.ts';
 import type { RemovedGroups } from './removed-groups.ts';
 import {
   encodeSystemCommand,
@@ -79,7 +79,10 @@ export class Cluster {
     this.#ticksToLook = LOOK_EVERY_TICKS;
     this.#register();
     this.#whereabouts.look(this.#records);
-    for (const replica of this.#context.replicas.values()) this.#reconcile(replica);
+    const { members } = this.system.state;
+    const learners = members.filter(({ awaitsPromotion }) => awaitsPromotion);
+    const wanted = { members: idsOf(members), learners: idsOf(learners) };
+    for (const replica of this.#context.replicas.values()) this.#reconcile(replica, wanted);
   }
 
   /** The members, as far as this one has heard: its own state may be behind that. */
@@ -177,11 +180,8 @@ export class Cluster {
     });
   }
 
-  #reconcile(replica: Replica): void {
-    if (replica.role !== 'leader') return;
-    const { members } = this.system.state;
-    const learners = members.filter(({ awaitsPromotion }) => awaitsPromotion);
-    const wanted = { members: idsOf(members), learners: idsOf(learners) };
+  #reconcile(replica: Replica, wanted: Wanted): void {
+    if (replica.role !== 'leader' || allVote(replica.configuration, wanted)) return;
     const step = nextStep(replica.raft.status(), wanted, this.#context.peers);
     if (step === undefined) return;
     if (step.type === 'transfer') {

@@ -9,7 +9,7 @@
  * ordinary configuration change, and the next is not begun before it is applied.
  */
 import { isJoint } from '../../raft/change.ts';
-import type { ConfigurationChange } from '../../raft/configuration.ts';
+import type { ConfigurationChange, ConfigurationState } from '../../raft/configuration.ts';
 import { emptyBytes, type MemberId } from '../../raft/entry.ts';
 import type { Status } from '../../raft/status.ts';
 import { bestSuccessor, type Links } from '../group/transfers.ts';
@@ -27,6 +27,12 @@ export interface Wanted {
   readonly members: ReadonlySet<MemberId>;
   /** Those among them that are not to vote yet. */
   readonly learners: ReadonlySet<MemberId>;
+}
+
+/** Whether the members vote and nobody else takes part, as nearly always: then there is no step. */
+export function allVote({ voters, learners }: ConfigurationState, { members }: Wanted): boolean {
+  if (learners.length > 0 || voters.length !== members.size) return false;
+  return voters.every((voter) => members.has(voter));
 }
 
 /** @param status a leader's */

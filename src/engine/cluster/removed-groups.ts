@@ -55,9 +55,8 @@ export class RemovedGroups {
     let isComplete = true;
     const held = new Set([...snapshots.found()]);
     for (const { id } of log.groups()) held.add(id);
-    const there = new Set(system.state.groups.map(({ id }) => id));
     for (const id of held) {
-      if (there.has(id) || !system.isRemovedGroup(id)) continue;
+      if (!system.isRemovedGroup(id)) continue;
       const replica = replicas.get(id);
       // A snapshot that it takes in just now is waited for.
       if (replica?.isInstalling === true) isComplete = false;

@@ -87,11 +87,15 @@ export class SystemMachine implements Machine {
   #state: SystemState;
   readonly #changed: () => void;
   readonly #former = new Map<MemberId, MemberRecord>();
+  /** The state's groups once more: there may be tens of thousands. */
+  #groupsByName = new Map<string, GroupRecord>();
+  #groupIds = new Set<GroupId>();
 
   /** @param changed called after each change of the state */
   constructor(initial: SystemState, changed: () => void) {
     this.#state = initial;
     this.#changed = changed;
+    this.#indexGroups();
   }
 
   get state(): SystemState {
@@ -108,13 +112,12 @@ export class SystemMachine implements Machine {
   }
 
   groupNamed(name: string): GroupRecord | undefined {
-    return this.#state.groups.find((group) => group.name === name);
+    return this.#groupsByName.get(name);
   }
 
   /** Whether there was a group of that id, and is none any more. */
   isRemovedGroup(id: GroupId): boolean {
-    const { groups, nextGroupId } = this.#state;
-    return id !== 0 && id < nextGroupId && !groups.some((group) => group.id === id);
+    return id !== 0 && id < this.#state.nextGroupId && !this.#groupIds.has(id);
   }
 
   /** How many groups were ever removed. */
@@ -255,7 +258,14 @@ export class SystemMachine implements Machine {
         groups.includes(group.id) ? group : { id: group.id, name: group.name, voters: [id] },
       ),
     };
+    this.#indexGroups();
     return self;
+  }
+
+  #indexGroups(): void {
+    const { groups } = this.#state;
+    this.#groupsByName = new Map(groups.map((group) => [group.name, group]));
+    this.#groupIds = new Set(groups.map(({ id }) => id));
   }
 
   #known(id: MemberId): MemberRecord {
@@ -273,7 +283,9 @@ export class SystemMachine implements Machine {
       throw new QuorateError('over-quota', `a cluster has at most ${groupsMax} groups`);
     }
     const added = { id: nextGroupId, ...group };
-    this.#state = { ...this.#state, groups: [...groups, added], nextGroupId: nextGroupId + 1 };
+    this.#state = { ...this.#state, groups: groups.concat(added), nextGroupId: nextGroupId + 1 };
+    this.#groupsByName.set(added.name, added);
+    this.#groupIds.add(added.id);
     return added;
   }
 
@@ -289,6 +301,8 @@ export class SystemMachine implements Machine {
     const known = this.#state.groups.find((group) => group.id === id);
     if (known === undefined) throw new QuorateError('unknown-group', `there is no group ${id}`);
     this.#state = { ...this.#state, groups: this.#state.groups.filter((group) => group.id !== id) };
+    this.#groupsByName.delete(known.name);
+    this.#groupIds.delete(id);
     return known;
   }
 
@@ -305,6 +319,7 @@ export class SystemMachine implements Machine {
       },
       finish: () => {
         this.#state = JSON.parse(text + decoder.decode()) as SystemState;
+        this.#indexGroups();
         this.#changed();
       },
     };

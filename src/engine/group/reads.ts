@@ -96,6 +96,7 @@ export class Reads {
    * @param obstacle what is in its way, behind what is said already
    */
   expire(nowMs: number, obstacle: () => string = unknownObstacle): void {
+    if (this.size === 0 && this.#batches.size === 0) return;
     this.#queue = this.#inTime(this.#queue, nowMs, obstacle);
     for (const [number, batch] of this.#batches) {
       const kept = this.#inTime(batch.waiting, nowMs, obstacle);
