@@ -8,7 +8,7 @@ describe('the clock of leases', () => {
       fc.record({
         passMs: fc.nat(2500),
         lease: fc.bigInt(1n, 5n),
-        act: fc.constantFrom('set', 'renew', 'look'),
+        act: fc.constantFrom('set', 'renew', 'remove', 'look'),
       }),
       { maxLength: 60 },
     );
@@ -27,6 +27,9 @@ describe('the clock of leases', () => {
             const lives = (ends.get(lease) ?? 0) > nowMs;
             expect(clock.renew(lease, nowMs)).toBe(lives ? 3 : undefined);
             if (lives) ends.set(lease, nowMs + 3000);
+          } else if (act === 'remove') {
+            clock.remove(lease);
+            ends.delete(lease);
           } else {
             for (const id of clock.expired(nowMs, 100)) {
               expect(ends.get(id)).toBeLessThanOrEqual(nowMs);

@@ -11,6 +11,8 @@
 interface Term {
   ttlSeconds: number;
   endsMs: number;
+  /** The one slot that it lies in. */
+  slot: number;
 }
 
 const SLOT_MS = 1000;
@@ -32,14 +34,20 @@ export class LeaseClock {
     this.#nextSlot = Math.floor(nowMs / SLOT_MS);
   }
 
-  /** @param secondsLeft from now on; `ttlSeconds` from each renewal on */
+  /** @param ttlSeconds from each renewal on */
   set(id: bigint, ttlSeconds: number, endsMs: number): void {
-    this.#leases.set(id, { ttlSeconds, endsMs });
-    this.#place(id, endsMs);
+    this.remove(id);
+    this.#leases.set(id, { ttlSeconds, endsMs, slot: this.#place(id, endsMs) });
   }
 
   remove(id: bigint): void {
+    const lease = this.#leases.get(id);
+    if (lease === undefined) return;
     this.#leases.delete(id);
+    // Its slot may come up only in years.
+    const slot = this.#slots.get(lease.slot);
+    slot?.delete(id);
+    if (slot?.size === 0) this.#slots.delete(lease.slot);
   }
 
   /** The lease has its whole time again; returns that, or undefined where there is no such lease. */
@@ -59,26 +67,23 @@ export class LeaseClock {
 
   /** Leases whose time is up, at most so many; each is given again a second later if it remains. */
   expired(nowMs: number, countMax: number): readonly bigint[] {
-    // One that was set anew may lie in two slots.
-    const ended = new Set<bigint>();
+    const ended: bigint[] = [];
     const current = Math.floor(nowMs / SLOT_MS);
     while (this.#nextSlot <= current) {
       const slot = this.#slots.get(this.#nextSlot);
       for (const id of [...(slot ?? [])]) {
-        if (ended.size >= countMax) return [...ended];
+        if (ended.length >= countMax) return ended;
         slot!.delete(id);
-        const lease = this.#leases.get(id);
-        if (lease === undefined || ended.has(id)) continue;
-        if (lease.endsMs <= nowMs) {
-          ended.add(id);
-          this.#place(id, nowMs + SLOT_MS);
-        } else this.#place(id, lease.endsMs);
+        const lease = this.#leases.get(id)!;
+        const isUp = lease.endsMs <= nowMs;
+        if (isUp) ended.push(id);
+        lease.slot = this.#place(id, isUp ? nowMs + SLOT_MS : lease.endsMs);
       }
       // The slot of this second may still get some.
       if (this.#nextSlot === current) break;
       this.#slots.delete(this.#nextSlot++);
     }
-    return [...ended];
+    return ended;
   }
 
   /** Leases that have long to go: how much of it is left, to be noted for the next leader. */
@@ -89,10 +94,12 @@ export class LeaseClock {
     }
   }
 
-  #place(id: bigint, endsMs: number): void {
+  /** Answers the slot. */
+  #place(id: bigint, endsMs: number): number {
     const at = Math.max(Math.floor(endsMs / SLOT_MS), this.#nextSlot);
     const slot = this.#slots.get(at);
     if (slot === undefined) this.#slots.set(at, new Set([id]));
     else slot.add(id);
+    return at;
   }
 }
