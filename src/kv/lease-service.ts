@@ -41,6 +41,8 @@ export class LeaseService implements KvLeases {
   readonly #random: Random;
   readonly #logger: Logger;
   readonly #times = new LeaseClock();
+  /** Leases of which the log may say that less than their whole time is left. */
+  readonly #noted = new Set<bigint>();
   /** The term in which this member keeps the time of leases; 0: it does not. */
   #term = 0;
   #looking = false;
@@ -194,10 +196,9 @@ export class LeaseService implements KvLeases {
 
   #renew(id: bigint, nowMs: number): number | undefined {
     const seconds = this.#times.renew(id, nowMs);
-    const lease = seconds === undefined ? undefined : this.#machine.model.lease(id);
-    if (lease !== undefined && lease.remainingSeconds > 0) {
+    if (seconds !== undefined && this.#noted.delete(id)) {
       // What was noted of it holds no longer: the next leader must not go by that.
-      this.#note([{ id, remainingSeconds: lease.ttlSeconds }], this.#term);
+      this.#note([{ id, remainingSeconds: seconds }], this.#term, () => this.#noted.add(id));
     }
     return seconds;
   }
@@ -212,6 +213,7 @@ export class LeaseService implements KvLeases {
   /** This member begins or ceases to lead. */
   async #lead(term: number): Promise<void> {
     this.#term = 0;
+    this.#noted.clear();
     if (term === 0) return this.#times.clear(this.#clock.monotonicMs());
     while (this.#leads(term)) {
       try {
@@ -228,6 +230,7 @@ export class LeaseService implements KvLeases {
     this.#times.clear(nowMs);
     for (const { id, ttlSeconds, remainingSeconds, revoking } of this.#machine.model.leases()) {
       const seconds = remainingSeconds > 0 ? remainingSeconds : ttlSeconds;
+      if (seconds < ttlSeconds) this.#noted.add(id);
       const wholeMs = seconds * 1000 + this.#proposer.electionTimeoutMs;
       this.#times.set(id, ttlSeconds, nowMs + (revoking ? 0 : wholeMs));
     }
@@ -251,9 +254,9 @@ export class LeaseService implements KvLeases {
   }
 
   #revoked(id: bigint): void {
-    const { model } = this.#machine;
+    this.#noted.delete(id);
     // One with many keys goes on being revoked, by the next leader if need be.
-    if (model.leaseKeys(id, 1).length > 0) {
+    if (this.#machine.model.lease(id) !== undefined) {
       return this.#times.set(id, 0, this.#clock.monotonicMs());
     }
     this.figures.revoked++;
@@ -303,6 +306,7 @@ export class LeaseService implements KvLeases {
   #noteLongTerms(nowMs: number, term: number): void {
     let leases: { id: bigint; remainingSeconds: number }[] = [];
     for (const { id, seconds } of this.#times.longTerms(nowMs, NOTED_FROM_SECONDS)) {
+      this.#noted.add(id);
       leases.push({ id, remainingSeconds: seconds });
       if (leases.length < NOTED_AT_ONCE) continue;
       this.#note(leases, term);
@@ -311,11 +315,16 @@ export class LeaseService implements KvLeases {
     if (leases.length > 0) this.#note(leases, term);
   }
 
-  #note(leases: readonly { id: bigint; remainingSeconds: number }[], requiredTerm: number): void {
+  #note(
+    leases: readonly { id: bigint; remainingSeconds: number }[],
+    requiredTerm: number,
+    failed?: () => void,
+  ): void {
     const options = { requiredTerm, asMember: true };
     const noted = this.#proposer.propose({ type: 'lease-checkpoint', leases }, options);
     noted.catch((error: unknown) => {
       this.#logger.debug({ err: error }, 'the time of leases was not noted');
+      failed?.();
     });
   }
 
