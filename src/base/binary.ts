@@ -8,6 +8,9 @@ import { QuorateError } from './errors.ts';
 const textEncoder = new TextEncoder();
 const textDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
+/** V8 keeps so few bytes among its objects; a view on them moves them out, which costs more than a copy. */
+const inHeapBytesMax = 64;
+
 /** The bytes that {@link ByteWriter.number} takes for `value` in 0 … 2^53 − 1. */
 export function numberBytes(value: number): number {
   let bytes = 1;
@@ -85,8 +88,9 @@ export class ByteWriter {
     return this;
   }
 
-  /** What was written. The writer must not be used any more: the bytes are not copied. */
+  /** What was written. The writer must not be used any more: the bytes may be its own. */
   finish(): Uint8Array {
+    if (this.#buffer.length <= inHeapBytesMax) return this.#buffer.slice(0, this.#length);
     return this.#buffer.subarray(0, this.#length);
   }
 

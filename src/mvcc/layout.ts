@@ -69,11 +69,14 @@ export function prefixed(prefix: number, rest: Uint8Array): Uint8Array {
   return key;
 }
 
+/** One view for all ids: to make one costs more than the rest of a lease's look-up. */
+const idBytes = new Uint8Array(8);
+const idView = new DataView(idBytes.buffer);
+
 /** A lease's id as 8 bytes; ids are signed, and those below 0 come last. */
 export function leaseBytes(id: bigint): Uint8Array {
-  const bytes = new Uint8Array(8);
-  new DataView(bytes.buffer).setBigInt64(0, id);
-  return bytes;
+  idView.setBigInt64(0, id);
+  return idBytes.slice();
 }
 
 /** The id in 8 bytes. */

@@ -11,6 +11,7 @@ import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import type { StoreView } from '../ports/store.ts';
 import type { StoreEditor } from '../store/staged-layer.ts';
 import { attachmentPrefix, indexPrefix, leaseBytes, leaseId, leasePrefix } from './layout.ts';
+import type { LeaseRevokeRequest } from './request.ts';
 
 /** What is replicated of a lease. */
 export interface Lease {
@@ -27,6 +28,8 @@ export interface Lease {
 
 export class Leases {
   readonly #store: StoreEditor;
+  /** All keys of the revocation that is applied next, until any is attached or detached. */
+  #found: { readonly request: LeaseRevokeRequest; readonly keys: Uint8Array[] } | undefined;
 
   constructor(store: StoreEditor) {
     this.#store = store;
@@ -62,19 +65,32 @@ export class Leases {
     if (lease !== undefined && !lease.revoking) this.#set({ ...lease, remainingSeconds });
   }
 
+  /** Whether the revocation that is applied next has so many keys. */
+  revokesMany(request: LeaseRevokeRequest, many: number): boolean {
+    const keys = this.keys(request.id, many);
+    this.#found = keys.length < many ? { request, keys } : undefined;
+    return keys.length >= many;
+  }
+
   /**
    * Begins or continues a revocation: the keys to be deleted now, sorted, at most `keysMax`; if there
    * are more, the lease stays until they are gone too.
    *
    * @throws QuorateError `lease-not-found`
    */
-  revoke(id: bigint, keysMax: number): { readonly keys: Uint8Array[]; readonly more: boolean } {
+  revoke(
+    request: LeaseRevokeRequest,
+    keysMax: number,
+  ): { readonly keys: Uint8Array[]; readonly more: boolean } {
+    const { id } = request;
+    const found = this.#found?.request === request ? this.#found.keys : undefined;
+    this.#found = undefined;
     const lease = this.find(id);
     if (lease === undefined) throw refusal('lease-not-found', id);
-    const keys = this.keys(id, keysMax + 1);
+    const keys = found ?? this.keys(id, keysMax + 1);
     const more = keys.length > keysMax;
     if (more) {
-      keys.pop();
+      keys.length = keysMax;
       this.#set({ ...lease, revoking: true });
     } else this.#store.remove(leaseKey(id));
     return { keys: keys.sort(compareBytes), more };
@@ -94,10 +110,12 @@ export class Leases {
 
   /** @param place where the key is in the index, which is never too long. */
   attach(id: bigint, key: Uint8Array, place: Uint8Array): void {
+    this.#found = undefined;
     this.#store.put(attachmentKey(id, place), place[0] === indexPrefix ? nothing : key);
   }
 
   detach(id: bigint, place: Uint8Array): void {
+    this.#found = undefined;
     this.#store.remove(attachmentKey(id, place));
   }
 

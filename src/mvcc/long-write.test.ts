@@ -86,6 +86,24 @@ test('what was worked ahead on is forgotten where another command comes', () => 
   expect(world.model.range(get('k', { end: 'l' }))).toMatchObject({ kvs: [], count: 0 });
 });
 
+test.each([
+  { between: [], left: 0 },
+  { between: [put('c', '', { lease: 7n })], left: 0 },
+  { between: [put('a')], left: 1 },
+])(
+  'a small lease that was looked at ahead ends with the keys it has by then: %#',
+  ({ between, left }) => {
+    const { model } = new ModelWorld();
+    model.apply({ type: 'lease-grant', id: 7n, ttlSeconds: 9 });
+    for (const key of ['a', 'b']) model.apply(put(key, '', { lease: 7n }));
+    const command = { type: 'lease-revoke', id: 7n } as const;
+    expect(model.prepare(command)).toBe(false);
+    for (const other of between) model.apply(other);
+    model.apply(command);
+    expect(model.keyCount).toBe(left);
+  },
+);
+
 test('a refusal is told when the command is applied, and changes nothing', () => {
   const world = new ModelWorld();
   fill(world);

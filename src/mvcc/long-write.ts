@@ -41,7 +41,7 @@ export class LongWrite {
   ): LongWrite | undefined {
     const isLong =
       command.type === 'lease-revoke'
-        ? present.leases.keys(command.id, keysMin).length >= keysMin
+        ? present.leases.revokesMany(command, keysMin)
         : changesMany(present.counts, command, keysMin);
     return isLong ? new LongWrite(present, command) : undefined;
   }
@@ -102,7 +102,7 @@ export class LongWrite {
     const pages = new KeyPages(store, counts, pageLimits);
     const events = new RevisionEvents(this.#present, facts.revision, this.#writer.changes);
     return {
-      parts: { ...this.#present, counts, pages },
+      parts: { ...this.#present, counts, pages, leases: new Leases(store) },
       applied: { outcome: this.#outcome!, events },
     };
   }

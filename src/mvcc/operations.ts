@@ -88,9 +88,9 @@ function* deleteRange(
 function* revoke(
   parts: ModelParts,
   writer: KeyWriter,
-  { id }: LeaseRevokeRequest,
+  request: LeaseRevokeRequest,
 ): Steps<LeaseRevokeResponse> {
-  const { keys, more } = parts.leases.revoke(id, revokedKeysMax);
+  const { keys, more } = parts.leases.revoke(request, revokedKeysMax);
   for (const [at, key] of keys.entries()) {
     if (at > 0 && at % deletedAtOnce === 0) yield;
     writer.remove(key);
