@@ -1,8 +1,8 @@
 /** Runs of whole members: the same seed is the same run, and some seeds of all faults are sound. */
 import { describe, expect, it } from 'vitest';
 import { toJsonLines } from '../../src/sim/checkers/history.ts';
-import { registerRun } from '../../src/sim/registers/register-run.ts';
-import { drawPlan, type FaultKind, quickHardware } from '../../src/sim/run/plan.ts';
+import { registerRun, registerRunFor } from '../../src/sim/registers/register-run.ts';
+import { drawPlan, type FaultKind, planOf, quickHardware } from '../../src/sim/run/plan.ts';
 import { run } from '../../src/sim/run/run.ts';
 
 /**
@@ -84,6 +84,14 @@ describe('a member whose log has lost its end', () => {
     expect(findings).toEqual([]);
     expect(faults.get('lost-tail')).toBeGreaterThan(0);
     expect(story.some(({ text }) => text.endsWith('has repaired its log'))).toBe(true);
+  });
+
+  it('is no part of the majority that is left before its disk says that it is repaired', async () => {
+    const plan = planOf(1798163271131);
+    const two = plan.faults.filter(({ id }) => id === 3 || id === 9);
+    expect(two.map(({ kind }) => kind)).toEqual(['lost-tail', 'power-cut']);
+    const { findings } = await run({ ...plan, faults: two }, registerRunFor(plan).subject);
+    expect(findings).toEqual([]);
   });
 });
 

@@ -52,9 +52,10 @@ export function loseTail(
   };
   const isTrusted = (): boolean => {
     const engine = cluster.running(name)?.engine;
-    if (engine === undefined) return false;
+    // By its disk: what is repaired only in memory is suspect again at the next start.
+    if (engine === undefined || !engine.log.votesSettled) return false;
     return [0, ...engine.system.state.groups.map(({ id }) => id)].every(
-      (id) => engine.replica(id)?.raft.core.suspicion === undefined,
+      (id) => !engine.log.isSuspect(id),
     );
   };
   cluster.world.after(forMs / 4 + lookEveryMs, `look at ${name}`, look);
