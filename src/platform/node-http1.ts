@@ -221,10 +221,12 @@ export class Http1Exchange implements HttpExchange {
     if (this.#response.headersSent || this.#response.destroyed) return;
     const response = this.#response;
     response.writeHead(status, headers as OutgoingHttpHeaders);
-    // They leave in any case, but together with a body that is there already.
-    response.cork();
+    // Send the headers together with a body written in this tick. Cork the socket, not the response:
+    // Node 22 and early 24 drop the chunks of a corked response when it ends.
+    const { socket } = response;
+    socket?.cork();
     response.flushHeaders();
-    process.nextTick(() => response.uncork());
+    process.nextTick(() => socket?.uncork());
   }
 
   write(bytes: Uint8Array): boolean {

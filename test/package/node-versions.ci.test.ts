@@ -1,6 +1,6 @@
 /**
  * Other versions of Node than the one that runs all tests: the oldest that package.json promises, the
- * one with long support, and the newest. What differs between them is Node itself, so there the quick
+ * LTS lines, and the newest. What differs between them is Node itself, so there the quick
  * tests are run that touch it: those of src/platform, and all that import its sockets and servers.
  */
 import { execFile } from 'node:child_process';
@@ -17,7 +17,7 @@ const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   readonly engines: { readonly node: string };
 };
 const oldest = `${engines.node.replace('>=', '')}.0`;
-const versions = [oldest, '24', 'latest'];
+const versions = [oldest, '22', '24', 'latest'];
 
 const touchesNode = /^import .* from 'node:(dgram|http|https|http2|net|tls)';$/m;
 const files = [...readProject(root, []).files]
