@@ -14,6 +14,8 @@ import { keyText, namedKey, strictText } from './keys.ts';
 
 /** What is known of an item beside what was pushed. */
 export interface ItemFacts {
+  /** The id that `push` returned, once a retry has moved the item to another key. */
+  readonly pushedId?: string;
   /** How often somebody has begun to work on it. */
   readonly attempts: number;
   /** Why the last attempt failed. */
@@ -24,6 +26,7 @@ export interface ItemFacts {
 export interface StoredItem extends ItemFacts {
   /** Unique in its queue, and ordered by when the item is due. */
   readonly id: string;
+  readonly pushedId: string;
   readonly body: Uint8Array;
   readonly revision: number;
 }
@@ -64,5 +67,5 @@ export function storedItem({ key, value, modRevision }: KeyValue): StoredItem {
   const at = value.indexOf(lineEnd);
   const facts = JSON.parse(strictText(value.subarray(0, at))) as ItemFacts;
   const id = keyText(key).split('/').at(-1)!;
-  return { ...facts, id, body: value.subarray(at + 1), revision: modRevision };
+  return { pushedId: id, ...facts, id, body: value.subarray(at + 1), revision: modRevision };
 }

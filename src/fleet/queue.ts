@@ -189,7 +189,7 @@ export class Queue<Value, Given = Value> {
   retry(id: string, options: WriteOptions = {}): Promise<boolean> {
     return this.#endFailed(id, options, ({ body }) => {
       const key = `${this.#keys.waiting}${itemId(this.#nowMs, uniqueOf(id))}`;
-      return [putRequest(key, itemBytes({ attempts: 0 }, body))];
+      return [putRequest(key, itemBytes({ pushedId: id, attempts: 0 }, body))];
     });
   }
 
@@ -259,9 +259,13 @@ export class Queue<Value, Given = Value> {
 
   /** Undefined where somebody was quicker. */
   async #claim(item: StoredItem): Promise<Taken | undefined> {
-    const { id, error, body } = item;
+    const { id, pushedId, error, body } = item;
     const { workers } = this.#keys;
-    const facts = { attempts: item.attempts + 1, ...(error === undefined ? {} : { error }) };
+    const facts = {
+      pushedId,
+      attempts: item.attempts + 1,
+      ...(error === undefined ? {} : { error }),
+    };
     let worker: Pick<Taken, 'session' | 'number' | 'key'> | undefined;
     const { succeeded, revision } = await this.#core.writer.write({}, (session) => {
       const number = session.numbers.take(workers);
@@ -317,7 +321,7 @@ export class Queue<Value, Given = Value> {
     const { signal } = controller;
     const unlisten = whenFired([wait.signal, session.lost], (reason) => controller.abort(reason));
     const writes = new GatheredWrites();
-    const run = { key, fencingToken, signal, writes: storeWrites(writes), id: item.id };
+    const run = { key, fencingToken, signal, writes: storeWrites(writes), id: item.pushedId };
     const value = decoded(this.#format, `${this.#keys.waiting}${item.id}`, item.body);
     const working = value.then((given) => work(given, { ...run, attempt: item.attempts }));
     try {
@@ -350,14 +354,17 @@ export class Queue<Value, Given = Value> {
     const error = failure instanceof Error ? failure.message : String(failure);
     const attempts = interrupted ? item.attempts - 1 : item.attempts;
     if (attempts >= attemptsMax) {
-      const key = `${this.#keys.failed}${item.id}`;
+      const key = `${this.#keys.failed}${item.pushedId}`;
       const failed = putRequest(key, itemBytes({ attempts, error }, item.body));
       return this.#end(held, [this.#gone(item), failed]);
     }
     const delayMs = interrupted ? 0 : Math.min(retryMs * 2 ** (attempts - 1), retryMsMax);
     const id = itemId(this.#nowMs + delayMs, uniqueOf(item.id));
     const facts = interrupted ? { attempts } : { attempts, error };
-    const again = putRequest(`${this.#keys.waiting}${id}`, itemBytes(facts, item.body));
+    const again = putRequest(
+      `${this.#keys.waiting}${id}`,
+      itemBytes({ ...facts, pushedId: item.pushedId }, item.body),
+    );
     return this.#end(held, id === item.id ? [again] : [this.#gone(item), again]);
   }
 
@@ -373,7 +380,7 @@ export class Queue<Value, Given = Value> {
       compare: [unchanged(key, revision)],
       operations: [
         deleteRequest(key),
-        putRequest(`${this.#keys.failed}${id}`, itemBytes({ attempts, error }, body)),
+        putRequest(`${this.#keys.failed}${item.pushedId}`, itemBytes({ attempts, error }, body)),
       ],
     }));
   }

@@ -57,6 +57,26 @@ export function storeSuite(home: string, open: () => Promise<Fleet>): void {
       await expect(ages.get('eve')).rejects.toThrow('ages/eve');
     });
 
+    it('keeps the id of an item across retries and retry()', async () => {
+      const queue = a.queue('same id', text, { attempts: 2, retryMs: 5 });
+      const id = await queue.push('x');
+      const seen: string[] = [];
+      const stop = new AbortController();
+      const working = queue.work(
+        (_, run) => {
+          if (seen.push(run.id) < 3) throw new Error('not yet');
+        },
+        { signal: stop.signal },
+      );
+      while ((await queue.size()) > 0) await fleet.pass(10);
+      expect(await take(queue.failed(), 1)).toMatchObject([{ id }]);
+      expect(await queue.retry(id)).toBe(true);
+      while ((await queue.size()) > 0) await fleet.pass(10);
+      stop.abort();
+      await working;
+      expect(seen).toEqual([id, id, id]);
+    });
+
     it('deletes many keys at once, but none of its own', async () => {
       const many = a.keyspace('many/', text);
       for (let hundred = 0; hundred < 11; hundred++) {
