@@ -21,9 +21,9 @@ const ci = `${folders}/**/*.ci.test.ts`;
 const computing = [
   'src/{base,engine,http2,kv,lab,mvcc,raft,recording,sim,swim}/**/*.test.ts',
   'src/machine/{json-text,page-tree,value-codec}.test.ts',
-  'src/server/{convert,settings}/**/*.test.ts',
+  'src/{etcd/convert,server/settings}/**/*.test.ts',
   'test/{engine,member-world,mvcc,raft,raft-properties,raft-suite,sim,transcripts}/**/*.test.ts',
-  'test/{fleet,gossip,kv}/{*-world,healing}{,.ci}.test.ts',
+  'test/{store,gossip,kv}/{*-world,healing}{,.ci}.test.ts',
   'test/machine/world-upgrade.test.ts',
 ];
 /**
@@ -31,8 +31,8 @@ const computing = [
  * process logs.
  */
 const serving = [
-  'src/{cli,client,console,gossip,machine,member,platform,server,store}/**/!(standard-error).test.ts',
-  'test/{backup,client,console,discovery,etcd,fleet,gossip,grpc,kv,machine,member}/**/!(*.ci).test.ts',
+  'src/{cli,client,console,gossip,machine,member,platform,server,storage,store}/**/!(standard-error).test.ts',
+  'test/{backup,client,console,discovery,etcd,store,gossip,grpc,kv,machine,member}/**/!(*.ci).test.ts',
 ];
 /** The others start programs, or measure what this process takes. */
 const all = `${folders}/**/*.test.ts`;

@@ -7,7 +7,7 @@ import os from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { QuorateError } from '../src/base/errors.ts';
-import { NodeDisk } from '../src/platform/node-disk.ts';
+import { NodeDisk } from '../src/platform/files/node-disk.ts';
 import type { DiskFile } from '../src/ports/disk.ts';
 
 const writes = 2_000;

@@ -12,8 +12,8 @@ import { QuorateError } from '../src/base/errors.ts';
 import { DiskRequests } from '../src/engine/log/disk-requests.ts';
 import type { MemberLog } from '../src/engine/log/member-log.ts';
 import { foundLog, type OpenedLog, openLog } from '../src/engine/log/opening.ts';
-import { DiskDriver } from '../src/member/disk-driver.ts';
-import { NodeDisk } from '../src/platform/node-disk.ts';
+import { DiskDriver } from '../src/member/drivers/disk-driver.ts';
+import { NodeDisk } from '../src/platform/files/node-disk.ts';
 import type { DiskFile } from '../src/ports/disk.ts';
 import type { Entry } from '../src/raft/entry.ts';
 

@@ -18,9 +18,9 @@ import {
   type Outcome,
   testCluster,
 } from '../src/index.ts';
-import { NodeStores } from '../src/platform/node-stores.ts';
+import { NodeStores } from '../src/platform/files/node-stores.ts';
 import { silentLogger } from '../src/ports/logger.ts';
-import type { Store } from '../src/ports/store.ts';
+import type { OrderedStore } from '../src/ports/store.ts';
 
 const IN_FLIGHT = 256;
 const KEYS = 1000;
@@ -215,7 +215,7 @@ function say(
   );
 }
 
-function openStore(folder: string): Promise<Store> {
+function openStore(folder: string): Promise<OrderedStore> {
   return new Promise((resolve, reject) => {
     new NodeStores(folder).open('s', (answer) => {
       if (answer instanceof Error) reject(answer);

@@ -13,9 +13,9 @@ import { decodeCommand, encodeCommand } from '../src/mvcc/command.ts';
 import { putRequest, rangeRequest } from '../src/mvcc/make-request.ts';
 import { Model } from '../src/mvcc/model.ts';
 
-import { NodeStores } from '../src/platform/node-stores.ts';
-import type { Store } from '../src/ports/store.ts';
-import { LayeredStore } from '../src/store/layered-store.ts';
+import { NodeStores } from '../src/platform/files/node-stores.ts';
+import type { OrderedStore } from '../src/ports/store.ts';
+import { LayeredStore } from '../src/storage/layered-store.ts';
 
 function setting(name: string, otherwise: string): string {
   const at = process.argv.indexOf(`--${name}`);
@@ -50,7 +50,7 @@ class Bench {
   stalledMs = 0;
 
   async open(): Promise<void> {
-    const store = await new Promise<Store>((resolve, reject) => {
+    const store = await new Promise<OrderedStore>((resolve, reject) => {
       stores.open('kv', (answer) => (answer instanceof Error ? reject(answer) : resolve(answer)));
     });
     this.store = new LayeredStore(store);

@@ -7,8 +7,8 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import { join } from 'node:path';
-import { NodeStores } from '../src/platform/node-stores.ts';
-import type { Store, StoreWrite } from '../src/ports/store.ts';
+import { NodeStores } from '../src/platform/files/node-stores.ts';
+import type { OrderedStore, StoreWrite } from '../src/ports/store.ts';
 
 function setting(name: string, otherwise: string): string {
   const at = process.argv.indexOf(`--${name}`);
@@ -44,7 +44,7 @@ async function measure(
   console.log(`${what.padEnd(44)} ${rate.padStart(10)}/s  ${each.padStart(6)} µs CPU`);
 }
 
-const store = await new Promise<Store>((resolve, reject) => {
+const store = await new Promise<OrderedStore>((resolve, reject) => {
   new NodeStores(directory).open('store', (answer) => {
     if (answer instanceof Error) reject(answer);
     else resolve(answer);

@@ -1,5 +1,5 @@
 /**
- * `npm run generate`: makes TypeScript of the `.proto` files in src/server/proto, and the table in
+ * `npm run generate`: makes TypeScript of the `.proto` files in src/etcd/proto, and the table in
  * docs/errors.md of the code. The results are committed, so that neither users nor `npm test` need
  * the generator; tests compare them.
  */
@@ -11,7 +11,7 @@ import { builtPath } from './programs.mjs';
 import { root } from './set-up/root.mjs';
 import { setUpOrExit } from './set-up.mjs';
 
-const folder = join(root, 'src', 'server', 'proto');
+const folder = join(root, 'src', 'etcd', 'proto');
 
 /**
  * Writes the generated code below `target`, whose content is replaced.

@@ -9,12 +9,12 @@ import {
   type ConnectOptions,
   connectOn,
 } from './client/client.ts';
-import { jsonLogger } from './platform/json-logger.ts';
+import { NodeCrypto } from './platform/crypto/node-crypto.ts';
+import { nodeRandom } from './platform/crypto/node-random.ts';
+import { NodeTextFiles } from './platform/files/node-text-files.ts';
+import { jsonLogger } from './platform/logging/json-logger.ts';
+import { NodeStreams } from './platform/net/node-streams.ts';
 import { NodeClock } from './platform/node-clock.ts';
-import { NodeCrypto } from './platform/node-crypto.ts';
-import { nodeRandom } from './platform/node-random.ts';
-import { NodeStreams } from './platform/node-streams.ts';
-import { NodeTextFiles } from './platform/node-text-files.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type {
@@ -30,9 +30,9 @@ export type {
   TypedClientGroup,
 } from './client/client-group.ts';
 export type { SessionMark } from './engine/group/envelope.ts';
-export type { BackupAsked } from './member/backup-calls.ts';
+export type { BackupAsked } from './member/backup/backup-calls.ts';
+export type { QueryOptions } from './member/groups/typed-group.ts';
 export type { RequestOptions } from './member/requests.ts';
-export type { QueryOptions } from './member/typed-group.ts';
 
 /** Files with what members ask of whoever comes; see {@link readAccess}. */
 export interface AccessFiles {

@@ -6,13 +6,13 @@ import { QuorateError } from './base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
 import { Console } from './console/console.ts';
 import type { Rights } from './console/protocol.ts';
-import type { Store } from './fleet/store.ts';
 import type { Kv } from './kv/api.ts';
 import type { Member } from './member/member.ts';
-import { readConsolePage } from './platform/console-page.ts';
-import { mountedExchange } from './platform/mounted-http.ts';
+import { readConsolePage } from './platform/http/console-page.ts';
+import { mountedExchange } from './platform/http/mounted-http.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import type { HttpExchange } from './ports/http.ts';
+import type { Store } from './store/store.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { Rights } from './console/protocol.ts';

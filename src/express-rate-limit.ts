@@ -1,6 +1,6 @@
 /** `quorate/express-rate-limit`: limits that hold for all instances of a service together. */
 import { checkOptions } from './base/known-options.ts';
-import type { Store } from './fleet/store.ts';
+import type { Store } from './store/store.ts';
 
 /** How a {@link RateLimitStore} is made. */
 export interface RateLimitStoreOptions {

@@ -1,7 +1,7 @@
 /** `quorate/express-session`: sessions that every instance of a service knows. */
 import { checkOptions } from './base/known-options.ts';
-import { Perishables } from './fleet/perishables.ts';
-import type { Store } from './fleet/store.ts';
+import { Perishables } from './store/adapters/perishables.ts';
+import type { Store } from './store/store.ts';
 
 /** How {@link sessionStore} makes its store. */
 export interface SessionStoreOptions {

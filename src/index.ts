@@ -2,35 +2,35 @@
  * The main door: a replicated machine inside your own application.
  */
 import { checkOptions, wrongValue } from './base/known-options.ts';
-import { BackupFile } from './member/backup-file.ts';
-import type { BackupSource } from './member/backup-source.ts';
-import { checkMemberOptions } from './member/check-options.ts';
+import { BackupFile } from './member/backup/backup-file.ts';
+import type { BackupSource } from './member/backup/backup-source.ts';
 import {
   type DirectoryBackupOptions,
   directoryBackup,
   directoryBackupOptionNames,
-} from './member/directory-backup.ts';
-import { exportFrom } from './member/group-export.ts';
-import { type LostMajorityReport, recoverLostMajorityOn } from './member/lost-majority.ts';
-import type { Member } from './member/member.ts';
-import { openMemberOn } from './member/open-member.ts';
-import type { MemberOptions } from './member/options.ts';
+} from './member/backup/directory-backup.ts';
+import { exportFrom } from './member/backup/group-export.ts';
 import {
   type RestoredMember,
   type RestoreMemberOptions,
   restoreMemberOn,
   restoreMemberOptionNames,
-} from './member/restored-directory.ts';
+} from './member/backup/restored-directory.ts';
+import { checkMemberOptions } from './member/check-options.ts';
+import { type LostMajorityReport, recoverLostMajorityOn } from './member/cluster/lost-majority.ts';
+import type { Member } from './member/member.ts';
+import { openMemberOn } from './member/open-member.ts';
+import type { MemberOptions } from './member/options.ts';
 import {
   TestCluster,
   type TestClusterOptions,
   testClusterOptionNames,
 } from './member/test-cluster.ts';
-import { readWhole, writeWhole } from './platform/backup-file.ts';
-import { NodeCrypto } from './platform/node-crypto.ts';
+import { NodeCrypto } from './platform/crypto/node-crypto.ts';
+import { readWhole, writeWhole } from './platform/files/backup-file.ts';
+import { makeDirectoryWhole } from './platform/files/snapshot-file.ts';
+import { temporaryDirectory } from './platform/files/temporary-directory.ts';
 import { nodePorts } from './platform/node-ports.ts';
-import { makeDirectoryWhole } from './platform/snapshot-file.ts';
-import { temporaryDirectory } from './platform/temporary-directory.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { Feature, Features } from './base/features.ts';
@@ -89,24 +89,19 @@ export type {
 } from './machine/shape.ts';
 export type { SchemaIssue, SchemaResult, StandardSchema } from './machine/standard-schema.ts';
 export type { TypedMachine, TypedMachineOptions } from './machine/typed-machine.ts';
-export type { BackupFile } from './member/backup-file.ts';
-export type { BackupGroupInfo, BackupInfo, BackupSource } from './member/backup-source.ts';
-export type { Backup, BackupOptions } from './member/backups.ts';
-export type { DirectoryBackupOptions } from './member/directory-backup.ts';
-export type { DeadMemberPolicy, Discovery } from './member/discovery.ts';
-export type { Group, LeaderHandler, Leading, ProposeOptions } from './member/group.ts';
-export type { GroupExport } from './member/group-export.ts';
-export type { Leadership } from './member/leadership.ts';
-export type { LostMajorityReport } from './member/lost-majority.ts';
-export type { Member } from './member/member.ts';
-export type { GroupInfo } from './member/member-groups.ts';
-export type { MemberInfo } from './member/member-info.ts';
-export type { MemberOptions, MemberSettings, PeerOption } from './member/options.ts';
-export type { RaftEvent, RaftEventOptions, RaftFact } from './member/raft-events.ts';
-export type { RequestOptions } from './member/requests.ts';
-export type { RestoredMember, RestoreMemberOptions } from './member/restored-directory.ts';
-export type { RestoreGroupOptions } from './member/restored-group.ts';
-export type { TestCluster, TestClusterOptions } from './member/test-cluster.ts';
+export type { BackupFile } from './member/backup/backup-file.ts';
+export type { BackupGroupInfo, BackupInfo, BackupSource } from './member/backup/backup-source.ts';
+export type { Backup, BackupOptions } from './member/backup/backups.ts';
+export type { DirectoryBackupOptions } from './member/backup/directory-backup.ts';
+export type { GroupExport } from './member/backup/group-export.ts';
+export type { RestoredMember, RestoreMemberOptions } from './member/backup/restored-directory.ts';
+export type { RestoreGroupOptions } from './member/backup/restored-group.ts';
+export type { DeadMemberPolicy, Discovery } from './member/cluster/discovery.ts';
+export type { LostMajorityReport } from './member/cluster/lost-majority.ts';
+export type { MemberInfo } from './member/cluster/member-info.ts';
+export type { Group, LeaderHandler, Leading, ProposeOptions } from './member/groups/group.ts';
+export type { Leadership } from './member/groups/leadership.ts';
+export type { GroupInfo } from './member/groups/member-groups.ts';
 export type {
   ActiveVersion,
   ChangesOptions,
@@ -114,7 +109,12 @@ export type {
   QueryOptions,
   TypedGroup,
   TypedLeading,
-} from './member/typed-group.ts';
+} from './member/groups/typed-group.ts';
+export type { Member } from './member/member.ts';
+export type { RaftEvent, RaftEventOptions, RaftFact } from './member/monitoring/raft-events.ts';
+export type { MemberOptions, MemberSettings, PeerOption } from './member/options.ts';
+export type { RequestOptions } from './member/requests.ts';
+export type { TestCluster, TestClusterOptions } from './member/test-cluster.ts';
 export type { Logger } from './ports/logger.ts';
 export type { Stream, StreamEvents } from './ports/streams.ts';
 

@@ -1,7 +1,7 @@
 /** `quorate/keyv`: Keyv on a store, so that all instances of a service have one cache. */
 import { checkOptions } from './base/known-options.ts';
-import { Perishables } from './fleet/perishables.ts';
-import type { Store } from './fleet/store.ts';
+import { Perishables } from './store/adapters/perishables.ts';
+import type { Store } from './store/store.ts';
 
 /** How a {@link KeyvStorage} is made. */
 export interface KeyvStorageOptions {

@@ -1,7 +1,7 @@
 /** `quorate/node-cron`: each time of a job is run by one instance of all. */
 import { checkOptions } from './base/known-options.ts';
-import { text } from './fleet/formats.ts';
-import type { Store } from './fleet/store.ts';
+import { text } from './store/keys/formats.ts';
+import type { Store } from './store/store.ts';
 
 /** How {@link runCoordinator} makes its coordinator. */
 export interface RunCoordinatorOptions {

@@ -4,33 +4,37 @@
  */
 import { QuorateError } from './base/errors.ts';
 import { checkOptions, type NamesOf } from './base/known-options.ts';
+import { addressText, type Endpoint, parseClientUrls, parseUrls } from './etcd/urls.ts';
 import {
   type RestoreReport,
   restoreSnapshotOn,
   type SnapshotStatus,
   snapshotStatus,
 } from './kv/restore-snapshot.ts';
-import { clientCertificate, peerCertificate } from './platform/automatic-tls.ts';
-import { readConsolePage } from './platform/console-page.ts';
-import { holdsMember, isEtcdDirectory } from './platform/data-directory.ts';
-import { NodeBcrypt } from './platform/node-bcrypt.ts';
+import { NodeBcrypt } from './platform/crypto/node-bcrypt.ts';
+import { NodeCrypto } from './platform/crypto/node-crypto.ts';
+import { NodeSigning } from './platform/crypto/node-signing.ts';
+import { holdsMember, isEtcdDirectory } from './platform/files/data-directory.ts';
+import { NodeTextFiles } from './platform/files/node-text-files.ts';
+import {
+  makeDirectoryWhole,
+  SnapshotFile,
+  writeFileWhole,
+} from './platform/files/snapshot-file.ts';
+import { readConsolePage } from './platform/http/console-page.ts';
+import { NodeHttp } from './platform/http/node-http.ts';
+import { zapLogger } from './platform/logging/zap-logger.ts';
 import { NodeCompression } from './platform/node-compression.ts';
-import { NodeCrypto } from './platform/node-crypto.ts';
-import { NodeHttp } from './platform/node-http.ts';
 import { nodePorts } from './platform/node-ports.ts';
-import { NodeSigning } from './platform/node-signing.ts';
-import { NodeTextFiles } from './platform/node-text-files.ts';
-import { processFigures } from './platform/process-facts.ts';
-import { notifyServiceManager } from './platform/service-manager.ts';
-import { makeDirectoryWhole, SnapshotFile, writeFileWhole } from './platform/snapshot-file.ts';
-import { zapLogger } from './platform/zap-logger.ts';
+import { processFigures } from './platform/process/process-facts.ts';
+import { notifyServiceManager } from './platform/process/service-manager.ts';
+import { clientCertificate, peerCertificate } from './platform/tls/automatic-tls.ts';
 import type { Logger } from './ports/logger.ts';
+import { settled } from './ports/settled.ts';
 import { openServerOn, type Server, type ServerPorts } from './server/open-server.ts';
 import { type SavedSnapshot, streamSnapshotFrom } from './server/save-snapshot.ts';
 import { checkSettings, doubtfulSettings } from './server/settings/check-settings.ts';
 import { readSettings, type ServerSettings } from './server/settings/settings.ts';
-import { addressText, type Endpoint, parseClientUrls, parseUrls } from './server/settings/urls.ts';
-import { settled } from './server/tls.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { Kv } from './kv/api.ts';

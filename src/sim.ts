@@ -5,10 +5,10 @@
 import { crc32c } from './base/crc32c.ts';
 import type { Machine } from './engine/group/machine.ts';
 import { type AnyDefinition, MachineDefinition } from './machine/definition.ts';
-import type { Group } from './member/group.ts';
-import type { TypedGroup } from './member/typed-group.ts';
-import { readConsolePage } from './platform/console-page.ts';
-import { ownCommand } from './platform/own-command.ts';
+import type { Group } from './member/groups/group.ts';
+import type { TypedGroup } from './member/groups/typed-group.ts';
+import { readConsolePage } from './platform/http/console-page.ts';
+import { ownCommand } from './platform/process/own-command.ts';
 import {
   coreCount,
   keepText,
@@ -16,7 +16,7 @@ import {
   runSelf,
   tellParent,
   writeText,
-} from './platform/simulation-host.ts';
+} from './platform/process/simulation-host.ts';
 import type { FailureReport } from './sim/run/trial.ts';
 import {
   checkSimulation,

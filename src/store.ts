@@ -5,41 +5,50 @@
 
 import { checkOptions, type NamesOf } from './base/known-options.ts';
 import type { Client } from './client/client.ts';
-import {
-  type ConnectMembersOptions,
-  type ConnectStoreOptions,
-  connectMembersOn,
-  connectStoreOn,
-} from './fleet/connect.ts';
-import type { Held } from './fleet/lock.ts';
-import { MemoryStore, type MemoryStoreOptions } from './fleet/memory.ts';
-import { type OpenStoreOptions, openStoreOn, openStoreOptionNames } from './fleet/open.ts';
+import { checkMemberOptions } from './member/check-options.ts';
 import {
   type OperatedServers,
   type Operator,
   operateMembers,
   operateServers,
-} from './fleet/operator.ts';
-import { type Store, type StoreOptions, storeOptionNames } from './fleet/store.ts';
-import { checkMemberOptions } from './member/check-options.ts';
-import { runCommand } from './platform/child-command.ts';
-import { jsonLogger } from './platform/json-logger.ts';
+} from './operator/operator.ts';
+import { nodeRandom } from './platform/crypto/node-random.ts';
+import { NodeHttp } from './platform/http/node-http.ts';
+import { jsonLogger } from './platform/logging/json-logger.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import { NodeCompression } from './platform/node-compression.ts';
-import { NodeHttp } from './platform/node-http.ts';
 import { nodePorts } from './platform/node-ports.ts';
-import { nodeRandom } from './platform/node-random.ts';
-import { hostName } from './platform/process-facts.ts';
+import { runCommand } from './platform/process/child-command.ts';
+import { hostName } from './platform/process/process-facts.ts';
 import type { Logger } from './ports/logger.ts';
+import {
+  type ConnectMembersOptions,
+  type ConnectStoreOptions,
+  connectMembersOn,
+  connectStoreOn,
+} from './store/connect.ts';
+import type { Held } from './store/locks/lock.ts';
+import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
+import { type OpenStoreOptions, openStoreOn, openStoreOptionNames } from './store/open.ts';
+import { type Store, type StoreOptions, storeOptionNames } from './store/store.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
-export type { CallOptions } from './fleet/asking.ts';
-export type { ConnectMembersOptions, ConnectStoreOptions } from './fleet/connect.ts';
-export type { Counter } from './fleet/counter.ts';
-export { bytes, type Format, type FormatLike, type Json, json, text } from './fleet/formats.ts';
-export type { StoreMember } from './fleet/home.ts';
-export type { Job, RunRecord } from './fleet/jobs.ts';
-export type { Key } from './fleet/keys.ts';
+export type { StandardSchema } from './machine/standard-schema.ts';
+export type { OperatedMember, Operation } from './operator/operation.ts';
+export type { OperatedServers, Operator } from './operator/operator.ts';
+export type { StoreMember } from './store/backends/home.ts';
+export type { ConnectMembersOptions, ConnectStoreOptions } from './store/connect.ts';
+export type { Counter } from './store/counters/counter.ts';
+export type { LimitAnswer, LimitOptions } from './store/counters/limit.ts';
+export type { Key } from './store/key-layout.ts';
+export {
+  bytes,
+  type Format,
+  type FormatLike,
+  type Json,
+  json,
+  text,
+} from './store/keys/formats.ts';
 export type {
   Change,
   CompareAndSet,
@@ -48,14 +57,14 @@ export type {
   Keyspace,
   PutOptions,
   WatchOptions,
-} from './fleet/keyspace.ts';
-export type { LimitAnswer, LimitOptions } from './fleet/limit.ts';
-export type { Held, LockOptions } from './fleet/lock.ts';
-export type { MemoryStore, MemoryStoreOptions } from './fleet/memory.ts';
-export type { OnceOptions, Run } from './fleet/once.ts';
-export type { OpenStoreOptions } from './fleet/open.ts';
-export type { OperatedMember, Operation } from './fleet/operation.ts';
-export type { OperatedServers, Operator } from './fleet/operator.ts';
+} from './store/keys/keyspace.ts';
+export type { KeyRange } from './store/keys/ranges.ts';
+export type { Setting, SettingOptions } from './store/keys/setting.ts';
+export type { Transaction, Writes } from './store/keys/transaction.ts';
+export type { Held, LockOptions } from './store/locks/lock.ts';
+export type { OnceOptions, Run } from './store/locks/once.ts';
+export type { MemoryStore, MemoryStoreOptions } from './store/memory.ts';
+export type { OpenStoreOptions } from './store/open.ts';
 export type {
   FailedItem,
   ItemRun,
@@ -63,18 +72,16 @@ export type {
   Queue,
   QueueOptions,
   QueueWorkOptions,
-} from './fleet/queue.ts';
-export type { KeyRange } from './fleet/ranges.ts';
+} from './store/queues/queue.ts';
+export type { CallOptions } from './store/runtime/asking.ts';
+export type { Fence, WriteOptions } from './store/runtime/writer.ts';
+export type { Job, RunRecord } from './store/schedules/jobs.ts';
 export type {
   Schedule,
   ScheduledRun,
   ScheduleOptions,
-} from './fleet/schedule.ts';
-export type { Setting, SettingOptions } from './fleet/setting.ts';
-export type { Store, StoreOptions } from './fleet/store.ts';
-export type { Transaction, Writes } from './fleet/transaction.ts';
-export type { Fence, WriteOptions } from './fleet/writer.ts';
-export type { StandardSchema } from './machine/standard-schema.ts';
+} from './store/schedules/schedule.ts';
+export type { Store, StoreOptions } from './store/store.ts';
 
 /**
  * Opens a store whose home is this process: it becomes a member of the cluster that keeps it, on its

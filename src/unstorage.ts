@@ -1,9 +1,9 @@
 /** `quorate/unstorage`: a driver for unstorage, and so for Nitro and Nuxt, on a store. */
 import { QuorateError } from './base/errors.ts';
 import { checkOptions } from './base/known-options.ts';
-import { bytes } from './fleet/formats.ts';
-import type { Keyspace, PutOptions } from './fleet/keyspace.ts';
-import type { Store } from './fleet/store.ts';
+import { bytes } from './store/keys/formats.ts';
+import type { Keyspace, PutOptions } from './store/keys/keyspace.ts';
+import type { Store } from './store/store.ts';
 
 /** How {@link storageDriver} makes its driver. */
 export interface StorageDriverOptions {

@@ -1,5 +1,5 @@
 /** The requests that are measured: keys of 8 bytes, values of 256. */
-import * as pb from '../../src/server/proto/gen/etcdserverpb/rpc_pb.ts';
+import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { body } from './unary.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

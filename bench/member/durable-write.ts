@@ -1,6 +1,6 @@
 /** The median of one durable write of a command's size into a preallocated file, the floor of all. */
 import { QuorateError } from '../../src/base/errors.ts';
-import { NodeDisk } from '../../src/platform/node-disk.ts';
+import { NodeDisk } from '../../src/platform/files/node-disk.ts';
 import type { DiskFile } from '../../src/ports/disk.ts';
 
 const WRITES = 500;

@@ -18,12 +18,12 @@ import { join, relative, sep } from 'node:path';
 import { buildPages } from './page.mjs';
 
 /** Folders with what tsconfig.build.json compiles, and files that change how it does so. */
-const sourceFolders = ['src', 'bench', 'systems', 'test', 'console'];
+const sourceFolders = ['src', 'bench', 'systems', 'test', 'web'];
 /** The pages' folders, and what each is made of beside `package-lock.json`. */
 const pages = [
-  { folder: 'console', sources: ['console', join('src', 'console')] },
+  { folder: 'web', sources: ['web', join('src', 'console')] },
   // Whole members run in it.
-  { folder: join('console', 'lab'), sources: ['console', 'src'] },
+  { folder: join('web', 'lab'), sources: ['web', 'src'] },
 ];
 const bundlers = ['bundle.mjs', 'licences.mjs'].map((name) => join('scripts', 'set-up', name));
 const settingsFiles = [

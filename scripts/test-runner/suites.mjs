@@ -146,7 +146,7 @@ async function runTypeCheck() {
   const tsc = join('node_modules', 'typescript', 'bin', 'tsc');
   const all = await runCheck('types', [tsc, '-p', 'tsconfig.json'], 'every file has sound types');
   // The page runs in a browser, which has other globals.
-  const page = [tsc, '--noEmit', '-p', join('console', 'tsconfig.json')];
+  const page = [tsc, '--noEmit', '-p', join('web', 'tsconfig.json')];
   return all.passed === 0 ? all : runCheck('types', page, 'every file has sound types');
 }
 

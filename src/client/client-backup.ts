@@ -1,6 +1,6 @@
 /** A backup that a client fetches from a member, one call after the other. */
 import { encodeJson } from '../base/json-bytes.ts';
-import { type BackupAsked, type BackupCall, backupMore } from '../member/backup-calls.ts';
+import { type BackupAsked, type BackupCall, backupMore } from '../member/backup/backup-calls.ts';
 import type { RequestOptions } from '../member/requests.ts';
 import type { ClientRequests } from './requests.ts';
 

@@ -8,10 +8,10 @@ import { callsFor, encodeCommand, encodeQuery } from '../machine/call-wire.ts';
 import type { CommandCalls, QueryCalls } from '../machine/calls.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
 import { decodeOutcome as decodeTypedOutcome } from '../machine/outcome-wire.ts';
-import { type ProposeOptions, proposeOptionNames } from '../member/group.ts';
+import { type ProposeOptions, proposeOptionNames } from '../member/groups/group.ts';
+import { sessionOf } from '../member/groups/session-of.ts';
+import { type QueryOptions, queryOptionNames } from '../member/groups/typed-group.ts';
 import { type RequestOptions, requestOptionNames } from '../member/requests.ts';
-import { sessionOf } from '../member/session-of.ts';
-import { type QueryOptions, queryOptionNames } from '../member/typed-group.ts';
 import type { ClientRequests, Request } from './requests.ts';
 import { ClientSession } from './session.ts';
 

@@ -14,7 +14,7 @@ import type { CallResult } from '../engine/peers/calls.ts';
 import type { LinkId } from '../engine/peers/link.ts';
 import type { PeerEvent } from '../engine/peers/peer-event.ts';
 import { type PeerHandler, Peers, peerDefaults } from '../engine/peers/peers.ts';
-import { LinkDriver, type LinkTls } from '../member/link-driver.ts';
+import { LinkDriver, type LinkTls } from '../member/drivers/link-driver.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Crypto } from '../ports/crypto.ts';

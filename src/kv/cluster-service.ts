@@ -5,9 +5,9 @@
  */
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
+import type { MemberInfo } from '../member/cluster/member-info.ts';
+import { untilMembership } from '../member/cluster/until-membership.ts';
 import type { Member } from '../member/member.ts';
-import type { MemberInfo } from '../member/member-info.ts';
-import { untilMembership } from '../member/until-membership.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';

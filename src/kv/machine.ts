@@ -17,8 +17,8 @@ import type { KvCommand } from '../mvcc/command.ts';
 import { isDeletion, Model, type ModelOptions } from '../mvcc/model.ts';
 import type { KeyEvents, TxnOperation } from '../mvcc/request.ts';
 import type { Done } from '../ports/callbacks.ts';
-import type { LayeredStore } from '../store/layered-store.ts';
-import { StateRestore, streamState } from '../store/state-stream.ts';
+import type { LayeredStore } from '../storage/layered-store.ts';
+import { StateRestore, streamState } from '../storage/state-stream.ts';
 import { ClusterTable } from './cluster-table.ts';
 import {
   type Command,

@@ -7,10 +7,10 @@ import type { Bcrypt } from '../ports/bcrypt.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
-import type { Store } from '../ports/store.ts';
-import { LayeredStore } from '../store/layered-store.ts';
-import { MemoryStore } from '../store/memory-store.ts';
-import { openOrRenew } from '../store/open-or-renew.ts';
+import type { OrderedStore } from '../ports/store.ts';
+import { LayeredStore } from '../storage/layered-store.ts';
+import { MemoryOrderedStore } from '../storage/memory-ordered-store.ts';
+import { openOrRenew } from '../storage/open-or-renew.ts';
 import type { Kv } from './api.ts';
 import { AuthService, type TokenOptions } from './auth-service.ts';
 import { ClusterService } from './cluster-service.ts';
@@ -200,9 +200,9 @@ async function openStore({
   member,
   logger,
   groupName = 'kv',
-}: Pick<KvOptions, 'store' | 'ports' | 'member' | 'logger' | 'groupName'>): Promise<Store> {
+}: Pick<KvOptions, 'store' | 'ports' | 'member' | 'logger' | 'groupName'>): Promise<OrderedStore> {
   if (store === 'memory') {
-    return new MemoryStore((callback) => void ports.clock.after(0, callback));
+    return new MemoryOrderedStore((callback) => void ports.clock.after(0, callback));
   }
   const isAlone = (): boolean => member.members().length < 2;
   return openOrRenew(ports.stores, `store/${groupName}`, { isAlone, logger });

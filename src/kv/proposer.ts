@@ -3,8 +3,8 @@
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
-import type { Group } from '../member/group.ts';
-import type { Leadership } from '../member/leadership.ts';
+import type { Group } from '../member/groups/group.ts';
+import type { Leadership } from '../member/groups/leadership.ts';
 import { takesRoom } from '../mvcc/check-request.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { CallOptions } from './api.ts';

@@ -8,11 +8,11 @@ import { crc32c } from '../base/crc32c.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Founder } from '../engine/cluster/founding.ts';
 import { restoredCluster } from '../engine/cluster/restored-cluster.ts';
-import { foundRestoredMember } from '../member/restored-member.ts';
+import { foundRestoredMember } from '../member/backup/restored-member.ts';
 import { type Crypto, sha256Bytes } from '../ports/crypto.ts';
 import type { Ports } from '../ports/ports.ts';
-import type { Store } from '../ports/store.ts';
-import { LayeredStore } from '../store/layered-store.ts';
+import type { OrderedStore } from '../ports/store.ts';
+import { LayeredStore } from '../storage/layered-store.ts';
 import { BboltReader, type ByteSource } from './bbolt/bbolt-reader.ts';
 import {
   type ImportOptions,
@@ -152,7 +152,7 @@ function checked(
   return { database: { sizeBytes, read: (at, bytes) => source.read(at, bytes) }, hash };
 }
 
-function openStore({ stores }: Pick<Ports, 'stores'>): Promise<Store> {
+function openStore({ stores }: Pick<Ports, 'stores'>): Promise<OrderedStore> {
   return new Promise((resolve, reject) => {
     stores.open(`store/${GROUP_NAME}`, (answer) => {
       if (answer instanceof QuorateError) reject(answer);

@@ -6,7 +6,7 @@
 import type { QuorateError } from '../base/errors.ts';
 import { machine } from '../machine/definition.ts';
 import { map } from '../machine/parts.ts';
-import type { TypedGroup } from '../member/typed-group.ts';
+import type { TypedGroup } from '../member/groups/typed-group.ts';
 import type { Recorded, Recording, SaidFact } from '../recording/recording.ts';
 import { Recorder } from '../sim/record/recorder.ts';
 import { typedCommand, typedState } from '../sim/report/typed-words.ts';

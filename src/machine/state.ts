@@ -5,7 +5,7 @@
  */
 import { QuorateError } from '../base/errors.ts';
 import type { StoreRange } from '../ports/store.ts';
-import type { LayeredStore } from '../store/layered-store.ts';
+import type { LayeredStore } from '../storage/layered-store.ts';
 import type { Change, Journal } from './journal.ts';
 import { MemoryTable } from './memory-table.ts';
 import { Part } from './parts.ts';

@@ -6,7 +6,7 @@
 import type { Kept, KeptMark } from '../engine/group/machine.ts';
 import type { Done } from '../ports/callbacks.ts';
 import type { StoreRange } from '../ports/store.ts';
-import type { LayeredStore } from '../store/layered-store.ts';
+import type { LayeredStore } from '../storage/layered-store.ts';
 import type { SnapshotHead } from './machine-snapshot.ts';
 import type { TableFacts } from './stored-table.ts';
 import { ValueReader } from './value-reader.ts';

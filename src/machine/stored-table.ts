@@ -11,7 +11,7 @@ import {
   type StoreView,
   storeKeyBytesMax,
 } from '../ports/store.ts';
-import type { LayeredStore } from '../store/layered-store.ts';
+import type { LayeredStore } from '../storage/layered-store.ts';
 import { everything, type Journal, type Recorder } from './journal.ts';
 import { type Key, thawKey } from './key.ts';
 import { keyBytes, keyFromBytes } from './key-bytes.ts';

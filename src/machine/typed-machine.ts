@@ -17,8 +17,8 @@ import type {
   MachineRestore,
   Outcome,
 } from '../engine/group/machine.ts';
-import type { Store } from '../ports/store.ts';
-import { LayeredStore } from '../store/layered-store.ts';
+import type { OrderedStore } from '../ports/store.ts';
+import { LayeredStore } from '../storage/layered-store.ts';
 import { isThenable, ownValue, refusalFrom } from './answer.ts';
 import { encodeCommand, encodeQuery, unknown } from './call-wire.ts';
 import { ChangeHistory } from './change-history.ts';
@@ -49,7 +49,7 @@ export interface TypedMachineOptions {
   /** The group's name: the same on all replicas, so that they draw the same random numbers. */
   readonly name?: string;
   /** Where the state lives, for a definition that is `onDisk`: an open store, for it alone. */
-  readonly store?: Store;
+  readonly store?: OrderedStore;
 }
 
 type TypedCommand = TypedEntry & { readonly type: 'command' };

@@ -21,20 +21,28 @@ import type { Logger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
 import type { Address, Credentials } from '../ports/streams.ts';
 import { type MemberId, NOBODY } from '../raft/entry.ts';
-import { awaitedMembers } from './awaited-members.ts';
-import { BackupCalls } from './backup-calls.ts';
-import type { BackupSource } from './backup-source.ts';
-import { type Backup, type BackupOptions, Backups, backupOptionNames } from './backups.ts';
-import { DeadMemberWatch } from './discovery.ts';
-import { DiskDriver } from './disk-driver.ts';
-import { Driver, type MemberEffect, wholeMs } from './driver.ts';
-import { LeaderChanges, memberFigures } from './figures.ts';
-import type { Group } from './group.ts';
-import { Jobs } from './jobs.ts';
-import { resultOf } from './leader-calls.ts';
-import { Learners } from './learners.ts';
-import type { LinkDriver } from './link-driver.ts';
-import { backupOf } from './member-backup.ts';
+import { BackupCalls } from './backup/backup-calls.ts';
+import type { BackupSource } from './backup/backup-source.ts';
+import { type Backup, type BackupOptions, Backups, backupOptionNames } from './backup/backups.ts';
+import { backupOf } from './backup/member-backup.ts';
+import {
+  placeGroup,
+  type RestoreGroupOptions,
+  type RestoreHost,
+  restoreGroupOptionNames,
+} from './backup/restored-group.ts';
+import { awaitedMembers } from './cluster/awaited-members.ts';
+import { DeadMemberWatch } from './cluster/discovery.ts';
+import { resultOf } from './cluster/leader-calls.ts';
+import { Learners } from './cluster/learners.ts';
+import { type MemberInfo, memberInfos } from './cluster/member-info.ts';
+import { type OperatorAnswer, OperatorCalls } from './cluster/operator-calls.ts';
+import { untilMembership } from './cluster/until-membership.ts';
+import { DiskDriver } from './drivers/disk-driver.ts';
+import { Driver, type MemberEffect, wholeMs } from './drivers/driver.ts';
+import type { LinkDriver } from './drivers/link-driver.ts';
+import type { Group } from './groups/group.ts';
+import { Jobs } from './groups/jobs.ts';
 import {
   checkGroupName,
   checkMachine,
@@ -42,23 +50,15 @@ import {
   type GroupInfo,
   groupInfos,
   MemberGroups,
-} from './member-groups.ts';
-import { type MemberInfo, memberInfos } from './member-info.ts';
-import { memberRegistry } from './metrics.ts';
-import { type OperatorAnswer, OperatorCalls } from './operator-calls.ts';
+} from './groups/member-groups.ts';
+import type { TypedGroup, TypedGroupHost } from './groups/typed-group.ts';
+import { LeaderChanges, memberFigures } from './monitoring/figures.ts';
+import { memberRegistry } from './monitoring/metrics.ts';
+import { type RaftEvent, type RaftEventOptions, RaftEvents } from './monitoring/raft-events.ts';
 import type { MemberOptions } from './options.ts';
-import { type RaftEvent, type RaftEventOptions, RaftEvents } from './raft-events.ts';
 import { RequestWatch, slowRequestDefaults } from './request-watch.ts';
 import { type RequestOptions, Requests, requestOptionNames } from './requests.ts';
-import {
-  placeGroup,
-  type RestoreGroupOptions,
-  type RestoreHost,
-  restoreGroupOptionNames,
-} from './restored-group.ts';
 import { startupOptions, type Tuning } from './startup-options.ts';
-import type { TypedGroup, TypedGroupHost } from './typed-group.ts';
-import { untilMembership } from './until-membership.ts';
 
 const DEFAULT_TIMEOUT_MS = 5000;
 const GRACE_MS = 5000;

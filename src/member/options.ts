@@ -4,8 +4,8 @@ import type { LogOptions } from '../engine/log/settings.ts';
 import type { EngineSettings } from '../engine/settings.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Stream } from '../ports/streams.ts';
-import type { DeadMemberPolicy, Discovery } from './discovery.ts';
-import type { LinkTls } from './link-driver.ts';
+import type { DeadMemberPolicy, Discovery } from './cluster/discovery.ts';
+import type { LinkTls } from './drivers/link-driver.ts';
 
 /** A member of a new cluster, as all its first members are told alike. */
 export interface PeerOption {

@@ -6,10 +6,10 @@ import type { NamesOf } from '../base/known-options.ts';
 import type { Machine } from '../engine/group/machine.ts';
 import { addressText } from '../engine/peers/address.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
-import type { Group } from './group.ts';
+import type { Group } from './groups/group.ts';
+import type { TypedGroup } from './groups/typed-group.ts';
 import type { Member } from './member.ts';
 import type { MemberOptions, MemberSettings } from './options.ts';
-import type { TypedGroup } from './typed-group.ts';
 
 /** What a test wants of its cluster. */
 export interface TestClusterOptions {

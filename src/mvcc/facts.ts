@@ -5,7 +5,7 @@
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
-import type { LayeredStore } from '../store/layered-store.ts';
+import type { LayeredStore } from '../storage/layered-store.ts';
 import { factsPrefix } from './layout.ts';
 
 export type AlarmType = 'no-space' | 'corrupt';

@@ -12,7 +12,7 @@ import { assert } from '../base/assert.ts';
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { compareBytes } from '../base/compare-bytes.ts';
 import type { StoreView } from '../ports/store.ts';
-import type { StoreEditor } from '../store/staged-layer.ts';
+import type { StoreEditor } from '../storage/staged-layer.ts';
 import { sliceBytes, walkIndex } from './key-index.ts';
 import { countPrefix, prefixed } from './layout.ts';
 import { isLive } from './record.ts';

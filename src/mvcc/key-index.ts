@@ -14,7 +14,7 @@ import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { compareBytes, equalBytes, prefixEnd } from '../base/compare-bytes.ts';
 import { joinBytes } from '../base/join-bytes.ts';
 import type { StoreView } from '../ports/store.ts';
-import type { StoreEditor } from '../store/staged-layer.ts';
+import type { StoreEditor } from '../storage/staged-layer.ts';
 import { indexPrefix, longIndexPrefix } from './layout.ts';
 import { decodeEntry, encodeEntry, type IndexEntry } from './record.ts';
 

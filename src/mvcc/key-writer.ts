@@ -6,7 +6,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { crc32c } from '../base/crc32c.ts';
-import type { StoreEditor } from '../store/staged-layer.ts';
+import type { StoreEditor } from '../storage/staged-layer.ts';
 import type { WrittenFacts } from './facts.ts';
 import type { KeyCounts } from './key-counts.ts';
 import { findPlace, type KeyIndex } from './key-index.ts';

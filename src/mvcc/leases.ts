@@ -9,7 +9,7 @@ import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { compareBytes } from '../base/compare-bytes.ts';
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import type { StoreView } from '../ports/store.ts';
-import type { StoreEditor } from '../store/staged-layer.ts';
+import type { StoreEditor } from '../storage/staged-layer.ts';
 import { attachmentPrefix, indexPrefix, leaseBytes, leaseId, leasePrefix } from './layout.ts';
 import type { LeaseRevokeRequest } from './request.ts';
 

@@ -6,7 +6,7 @@
  * Nothing else may change the state meanwhile. If the process ends, nothing has happened.
  */
 import { QuorateError } from '../base/errors.ts';
-import { StagedLayer } from '../store/staged-layer.ts';
+import { StagedLayer } from '../storage/staged-layer.ts';
 import { RevisionEvents } from './history.ts';
 import { KeyCounts } from './key-counts.ts';
 import { KeyIndex } from './key-index.ts';

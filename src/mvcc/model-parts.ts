@@ -1,5 +1,5 @@
 /** What a model is made of, all of it in one store. */
-import type { LayeredStore } from '../store/layered-store.ts';
+import type { LayeredStore } from '../storage/layered-store.ts';
 import { Facts } from './facts.ts';
 import { KeyCounts } from './key-counts.ts';
 import { KeyIndex } from './key-index.ts';

@@ -14,7 +14,7 @@
  */
 import { QuorateError } from '../base/errors.ts';
 import type { StoreSize, StoreSnapshot } from '../ports/store.ts';
-import type { LayeredStore } from '../store/layered-store.ts';
+import type { LayeredStore } from '../storage/layered-store.ts';
 import { checkRequest, takesRoom, transactionOperationsMax } from './check-request.ts';
 import type { KvCommand, KvOutcome } from './command.ts';
 import { Compaction } from './compaction.ts';

@@ -6,7 +6,7 @@
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
-import type { LayeredStore } from '../store/layered-store.ts';
+import type { LayeredStore } from '../storage/layered-store.ts';
 import {
   type AuthRole,
   type AuthUser,

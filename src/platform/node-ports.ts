@@ -2,14 +2,14 @@
 import { QuorateError } from '../base/errors.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
-import { jsonLogger } from './json-logger.ts';
+import { NodeCrypto } from './crypto/node-crypto.ts';
+import { nodeRandom } from './crypto/node-random.ts';
+import { NodeDisk } from './files/node-disk.ts';
+import { NodeStores } from './files/node-stores.ts';
+import { jsonLogger } from './logging/json-logger.ts';
+import { NodePackets } from './net/node-packets.ts';
+import { NodeStreams } from './net/node-streams.ts';
 import { NodeClock } from './node-clock.ts';
-import { NodeCrypto } from './node-crypto.ts';
-import { NodeDisk } from './node-disk.ts';
-import { NodePackets } from './node-packets.ts';
-import { nodeRandom } from './node-random.ts';
-import { NodeStores } from './node-stores.ts';
-import { NodeStreams } from './node-streams.ts';
 
 /**
  * The real world.

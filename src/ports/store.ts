@@ -1,5 +1,5 @@
 /**
- * Store: an ordered map from bytes to bytes on disk, for state that outlives the process and may be
+ * OrderedStore: an ordered map from bytes to bytes on disk, for state that outlives the process and may be
  * larger than memory. Keys are compared byte by byte, a prefix before what it begins.
  *
  * Reads are synchronous and see one consistent state; a batch is atomic and synced as a whole, or
@@ -58,7 +58,7 @@ export interface StoreSize {
  * An open store: its reads see the last batch whose write has been answered, or a later one. A walk
  * over the store itself is used up, or ended, within the turn in which it began.
  */
-export interface Store extends StoreView {
+export interface OrderedStore extends StoreView {
   /** Applies a batch atomically and syncs it. Batches take effect in the order of their calls. */
   write(batch: readonly StoreWrite[], done: Done): void;
   /**
@@ -87,7 +87,7 @@ export interface Store extends StoreView {
 /** Where stores are: a name is a path relative to the member's directory, as in the Disk port. */
 export interface Stores {
   /** Opens the store in that directory, made if it is not there. */
-  open(path: string, answer: Answer<Store>): void;
+  open(path: string, answer: Answer<OrderedStore>): void;
   /** Removes a store that is not open, with all its files. */
   remove(path: string, done: Done): void;
   /** Moves a store that is not open to where none is. */

@@ -3,13 +3,14 @@
  * It is given exchanges by whatever listens, so that it can be put together otherwise: behind
  * several listeners, or beside other services in an application's own server.
  */
+
+import { statusOfError } from '../etcd/errors.ts';
 import { type EndedCall, GrpcServer, isGrpc } from '../grpc/server.ts';
 import { statusOf } from '../grpc/status.ts';
 import type { Kv } from '../kv/api.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Compression } from '../ports/compression.ts';
 import type { HttpExchange, HttpHeaders } from '../ports/http.ts';
-import { statusOfError } from './errors.ts';
 import { answerText, answerWhenWhole, type FrontRules, refusalOf } from './http/front.ts';
 import { answerByGateway, refusalText } from './http/gateway.ts';
 import { ServerMetrics } from './http/metrics.ts';

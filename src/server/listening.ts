@@ -1,11 +1,13 @@
 /** Where a server listens for clients: one listener for each of its addresses, all answered alike. */
+
+import type { Endpoint } from '../etcd/urls.ts';
+import { addressText } from '../etcd/urls.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Http, HttpExchange, HttpLimits, HttpListener } from '../ports/http.ts';
+import { settled } from '../ports/settled.ts';
 import type { Address, Credentials } from '../ports/streams.ts';
 import type { TlsFiles } from './settings/settings.ts';
-import type { Endpoint } from './settings/urls.ts';
-import { addressText } from './settings/urls.ts';
-import { namingFile, readCredentials, settled, type TlsReader, watchCredentials } from './tls.ts';
+import { namingFile, readCredentials, type TlsReader, watchCredentials } from './tls.ts';
 
 /** What listening needs. */
 export interface ListeningHost extends TlsReader {

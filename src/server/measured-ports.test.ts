@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { QuorateError } from '../base/errors.ts';
-import type { Store } from '../ports/store.ts';
+import type { OrderedStore } from '../ports/store.ts';
 import { measured } from './measured-ports.ts';
 
 test('the damage that a store finds while it runs is seen through the measured one', () => {
@@ -8,12 +8,14 @@ test('the damage that a store finds while it runs is seen through the measured o
   const ports = {
     clock: { monotonicMs: () => 0 },
     disk: {},
-    stores: { open: (_path: string, answer: (store: Store) => void) => answer(found as Store) },
+    stores: {
+      open: (_path: string, answer: (store: OrderedStore) => void) => answer(found as OrderedStore),
+    },
   };
   const watch = { logSynced: () => {}, storeCommitted: () => {} };
-  let store: Store | undefined;
+  let store: OrderedStore | undefined;
   measured(ports as unknown as Parameters<typeof measured>[0], watch).stores.open('s', (opened) => {
-    store = opened as Store;
+    store = opened as OrderedStore;
   });
   expect(store?.damage).toBeUndefined();
   found.damage = new QuorateError('store-damaged', 'a record is not what was written');

@@ -3,7 +3,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { Answer, Done } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Disk, DiskFile } from '../ports/disk.ts';
-import type { Store, Stores } from '../ports/store.ts';
+import type { OrderedStore, Stores } from '../ports/store.ts';
 
 /** Told of each write that is durable, or has failed. */
 export interface DiskWatch {
@@ -29,7 +29,7 @@ export function measured<Ports extends { clock: Clock; disk: Disk; stores: Store
       writeAndSync: (buffers, position, done) =>
         file.writeAndSync(buffers, position, timed(done, watch.logSynced)),
     });
-  const store = (opened: Store): Store => ({
+  const store = (opened: OrderedStore): OrderedStore => ({
     ...(opened.shrink === undefined ? {} : { shrink: (done) => opened.shrink!(done) }),
     ...(opened.writeLong === undefined
       ? {}

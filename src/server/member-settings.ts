@@ -1,11 +1,12 @@
 /** What the settings of a server mean for its member and for the key-value service on it. */
+
+import { addressText, type Endpoint, parseUrls } from '../etcd/urls.ts';
 import type { KvOptions } from '../kv/open-kv.ts';
 import type { Member } from '../member/member.ts';
 import type { MemberOptions, MemberSettings } from '../member/options.ts';
 import type { Ports } from '../ports/ports.ts';
 import type { TextFiles } from '../ports/text-files.ts';
 import type { ServerSettings } from './settings/settings.ts';
-import { addressText, type Endpoint, parseUrls } from './settings/urls.ts';
 import { readCredentials } from './tls.ts';
 
 /** How long a member waits at the start for a majority to be there. */

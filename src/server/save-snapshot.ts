@@ -5,17 +5,17 @@
 import { create } from '@bufbuild/protobuf';
 import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
+import { methodOf } from '../etcd/methods.ts';
+import * as pb from '../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
+import { type Endpoint, parseClientUrls } from '../etcd/urls.ts';
 import { type ClientStream, GrpcClient } from '../grpc/client.ts';
 import { rpcError, type Status, statusCodes } from '../grpc/status.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Compression } from '../ports/compression.ts';
 import { type Crypto, sha256Bytes } from '../ports/crypto.ts';
 import type { Http, HttpConnection } from '../ports/http.ts';
+import { settled } from '../ports/settled.ts';
 import type { Credentials } from '../ports/streams.ts';
-import * as pb from './proto/gen/etcdserverpb/rpc_pb.ts';
-import { methodOf } from './services/registry.ts';
-import { type Endpoint, parseClientUrls } from './settings/urls.ts';
-import { settled } from './tls.ts';
 
 /** Whom to ask, and as whom. */
 export interface SnapshotSource {

@@ -1,8 +1,9 @@
 /** Certificates of a server: read from files, and read again whenever the files change. */
 import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
-import type { Answer, Cancel } from '../ports/callbacks.ts';
+import type { Cancel } from '../ports/callbacks.ts';
 import type { Logger } from '../ports/logger.ts';
+import { settled } from '../ports/settled.ts';
 import type { Credentials, CredentialsPart } from '../ports/streams.ts';
 import type { TextFiles } from '../ports/text-files.ts';
 import type { TlsFiles } from './settings/settings.ts';
@@ -109,12 +110,5 @@ export function watchCredentials(
       },
       (err) => reader.logger.warn({ err, paths: given }, 'new certificates cannot be read'),
     );
-  });
-}
-
-/** A promise for an answer of a port's. */
-export function settled<T>(ask: (answer: Answer<T>) => void): Promise<T> {
-  return new Promise((resolve, reject) => {
-    ask((answer) => (answer instanceof QuorateError ? reject(answer) : resolve(answer)));
   });
 }

@@ -1,11 +1,11 @@
 /** `--auth-token`: simple tokens, or JWTs by keys in files, in etcd's notation. */
 import { durationMs } from '../base/duration.ts';
+import { invalid } from '../etcd/invalid.ts';
 import type { TokenOptions } from '../kv/auth-service.ts';
+import { settled } from '../ports/settled.ts';
 import type { Signing } from '../ports/signing.ts';
 import type { TextFiles } from '../ports/text-files.ts';
-import { invalid } from './settings/invalid.ts';
 import type { ServerSettings } from './settings/settings.ts';
-import { settled } from './tls.ts';
 
 /** Etcd's default for JWTs. */
 const jwtTtlMs = 300_000;

@@ -10,7 +10,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { Answer, Done } from '../ports/callbacks.ts';
 import { pathParts } from '../ports/disk-path.ts';
 import {
-  type Store,
+  type OrderedStore,
   type StorePair,
   type StoreRange,
   type StoreSize,
@@ -19,7 +19,7 @@ import {
   type StoreWrite,
   storeKeyBytesMax,
 } from '../ports/store.ts';
-import { SortedTable, type SortedView } from '../store/sorted-table.ts';
+import { SortedTable, type SortedView } from '../storage/sorted-table.ts';
 import type { SimProcess } from './sim-process.ts';
 import type { SimVolume } from './sim-volume.ts';
 
@@ -36,7 +36,7 @@ export class SimStores implements Stores {
     this.#process = process;
   }
 
-  open(path: string, answer: Answer<Store>): void {
+  open(path: string, answer: Answer<OrderedStore>): void {
     if (!this.#process.calls()) return;
     const parts = pathParts(path);
     this.#process.plan(this.#volume.latencyMs('names'), `store: open ${path}`, () => {
@@ -66,7 +66,7 @@ export class SimStores implements Stores {
 /** What is to become of a store: the changes, or everything gone. */
 type Change = readonly StoreWrite[] | 'clear';
 
-class SimStore implements Store {
+class SimStore implements OrderedStore {
   readonly #path: string;
   readonly #content: StoreContent;
   readonly #volume: SimVolume;

@@ -8,7 +8,7 @@
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Random } from '../ports/random.ts';
-import { SortedTable } from '../store/sorted-table.ts';
+import { SortedTable } from '../storage/sorted-table.ts';
 import {
   type DiskFaults,
   type DiskOperation,

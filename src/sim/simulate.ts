@@ -7,8 +7,8 @@ import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts
 import type { Machine } from '../engine/group/machine.ts';
 import type { InputOf, OutputOf } from '../machine/calls.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
-import type { Group } from '../member/group.ts';
-import type { TypedGroup } from '../member/typed-group.ts';
+import type { Group } from '../member/groups/group.ts';
+import type { TypedGroup } from '../member/groups/typed-group.ts';
 import type { Random } from '../ports/random.ts';
 import type { MachineWords } from './report/last-commands.ts';
 import { typedCommand, typedState } from './report/typed-words.ts';

@@ -1,4 +1,4 @@
 /** Real cryptography, for tests of what is pure. */
-import { NodeCrypto } from '../../src/platform/node-crypto.ts';
+import { NodeCrypto } from '../../src/platform/crypto/node-crypto.ts';
 
 export const crypto = new NodeCrypto();

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { type ConnectOptions, connect, readAccess } from '../../src/client.ts';
 import { type Logger, openMember, type TestCluster, testCluster } from '../../src/index.ts';
-import { temporaryDirectory } from '../../src/platform/temporary-directory.ts';
+import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { counters } from '../machine/named-counters.ts';
 
 const pem = (name: string): string =>

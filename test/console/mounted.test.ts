@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { MachinePart, MachineState, Session } from '../../src/console/protocol.ts';
 import { consoleListener, type Rights } from '../../src/console.ts';
 import { machine, map, type TestCluster, testCluster } from '../../src/index.ts';
-import { temporaryDirectory } from '../../src/platform/temporary-directory.ts';
+import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { memoryStore, openStore, type Store } from '../../src/store.ts';
 
 let directory: Awaited<ReturnType<typeof temporaryDirectory>>;

@@ -8,7 +8,7 @@ import { SeededRandom } from '../../src/base/seeded-random.ts';
 import { DiskRequests } from '../../src/engine/log/disk-requests.ts';
 import type { MemberLog } from '../../src/engine/log/member-log.ts';
 import { foundLog, type OpenedLog, openLog } from '../../src/engine/log/opening.ts';
-import { DiskDriver } from '../../src/member/disk-driver.ts';
+import { DiskDriver } from '../../src/member/drivers/disk-driver.ts';
 import type { Disk } from '../../src/ports/disk.ts';
 import { type DiskFaults, healthyDisk } from '../../src/sim/disk-faults.ts';
 import type { SimNode } from '../../src/sim/sim-node.ts';

@@ -8,9 +8,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { create, type DescMessage, type DescMethod } from '@bufbuild/protobuf';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { methodOf } from '../../src/etcd/methods.ts';
+import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Status } from '../../src/grpc/status.ts';
-import * as pb from '../../src/server/proto/gen/etcdserverpb/rpc_pb.ts';
-import { methodOf } from '../../src/server/services/registry.ts';
 import { Peer } from './differential/compare.ts';
 import { type OwnServer, startServer } from './own-server.ts';
 

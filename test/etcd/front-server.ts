@@ -1,10 +1,11 @@
 /** A front of a server with a small key-value service behind it, on a free port. */
+
+import { NodeHttp } from '../../src/platform/http/node-http.ts';
 import { NodeClock } from '../../src/platform/node-clock.ts';
 import { NodeCompression } from '../../src/platform/node-compression.ts';
-import { NodeHttp } from '../../src/platform/node-http.ts';
 import type { HttpLimits, HttpListener } from '../../src/ports/http.ts';
+import { settled } from '../../src/ports/settled.ts';
 import { EtcdFront, type EtcdFrontOptions } from '../../src/server/etcd-front.ts';
-import { settled } from '../../src/server/tls.ts';
 import { SmallKv } from './small-kv.ts';
 
 export interface FrontServer {

@@ -1,11 +1,11 @@
-/** The committed code of src/server/proto/gen is what the generator makes of the .proto files. */
+/** The committed code of src/etcd/proto/gen is what the generator makes of the .proto files. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { generate } from '../../scripts/generate.mjs';
 
-const committed = join(import.meta.dirname, '../../src/server/proto/gen');
+const committed = join(import.meta.dirname, '../../src/etcd/proto/gen');
 const folder = mkdtempSync(join(tmpdir(), 'quorate-generated-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 

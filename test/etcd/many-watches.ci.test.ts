@@ -6,9 +6,9 @@
 import { readFileSync } from 'node:fs';
 import { create } from '@bufbuild/protobuf';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { methodOf } from '../../src/etcd/methods.ts';
+import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { ClientStream } from '../../src/grpc/client.ts';
-import * as pb from '../../src/server/proto/gen/etcdserverpb/rpc_pb.ts';
-import { methodOf } from '../../src/server/services/registry.ts';
 import { until } from '../processes/waiting.ts';
 import { Peer } from './differential/compare.ts';
 import { QuorateCluster } from './quorate-process.ts';

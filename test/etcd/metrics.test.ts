@@ -2,8 +2,8 @@
 
 import { create } from '@bufbuild/protobuf';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import * as pb from '../../src/server/proto/gen/etcdserverpb/rpc_pb.ts';
-import { methodOf } from '../../src/server/services/registry.ts';
+import { methodOf } from '../../src/etcd/methods.ts';
+import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { deleteRequest, type Kv, putRequest, txnRequest } from '../../src/server.ts';
 import { until } from '../processes/waiting.ts';
 import { Peer } from './differential/compare.ts';

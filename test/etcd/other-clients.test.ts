@@ -1,9 +1,9 @@
 /** What clients in other languages do that the ones in our other tests never do. */
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import * as pb from '../../src/server/proto/gen/etcdserverpb/rpc_pb.ts';
-import * as election from '../../src/server/proto/gen/v3electionpb/v3election_pb.ts';
-import { methodOf } from '../../src/server/services/registry.ts';
+import { methodOf } from '../../src/etcd/methods.ts';
+import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
+import * as election from '../../src/etcd/proto/gen/v3electionpb/v3election_pb.ts';
 import { until } from '../processes/waiting.ts';
 import { Peer } from './differential/compare.ts';
 import { type OwnServer, startServer } from './own-server.ts';

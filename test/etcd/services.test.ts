@@ -2,11 +2,11 @@
 import { create, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import * as pb from '../../src/server/proto/gen/etcdserverpb/rpc_pb.ts';
-import * as health from '../../src/server/proto/gen/grpc/health/v1/health_pb.ts';
-import * as v1 from '../../src/server/proto/gen/grpc/reflection/v1/reflection_pb.ts';
-import * as v1alpha from '../../src/server/proto/gen/grpc/reflection/v1alpha/reflection_pb.ts';
-import { methodOf } from '../../src/server/services/registry.ts';
+import { methodOf } from '../../src/etcd/methods.ts';
+import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
+import * as health from '../../src/etcd/proto/gen/grpc/health/v1/health_pb.ts';
+import * as v1 from '../../src/etcd/proto/gen/grpc/reflection/v1/reflection_pb.ts';
+import * as v1alpha from '../../src/etcd/proto/gen/grpc/reflection/v1alpha/reflection_pb.ts';
 import { openServer, putRequest, readServerSettings } from '../../src/server.ts';
 import { until } from '../processes/waiting.ts';
 import { Peer } from './differential/compare.ts';

@@ -1,8 +1,8 @@
 /** The deadlines of a server's calls, on a clock that moves when it is told to. */
 import { expect, test, vi } from 'vitest';
-import { ManualClock } from '../../src/fleet/homes/manual-clock.ts';
 import { Deadlines } from '../../src/grpc/deadlines.ts';
 import { timerDelayMsMax } from '../../src/ports/clock.ts';
+import { ManualClock } from '../../src/store/backends/manual-clock.ts';
 
 function begin() {
   const clock = new ManualClock(0);

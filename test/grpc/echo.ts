@@ -2,9 +2,9 @@
 import type { Codec, Method } from '../../src/grpc/method.ts';
 import { GrpcServer, isGrpc } from '../../src/grpc/server.ts';
 import { rpcError, statusOf } from '../../src/grpc/status.ts';
+import { NodeHttp } from '../../src/platform/http/node-http.ts';
 import { NodeClock } from '../../src/platform/node-clock.ts';
 import { NodeCompression } from '../../src/platform/node-compression.ts';
-import { NodeHttp } from '../../src/platform/node-http.ts';
 import type { HttpLimits, HttpListener } from '../../src/ports/http.ts';
 
 const text: Codec<string> = {

@@ -4,9 +4,9 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QuorateError } from '../../src/base/errors.ts';
 import { GrpcClient } from '../../src/grpc/client.ts';
 import { type Status, statusCodes } from '../../src/grpc/status.ts';
+import { NodeHttp } from '../../src/platform/http/node-http.ts';
 import { NodeClock } from '../../src/platform/node-clock.ts';
 import { NodeCompression } from '../../src/platform/node-compression.ts';
-import { NodeHttp } from '../../src/platform/node-http.ts';
 import type { HttpConnection, HttpConnectOptions } from '../../src/ports/http.ts';
 import { type EchoServer, echo, startEcho } from './echo.ts';
 

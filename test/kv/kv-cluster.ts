@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { type TestCluster, testCluster } from '../../src/index.ts';
 import type { Kv, WatchCreateRequest, WatchResponse, WatchStream } from '../../src/kv/api.ts';
 import { type KvOptions, openKv } from '../../src/kv/open-kv.ts';
+import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { nodePorts } from '../../src/platform/node-ports.ts';
-import { temporaryDirectory } from '../../src/platform/temporary-directory.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
 

@@ -6,8 +6,8 @@ import { afterEach, expect, test } from 'vitest';
 import { machine, map, openMember, Refusal } from '../../src/index.ts';
 import { encodeEntry } from '../../src/machine/command-wire.ts';
 import type { TypedMachine } from '../../src/machine/typed-machine.ts';
-import { NodeStores } from '../../src/platform/node-stores.ts';
-import type { Store } from '../../src/ports/store.ts';
+import { NodeStores } from '../../src/platform/files/node-stores.ts';
+import type { OrderedStore } from '../../src/ports/store.ts';
 import { until } from '../processes/waiting.ts';
 
 const numbers = () => map<number, string>({ on: 'disk' });
@@ -55,8 +55,8 @@ function folder(): string {
   return made;
 }
 
-async function openStore(root: string): Promise<Store> {
-  const store = await new Promise<Store>((resolve, reject) => {
+async function openStore(root: string): Promise<OrderedStore> {
+  const store = await new Promise<OrderedStore>((resolve, reject) => {
     new NodeStores(root).open('s', (each) =>
       each instanceof Error ? reject(each) : resolve(each),
     );
@@ -64,11 +64,11 @@ async function openStore(root: string): Promise<Store> {
   return store;
 }
 
-const close = (store: Store): Promise<void> =>
+const close = (store: OrderedStore): Promise<void> =>
   new Promise((resolve) => store.close(() => resolve()));
 
 /** How many entries the store has that are a table's. */
-function entriesOf(store: Store): number {
+function entriesOf(store: OrderedStore): number {
   let count = 0;
   for (const _ of store.range({ from: Uint8Array.of(1), to: Uint8Array.of(2) })) count++;
   return count;
@@ -166,5 +166,5 @@ test('a member gets rid of it by itself', async () => {
   const group = await member.group('g', two);
   await until('version 2', () => group.machine.activeVersion === 2);
   await until('the old entries to go', () => group.machine.kept!.pressure() === 'little');
-  expect(entriesOf(group.machine.kept!.store as unknown as Store)).toBe(1);
+  expect(entriesOf(group.machine.kept!.store as unknown as OrderedStore)).toBe(1);
 });

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { cell, list, machine, map, orderedMap, Refusal, set } from '../../src/index.ts';
 import { compareKeys, type Key } from '../../src/machine/key.ts';
 import { keyBytes, keyFromBytes } from '../../src/machine/key-bytes.ts';
-import { NodeStores } from '../../src/platform/node-stores.ts';
-import type { Store } from '../../src/ports/store.ts';
+import { NodeStores } from '../../src/platform/files/node-stores.ts';
+import type { OrderedStore } from '../../src/ports/store.ts';
 import { Driven } from './driven.ts';
 
 const on = { on: 'disk' } as const;
@@ -75,14 +75,14 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-const open = (name = `s${opened++}`): Promise<Store> =>
+const open = (name = `s${opened++}`): Promise<OrderedStore> =>
   new Promise((resolve, reject) => {
     stores.open(name, (answer) => (answer instanceof Error ? reject(answer) : resolve(answer)));
   });
-const close = (store: Store): Promise<void> =>
+const close = (store: OrderedStore): Promise<void> =>
   new Promise((resolve) => store.close(() => resolve()));
 
-async function drivenOn(store: Store): Promise<Driven> {
+async function drivenOn(store: OrderedStore): Promise<Driven> {
   const driven = new Driven(inMemory);
   driven.machine = onDisk.create({ name: 'test', store });
   driven.index = driven.machine.lastIndex;

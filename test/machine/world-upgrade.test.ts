@@ -1,8 +1,8 @@
 /** A rolling upgrade in the simulated world, with crashes and a partition in the middle of it. */
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../src/base/errors.ts';
+import type { TypedGroup } from '../../src/member/groups/typed-group.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
-import type { TypedGroup } from '../../src/member/typed-group.ts';
 import type { Ports } from '../../src/ports/ports.ts';
 import { World } from '../../src/sim/world.ts';
 import { bookOne, bookTwo } from './versions.ts';

@@ -4,9 +4,9 @@
  */
 import { expect, it } from 'vitest';
 import { QuorateError } from '../../src/base/errors.ts';
-import type { Group } from '../../src/member/group.ts';
+import { restoreMemberOn } from '../../src/member/backup/restored-directory.ts';
+import type { Group } from '../../src/member/groups/group.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
-import { restoreMemberOn } from '../../src/member/restored-directory.ts';
 import { Faults } from './faults.ts';
 import { MemberWorld } from './member-world.ts';
 import { Registers } from './registers.ts';

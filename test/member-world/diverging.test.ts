@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { QuorateError } from '../../src/base/errors.ts';
 import type { CommandContext, Outcome } from '../../src/engine/group/machine.ts';
-import type { Group } from '../../src/member/group.ts';
+import type { Group } from '../../src/member/groups/group.ts';
 import type { Member } from '../../src/member/member.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
 import { World } from '../../src/sim/world.ts';

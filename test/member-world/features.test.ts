@@ -4,7 +4,7 @@ import { inForce } from '../../src/base/features.ts';
 import { SystemMachine } from '../../src/engine/cluster/system-machine.ts';
 import { GroupState } from '../../src/engine/group/state.ts';
 import type { CommandContext, Machine } from '../../src/index.ts';
-import type { Group } from '../../src/member/group.ts';
+import type { Group } from '../../src/member/groups/group.ts';
 import type { Member } from '../../src/member/member.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
 import { World } from '../../src/sim/world.ts';

@@ -1,6 +1,6 @@
 /** Members that start together: nobody has led them, so that they have no leader's silence to wait out. */
 import { expect, it } from 'vitest';
-import type { Group } from '../../src/member/group.ts';
+import type { Group } from '../../src/member/groups/group.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
 import { World } from '../../src/sim/world.ts';
 import { encodeWrite, Registers } from './registers.ts';

@@ -1,6 +1,6 @@
 /** Leaders that close in good order: the next one is there at once, and not after an election timeout. */
 import { expect, it } from 'vitest';
-import type { Group } from '../../src/member/group.ts';
+import type { Group } from '../../src/member/groups/group.ts';
 import type { Member } from '../../src/member/member.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
 import { World } from '../../src/sim/world.ts';

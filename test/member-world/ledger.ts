@@ -9,7 +9,7 @@ import type {
   MachineRestore,
   Outcome,
 } from '../../src/engine/group/machine.ts';
-import type { Group } from '../../src/member/group.ts';
+import type { Group } from '../../src/member/groups/group.ts';
 import type { Subject } from '../../src/sim/run/run.ts';
 
 /** What a command was for, and the term that it was let in with. */

@@ -1,7 +1,7 @@
 /** Two of three members are gone for good: the third goes on alone, when it is told to. */
 import { expect, it } from 'vitest';
-import type { Group } from '../../src/member/group.ts';
-import { recoverLostMajorityOn } from '../../src/member/lost-majority.ts';
+import { recoverLostMajorityOn } from '../../src/member/cluster/lost-majority.ts';
+import type { Group } from '../../src/member/groups/group.ts';
 import type { Member } from '../../src/member/member.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
 import { MemberWorld } from './member-world.ts';

@@ -4,7 +4,7 @@
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { Engine } from '../../src/engine/engine.ts';
-import type { Group } from '../../src/member/group.ts';
+import type { Group } from '../../src/member/groups/group.ts';
 import type { Member } from '../../src/member/member.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
 import type { MemberOptions } from '../../src/member/options.ts';

@@ -1,12 +1,12 @@
 /** What members say while most of them are away: that nobody leads, and whom they miss. */
 import { expect, it } from 'vitest';
-import { openStoreOn } from '../../src/fleet/open.ts';
 import type { Member } from '../../src/member/member.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
 import type { MemberOptions } from '../../src/member/options.ts';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import type { Ports } from '../../src/ports/ports.ts';
 import { World } from '../../src/sim/world.ts';
+import { openStoreOn } from '../../src/store/open.ts';
 import { encodeWrite, Registers } from './registers.ts';
 
 const names = ['a', 'b', 'c'];

@@ -13,7 +13,7 @@ import {
   recoverLostMajority,
   type TypedGroup,
 } from '../../src/index.ts';
-import { temporaryDirectory } from '../../src/platform/temporary-directory.ts';
+import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';

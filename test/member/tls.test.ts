@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { type Logger, openMember, type TestCluster, testCluster } from '../../src/index.ts';
-import { temporaryDirectory } from '../../src/platform/temporary-directory.ts';
+import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { until } from '../processes/waiting.ts';
 import { bytes, Journal } from './journal.ts';
 

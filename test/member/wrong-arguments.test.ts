@@ -21,7 +21,7 @@ import {
 import {
   type TemporaryDirectory,
   temporaryDirectory,
-} from '../../src/platform/temporary-directory.ts';
+} from '../../src/platform/files/temporary-directory.ts';
 import {
   openServer,
   readServerSettings,

@@ -1,8 +1,8 @@
 /** A model on a store of a simulated node, which can crash. */
 import { Model, type ModelOptions } from '../../src/mvcc/model.ts';
-import type { Store } from '../../src/ports/store.ts';
+import type { OrderedStore } from '../../src/ports/store.ts';
 import { World } from '../../src/sim/world.ts';
-import { LayeredStore } from '../../src/store/layered-store.ts';
+import { LayeredStore } from '../../src/storage/layered-store.ts';
 
 export class ModelWorld {
   readonly world: World;
@@ -20,7 +20,7 @@ export class ModelWorld {
   }
 
   open(): void {
-    let found: Store | undefined;
+    let found: OrderedStore | undefined;
     this.node.ports.stores.open('kv', (answer) => {
       if (answer instanceof Error) throw answer;
       found = answer;

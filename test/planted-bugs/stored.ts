@@ -1,7 +1,7 @@
 /** Counters whose state is in a store on disk, and what clients were told of them. */
 import { machine } from '../../src/machine/definition.ts';
 import { orderedMap } from '../../src/machine/parts.ts';
-import type { TypedGroup } from '../../src/member/typed-group.ts';
+import type { TypedGroup } from '../../src/member/groups/typed-group.ts';
 import type { Subject } from '../../src/sim/run/run.ts';
 
 const counters = machine({

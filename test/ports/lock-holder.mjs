@@ -5,7 +5,7 @@ import fs from 'node:fs';
 import { runnerImport } from 'vite';
 
 const [directory, turns] = process.argv.slice(2);
-const source = new URL('../../src/platform/node-disk.ts', import.meta.url).pathname;
+const source = new URL('../../src/platform/files/node-disk.ts', import.meta.url).pathname;
 const { module } = await runnerImport(source, { configFile: false, logLevel: 'silent' });
 const disk = new module.NodeDisk(directory);
 const lock = () => new Promise((resolve) => disk.lock('', resolve));

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { AssertionError } from '../../src/base/assert.ts';
 import { equalBytes } from '../../src/base/compare-bytes.ts';
 import {
-  type Store,
+  type OrderedStore,
   type StoreRange,
   type Stores,
   type StoreView,
@@ -21,14 +21,14 @@ const drop = (key: string): StoreWrite => ({ key: bytes(key), value: undefined }
 export function storeSuite(name: string, make: MakeHarness<Stores>): void {
   describe(`store port: ${name}`, () => {
     let world: Harness<Stores>;
-    let store: Store;
+    let store: OrderedStore;
     beforeEach(async () => {
       world = await make();
       store = await open('kv/1.x');
     });
     afterEach(() => world.close());
 
-    const open = (path: string): Promise<Store> =>
+    const open = (path: string): Promise<OrderedStore> =>
       ask(world, (answer) => world.port.open(path, answer));
     const write = (...batch: StoreWrite[]): Promise<void> =>
       act(world, (done) => store.write(batch, done));

@@ -17,7 +17,7 @@ function write(path: string, text: string): void {
 const built = (path: string) => existsSync(join(root, 'dist', path));
 
 it('builds what is new, leaves what is current, and removes what has lost its source', async () => {
-  for (const folder of ['src/raft', 'src/cli', 'scripts/set-up', 'console/lab']) {
+  for (const folder of ['src/raft', 'src/cli', 'scripts/set-up', 'web/lab']) {
     mkdirSync(join(root, folder), { recursive: true });
   }
   for (const name of ['bundle', 'licences']) write(`scripts/set-up/${name}.mjs`, '');
@@ -36,16 +36,16 @@ it('builds what is new, leaves what is current, and removes what has lost its so
                             "tsBuildInfoFile": "dist/.tsbuildinfo" } }`,
   );
   write(
-    'console/vite.config.ts',
-    "export default { root: 'console', build: { outDir: '../dist/console' } };",
+    'web/vite.config.ts',
+    "export default { root: 'web', build: { outDir: '../dist/console' } };",
   );
-  write('console/index.html', '<!doctype html><title>a page</title>');
+  write('web/index.html', '<!doctype html><title>a page</title>');
   write(
-    'console/lab/vite.config.ts',
-    `export default { root: 'console/lab',
+    'web/lab/vite.config.ts',
+    `export default { root: 'web/lab',
                       build: { outDir: '../../dist/console/lab', emptyOutDir: false } };`,
   );
-  write('console/lab/index.html', '<!doctype html><title>another page</title>');
+  write('web/lab/index.html', '<!doctype html><title>another page</title>');
   write('src/raft/log.ts', 'export const first = 1;');
   write('src/cli/main.ts', "export { words } from './words.ts';");
   write('src/cli/words.ts', "export const words = 'bundled';");

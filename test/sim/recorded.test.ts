@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { machine } from '../../src/machine/definition.ts';
 import { cell } from '../../src/machine/parts.ts';
-import type { TypedGroup } from '../../src/member/typed-group.ts';
+import type { TypedGroup } from '../../src/member/groups/typed-group.ts';
 import { Playback } from '../../src/recording/playback.ts';
 import type { Recording } from '../../src/recording/recording.ts';
 import { decodeRecording } from '../../src/recording/recording-text.ts';

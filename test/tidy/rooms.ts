@@ -4,12 +4,23 @@
  */
 const ports = ['base'];
 const cores = ['base', 'ports'];
-const engine = [...cores, 'raft', 'swim', 'mvcc', 'store'];
+const engine = [...cores, 'raft', 'swim', 'mvcc', 'storage'];
 const machine = [...engine, 'engine'];
 const member = [...machine, 'machine'];
 const kv = [...member, 'member'];
 const services = [...kv, 'kv', 'grpc'];
-const cli = [...services, 'console', 'server', 'client', 'fleet', 'gossip', 'sim', 'doors'];
+const cli = [
+  ...services,
+  'console',
+  'server',
+  'client',
+  'etcd',
+  'store',
+  'operator',
+  'gossip',
+  'sim',
+  'doors',
+];
 const sim = [...services, 'client', 'gossip', 'recording'];
 
 /** What each room may import, beside its own files. `doors` are the files directly in src/. */
@@ -18,8 +29,8 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ports,
   raft: cores,
   swim: cores,
-  mvcc: [...cores, 'store'],
-  store: cores,
+  mvcc: [...cores, 'storage'],
+  storage: cores,
   engine,
   machine,
   member,
@@ -28,10 +39,11 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   grpc: cores,
   http2: cores,
   gossip: [...cores, 'swim'],
-  server: [...services, 'console'],
+  etcd: services,
+  server: [...services, 'etcd', 'console'],
   client: services,
-  // Its home in an etcd speaks that protocol as the server does, that in members elsewhere as clients do.
-  fleet: [...services, 'server', 'client'],
+  store: [...services, 'etcd', 'client'],
+  operator: [...services, 'etcd', 'client', 'store'],
   // Read by whoever plays it, in a browser too.
   recording: ['base'],
   sim,
@@ -40,7 +52,18 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   // It fills in the ports, and knows nothing of those who use them.
   platform: [...cores, 'http2'],
   // `sim` is the business of its own door alone: see the rule.
-  doors: [...services, 'console', 'server', 'client', 'fleet', 'gossip', 'platform', 'doors'],
+  doors: [
+    ...services,
+    'console',
+    'server',
+    'client',
+    'etcd',
+    'store',
+    'operator',
+    'gossip',
+    'platform',
+    'doors',
+  ],
 };
 
 /** Rooms that only compute: no world in them, so that the same input gives the same output. */

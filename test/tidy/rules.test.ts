@@ -280,10 +280,10 @@ describe('fileNames', () => {
 });
 
 describe('fileLengths', () => {
-  const long = 'export const a = 1;\n'.repeat(401);
+  const long = 'export const a = 1;\n'.repeat(501);
 
-  it('refuses more than 400 lines', () => {
-    expect(fileLengths(project({ 'src/raft/a.ts': long }))[0]).toContain('has 401 lines');
+  it('refuses more than 500 lines', () => {
+    expect(fileLengths(project({ 'src/raft/a.ts': long }))[0]).toContain('has 501 lines');
     expect(fileLengths(project({ 'src/raft/a.ts': long.slice(20) }))).toEqual([]);
   });
 

@@ -10,7 +10,7 @@ import type { AuthPermission, AuthRole, AuthUser } from '../../mvcc/auth-table.t
 import type { Revision } from '../../mvcc/layout.ts';
 import { StateImport } from '../../mvcc/state-import.ts';
 import { bcryptCost, bcryptCostMax } from '../../ports/bcrypt.ts';
-import type { LayeredStore } from '../../store/layered-store.ts';
+import type { LayeredStore } from '../../storage/layered-store.ts';
 import type { BboltReader } from './bbolt-reader.ts';
 import { decodeFields, type ProtoValue } from './proto-fields.ts';
 

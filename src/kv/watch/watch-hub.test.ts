@@ -4,7 +4,7 @@ import { ModelWorld } from '../../../test/mvcc/model-world.ts';
 import { bytes, del, put, txn } from '../../../test/mvcc/requests.ts';
 import type { Model } from '../../mvcc/model.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { StateRestore, streamState } from '../../store/state-stream.ts';
+import { StateRestore, streamState } from '../../storage/state-stream.ts';
 import type { WatchResponse, WatchSink } from '../api.ts';
 import { WatchHub } from './watch-hub.ts';
 

@@ -7,8 +7,8 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { act, ask, untilReal } from '../../../test/ports/harness.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { Done } from '../../ports/callbacks.ts';
-import type { Store, StoreWrite } from '../../ports/store.ts';
-import { NodeStores } from '../node-stores.ts';
+import type { OrderedStore, StoreWrite } from '../../ports/store.ts';
+import { NodeStores } from '../files/node-stores.ts';
 import { openDatabase } from './database.ts';
 import { RecordWriter } from './record-writer.ts';
 
@@ -30,7 +30,7 @@ const recordsOf = (writes: readonly (number | undefined)[]): StoreWrite[] =>
     return [{ key: keyOf(at), value }];
   });
 
-function tableOf(store: Store): Table {
+function tableOf(store: OrderedStore): Table {
   const table = [...nothing];
   for (const { key, value } of store.range({ from: Uint8Array.of(1) })) {
     table[key[1]! * 256 + key[2]!] = value.length === valueBytes ? value[0]! : -1;
@@ -74,7 +74,7 @@ afterEach(() => {
 
 class StoreInUse {
   readonly #root: string;
-  #store!: Store;
+  #store!: OrderedStore;
   /** The states that there may be: a long batch that has failed may count or not. */
   #possible: readonly Table[] = [nothing];
   #asked: Asked[] = [];
@@ -154,7 +154,7 @@ class StoreInUse {
   }
 
   /** Those of the states that there may be which there are in a store. */
-  #rightOf(store: Store): readonly Table[] {
+  #rightOf(store: OrderedStore): readonly Table[] {
     for (const { does, writes, error } of this.#asked.splice(0)) {
       const changed = this.#possible.map((table) =>
         does === 'clear' ? nothing : table.map((before, at) => writes[at] ?? before),
@@ -169,7 +169,7 @@ class StoreInUse {
   }
 }
 
-const openAt = (at: string): Promise<Store> =>
+const openAt = (at: string): Promise<OrderedStore> =>
   ask(world, (answer) => new NodeStores(at).open('kv', answer));
 
 type Step =

@@ -5,8 +5,8 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { act, ask, untilReal } from '../../../test/ports/harness.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { SeededRandom } from '../../base/seeded-random.ts';
-import type { Store, StoreWrite } from '../../ports/store.ts';
-import { NodeStores } from '../node-stores.ts';
+import type { OrderedStore, StoreWrite } from '../../ports/store.ts';
+import { NodeStores } from '../files/node-stores.ts';
 
 const world = { until: untilReal };
 const keyOf = (number: number): Uint8Array =>
@@ -20,10 +20,11 @@ beforeEach(() => {
 });
 afterEach(() => fs.rmSync(root, { recursive: true }));
 
-const open = (): Promise<Store> => ask(world, (answer) => new NodeStores(root).open('kv', answer));
-const write = (store: Store, batch: readonly StoreWrite[]): Promise<void> =>
+const open = (): Promise<OrderedStore> =>
+  ask(world, (answer) => new NodeStores(root).open('kv', answer));
+const write = (store: OrderedStore, batch: readonly StoreWrite[]): Promise<void> =>
   act(world, (done) => store.write(batch, done));
-const close = (store: Store): Promise<void> => act(world, (done) => store.close(done));
+const close = (store: OrderedStore): Promise<void> => act(world, (done) => store.close(done));
 
 /** Branches, leaves, long values and free pages. */
 async function fill(): Promise<void> {
@@ -45,7 +46,7 @@ async function fill(): Promise<void> {
 }
 
 /** All that a store holds, by walking and by asking, as one text. */
-async function contentOf(store: Store): Promise<string> {
+async function contentOf(store: OrderedStore): Promise<string> {
   const pairs = [...store.range({})];
   const found = Array.from({ length: 1_001 }, (_, at) =>
     store.get(keyOf(at === 1_000 ? 5000 : at)),

@@ -3,8 +3,8 @@ import os from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
-import type { Store, StoreWrite } from '../../ports/store.ts';
-import { NodeStores } from '../node-stores.ts';
+import type { OrderedStore, StoreWrite } from '../../ports/store.ts';
+import { NodeStores } from '../files/node-stores.ts';
 import { openDatabase } from './database.ts';
 import { writeLongBatch } from './long-batch.ts';
 import { OpenFile } from './open-file.ts';
@@ -20,9 +20,9 @@ beforeEach(() => {
 });
 afterEach(() => fs.rmSync(root, { recursive: true }));
 
-const open = (name: string): Promise<Store> =>
+const open = (name: string): Promise<OrderedStore> =>
   ask(world, (answer) => new NodeStores(root).open(name, answer));
-const close = (store: Store): Promise<void> => act(world, (done) => store.close(done));
+const close = (store: OrderedStore): Promise<void> => act(world, (done) => store.close(done));
 
 /** Every third key is removed, and the others get a value of the batch's own; one is longer than a piece. */
 function* batchOf(number: number, began: () => void = () => {}): Generator<StoreWrite, void> {

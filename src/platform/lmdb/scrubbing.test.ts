@@ -3,8 +3,8 @@ import os from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { act, ask, untilReal } from '../../../test/ports/harness.ts';
-import type { Store } from '../../ports/store.ts';
-import { NodeStores } from '../node-stores.ts';
+import type { OrderedStore } from '../../ports/store.ts';
+import { NodeStores } from '../files/node-stores.ts';
 import { Scrubbing } from './scrubbing.ts';
 
 const world = { until: untilReal };
@@ -12,7 +12,7 @@ const world = { until: untilReal };
 test('a store in use is looked through bit by bit, and damage is found', async () => {
   const root = fs.mkdtempSync(join(os.tmpdir(), 'quorate-scrub-'));
   const file = join(root, 'kv', 'data.mdb');
-  const store = await ask<Store>(world, (answer) => new NodeStores(root).open('kv', answer));
+  const store = await ask<OrderedStore>(world, (answer) => new NodeStores(root).open('kv', answer));
   const records = Array.from({ length: 30_000 }, (_, at) => {
     const text = `record ${String(at).padStart(6, '0')}`;
     return { key: new TextEncoder().encode(text), value: new Uint8Array(100).fill(at) };

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
 import type { Done } from '../../ports/callbacks.ts';
-import type { Store, StoreWrite } from '../../ports/store.ts';
-import { NodeStores } from '../node-stores.ts';
+import type { OrderedStore, StoreWrite } from '../../ports/store.ts';
+import { NodeStores } from '../files/node-stores.ts';
 
 const world = { until: untilReal };
 const keyOf = (number: number): Uint8Array => Uint8Array.of(1, number >> 8, number);
@@ -15,14 +15,15 @@ const count = 2_000;
 const records = Array.from({ length: count }, (_, at) => ({ key: keyOf(at), value: filled(at) }));
 
 let root: string;
-let store: Store;
-const open = (): Promise<Store> => ask(world, (answer) => new NodeStores(root).open('kv', answer));
+let store: OrderedStore;
+const open = (): Promise<OrderedStore> =>
+  ask(world, (answer) => new NodeStores(root).open('kv', answer));
 const close = (): Promise<void> => act(world, (done) => store.close(done));
 const write = (batch: readonly StoreWrite[]): Promise<void> =>
   act(world, (done) => store.write(batch, done));
 const shrink = (done: Done): void => store.shrink!(done);
 const fileBytes = (): number => fs.statSync(join(root, 'kv', 'data.mdb')).size;
-const keysOf = (view: Pick<Store, 'range'>): number[] =>
+const keysOf = (view: Pick<OrderedStore, 'range'>): number[] =>
   [...view.range({})].map(({ key, value }) => {
     const number = key[1]! * 256 + key[2]!;
     expect(Buffer.compare(value, filled(number))).toBe(0);

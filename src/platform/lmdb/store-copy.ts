@@ -8,7 +8,7 @@ import path from 'node:path';
 import { assert } from '../../base/assert.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { StorePair, StoreSnapshot, StoreWrite } from '../../ports/store.ts';
-import { systemProfile } from '../system-profile.ts';
+import { systemProfile } from '../process/system-profile.ts';
 import { openDatabase } from './database.ts';
 import { OpenFile } from './open-file.ts';
 import { RecordWriter } from './record-writer.ts';

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
 import { QuorateError } from '../../base/errors.ts';
-import type { Store } from '../../ports/store.ts';
-import { NodeStores } from '../node-stores.ts';
+import type { OrderedStore } from '../../ports/store.ts';
+import { NodeStores } from '../files/node-stores.ts';
 import { openDatabase } from './database.ts';
 import { PageFile } from './page-file.ts';
 import { RecordReader } from './record-reader.ts';
@@ -23,8 +23,9 @@ beforeEach(() => {
 });
 afterEach(() => fs.rmSync(root, { recursive: true }));
 
-const open = (): Promise<Store> => ask(world, (answer) => new NodeStores(root).open('kv', answer));
-const close = (store: Store): Promise<void> => act(world, (done) => store.close(done));
+const open = (): Promise<OrderedStore> =>
+  ask(world, (answer) => new NodeStores(root).open('kv', answer));
+const close = (store: OrderedStore): Promise<void> => act(world, (done) => store.close(done));
 
 /** What is written at once, as LMDB has it. */
 async function putRaw(records: readonly (readonly [Uint8Array, Uint8Array])[]): Promise<void> {
@@ -55,7 +56,7 @@ function transactions(): number {
 /** Values as a text, which is compared much faster. */
 const textOf = (values: Iterable<Uint8Array>): string =>
   [...values].map((value) => `${value.length} × ${value[0]}`).join();
-const valuesOf = (view: Pick<Store, 'range'>): string =>
+const valuesOf = (view: Pick<OrderedStore, 'range'>): string =>
   textOf([...view.range({})].map(({ value }) => value));
 
 test('records of earlier releases get their checksums while the store is in use', async () => {
@@ -134,7 +135,7 @@ test('a store goes on while its file cannot be looked through for a moment', asy
   };
   try {
     const opened = new Promise((resolve) => new NodeStores(root).open('kv', resolve));
-    const store = (await opened) as Store;
+    const store = (await opened) as OrderedStore;
     lookedThrough('EMFILE');
     expect(store.damage).toBeUndefined();
     lookedThrough('EIO');

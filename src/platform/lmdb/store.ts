@@ -14,7 +14,7 @@ import { assert } from '../../base/assert.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import type { Done } from '../../ports/callbacks.ts';
 import {
-  type Store,
+  type OrderedStore,
   type StorePair,
   type StoreRange,
   type StoreSize,
@@ -43,7 +43,10 @@ const convertAgainMs = 5_000;
 const lastingCodes: ReadonlySet<ErrorCode> = new Set(['store-damaged', 'disk-failed']);
 
 /** Opens the store in a directory, made if it is not there; `name` is for errors. */
-export async function openStore(directory: string, name: string): Promise<Store | QuorateError> {
+export async function openStore(
+  directory: string,
+  name: string,
+): Promise<OrderedStore | QuorateError> {
   const file = path.join(directory, fileName);
   try {
     fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
@@ -71,7 +74,7 @@ function mayUse(file: string, name: string): void {
   }
 }
 
-class LmdbStore implements Store {
+class LmdbStore implements OrderedStore {
   #file: OpenFile;
   /** Files that others have replaced, as long as somebody reads an earlier state there. */
   readonly #replaced = new Set<OpenFile>();

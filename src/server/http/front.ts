@@ -8,8 +8,9 @@
  * that a foreign name that resolves here gets nowhere (DNS rebinding). What browsers show or run, below
  * `/ui/`, is given out under such a host alone. No answer allows other origins, and there are no cookies.
  */
+
+import { isLoopback } from '../../etcd/urls.ts';
 import type { HttpExchange, HttpHeaders } from '../../ports/http.ts';
-import { isLoopback } from '../settings/urls.ts';
 
 /** From whom requests may come. */
 export interface FrontRules {

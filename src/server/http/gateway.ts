@@ -8,13 +8,13 @@
 import type { DescMessage, MessageShape } from '@bufbuild/protobuf';
 import { QuorateError } from '../../base/errors.ts';
 import type { RoomHolder, SharedRoom } from '../../base/shared-room.ts';
+import { largeBytesOf } from '../../etcd/convert/encode.ts';
 import type { Metadata } from '../../grpc/metadata.ts';
 import type { ServerCall, StreamHandler } from '../../grpc/server-call.ts';
 import { okStatus, type Status, statusCodes, statusOf } from '../../grpc/status.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { HttpExchange, HttpHeaders } from '../../ports/http.ts';
 import type { Address } from '../../ports/streams.ts';
-import { largeBytesOf } from '../convert/encode.ts';
 import type { ServedMethod } from '../services/registry.ts';
 import { jsonOf } from './json-answer.ts';
 import { messageFromText } from './json-request.ts';

@@ -10,11 +10,11 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { fresh } from '../../../test/mvcc/actions.ts';
 import { get, put } from '../../../test/mvcc/requests.ts';
+import { headerOf, rangeResponse } from '../../etcd/convert/responses.ts';
+import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
+import { Election } from '../../etcd/proto/gen/v3electionpb/v3election_pb.ts';
+import { Lock } from '../../etcd/proto/gen/v3lockpb/v3lock_pb.ts';
 import { encodedPairs } from '../../mvcc/range.ts';
-import { headerOf, rangeResponse } from '../convert/responses.ts';
-import * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
-import { Election } from '../proto/gen/v3electionpb/v3election_pb.ts';
-import { Lock } from '../proto/gen/v3lockpb/v3lock_pb.ts';
 import { jsonOf } from './json-answer.ts';
 
 const zeroOr = <T>(zero: T, other: fc.Arbitrary<T>): fc.Arbitrary<T> =>

@@ -12,8 +12,8 @@ import {
   ScalarType,
 } from '@bufbuild/protobuf';
 import { assert } from '../../base/assert.ts';
-import { pairsIn } from '../convert/encode.ts';
-import * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
+import { pairsIn } from '../../etcd/convert/encode.ts';
+import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { JsonBytes } from './json-bytes.ts';
 
 /** About so many bytes are given out at a time. */

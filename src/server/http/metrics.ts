@@ -4,10 +4,10 @@
  */
 import { Counter, Gauge, Registry } from 'prom-client';
 import { clusterVersion, etcdVersion } from '../../base/etcd-version.ts';
+import { toldQuota } from '../../etcd/convert/responses.ts';
 import type { EndedCall, GrpcServer } from '../../grpc/server.ts';
 import type { Kv, KvFigures } from '../../kv/api.ts';
 import type { ProcessFigures } from '../../ports/process-figures.ts';
-import { toldQuota } from '../convert/responses.ts';
 import { headLines } from './durations.ts';
 import { RpcCounts } from './rpc-counts.ts';
 import type { Surroundings } from './surroundings.ts';

@@ -1,10 +1,10 @@
 /** All services of an etcd server, together. */
-import * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
-import { Health } from '../proto/gen/grpc/health/v1/health_pb.ts';
-import { ServerReflection } from '../proto/gen/grpc/reflection/v1/reflection_pb.ts';
-import { ServerReflection as OldServerReflection } from '../proto/gen/grpc/reflection/v1alpha/reflection_pb.ts';
-import { Election } from '../proto/gen/v3electionpb/v3election_pb.ts';
-import { Lock } from '../proto/gen/v3lockpb/v3lock_pb.ts';
+import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
+import { Health } from '../../etcd/proto/gen/grpc/health/v1/health_pb.ts';
+import { ServerReflection } from '../../etcd/proto/gen/grpc/reflection/v1/reflection_pb.ts';
+import { ServerReflection as OldServerReflection } from '../../etcd/proto/gen/grpc/reflection/v1alpha/reflection_pb.ts';
+import { Election } from '../../etcd/proto/gen/v3electionpb/v3election_pb.ts';
+import { Lock } from '../../etcd/proto/gen/v3lockpb/v3lock_pb.ts';
 import { authHandlers } from './auth.ts';
 import { clusterHandlers } from './cluster.ts';
 import type { ServiceHost } from './context.ts';

@@ -1,9 +1,9 @@
 /** etcd's Auth service: users, roles, permissions and tokens, translated. */
 import { create } from '@bufbuild/protobuf';
+import { headerOf } from '../../etcd/convert/responses.ts';
+import * as authpb from '../../etcd/proto/gen/authpb/auth_pb.ts';
+import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Permission, PermissionType } from '../../kv/api.ts';
-import { headerOf } from '../convert/responses.ts';
-import * as authpb from '../proto/gen/authpb/auth_pb.ts';
-import * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
 import { optionsOf, refuseOnLearner, type ServiceHost } from './context.ts';
 import type { Handlers } from './registry.ts';
 

@@ -1,8 +1,8 @@
 /** etcd's Cluster service: who the members are, and changes of that, translated. */
 import { create } from '@bufbuild/protobuf';
+import { clusterHeader } from '../../etcd/convert/responses.ts';
+import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { ClusterMember } from '../../kv/api.ts';
-import { clusterHeader } from '../convert/responses.ts';
-import * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
 import { optionsOf, type ServiceHost } from './context.ts';
 import type { Handlers } from './registry.ts';
 

@@ -1,10 +1,10 @@
 /** etcd's Lock and Election services, for clients in any language. */
 import { create } from '@bufbuild/protobuf';
+import { exact } from '../../etcd/convert/requests.ts';
+import { headerOf, keyValueOf } from '../../etcd/convert/responses.ts';
+import * as election from '../../etcd/proto/gen/v3electionpb/v3election_pb.ts';
+import * as lock from '../../etcd/proto/gen/v3lockpb/v3lock_pb.ts';
 import type { LeaderKey } from '../../kv/api.ts';
-import { exact } from '../convert/requests.ts';
-import { headerOf, keyValueOf } from '../convert/responses.ts';
-import * as election from '../proto/gen/v3electionpb/v3election_pb.ts';
-import * as lock from '../proto/gen/v3lockpb/v3lock_pb.ts';
 import { optionsOf, requiresLeader, type ServiceHost } from './context.ts';
 import type { Handlers } from './registry.ts';
 import { streamHandler } from './stream-handler.ts';

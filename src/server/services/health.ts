@@ -3,8 +3,8 @@
  * what does not serve, which helps nobody who waits for a leader: that is for `/readyz` to tell.
  */
 import { create } from '@bufbuild/protobuf';
+import * as pb from '../../etcd/proto/gen/grpc/health/v1/health_pb.ts';
 import { rpcError, statusOf } from '../../grpc/status.ts';
-import * as pb from '../proto/gen/grpc/health/v1/health_pb.ts';
 import type { Handlers } from './registry.ts';
 
 const { SERVING, SERVICE_UNKNOWN } = pb.HealthCheckResponse_ServingStatus;

@@ -1,8 +1,5 @@
 /** etcd's KV service: ranges, puts, deletions, transactions and compaction, translated. */
 import { create } from '@bufbuild/protobuf';
-import { rpcError, statusOf } from '../../grpc/status.ts';
-import type { CallOptions } from '../../kv/api.ts';
-import type { PutResponse } from '../../mvcc/request.ts';
 import {
   deleteRangeRequest,
   exact,
@@ -10,15 +7,18 @@ import {
   putRequest,
   rangeRequest,
   txnRequest,
-} from '../convert/requests.ts';
+} from '../../etcd/convert/requests.ts';
 import {
   deleteRangeResponse,
   headerOf,
   putResponse,
   rangeResponse,
   txnResponse,
-} from '../convert/responses.ts';
-import * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
+} from '../../etcd/convert/responses.ts';
+import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
+import { rpcError, statusOf } from '../../grpc/status.ts';
+import type { CallOptions } from '../../kv/api.ts';
+import type { PutResponse } from '../../mvcc/request.ts';
 import { optionsOf, reading, type ServiceHost } from './context.ts';
 import type { Handlers } from './registry.ts';
 import { streamHandler } from './stream-handler.ts';

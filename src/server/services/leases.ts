@@ -1,10 +1,10 @@
 /** etcd's Lease service: keys that live as long as somebody says so, translated. */
 import { create } from '@bufbuild/protobuf';
+import { exact } from '../../etcd/convert/requests.ts';
+import { headerOf } from '../../etcd/convert/responses.ts';
+import { statusOfError } from '../../etcd/errors.ts';
+import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { StreamHandler } from '../../grpc/server-call.ts';
-import { exact } from '../convert/requests.ts';
-import { headerOf } from '../convert/responses.ts';
-import { statusOfError } from '../errors.ts';
-import * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
 import { optionsOf, type ServiceHost } from './context.ts';
 import type { Handlers } from './registry.ts';
 

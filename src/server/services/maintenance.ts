@@ -2,10 +2,10 @@
 import { create } from '@bufbuild/protobuf';
 import { QuorateError } from '../../base/errors.ts';
 import { clusterVersion, etcdVersion } from '../../base/etcd-version.ts';
+import { exact } from '../../etcd/convert/requests.ts';
+import { headerOf, toldQuota } from '../../etcd/convert/responses.ts';
+import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Alarm, AlarmType } from '../../kv/api.ts';
-import { exact } from '../convert/requests.ts';
-import { headerOf, toldQuota } from '../convert/responses.ts';
-import * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
 import { optionsOf, type ServiceHost } from './context.ts';
 import type { Handlers } from './registry.ts';
 import { streamHandler } from './stream-handler.ts';

@@ -6,10 +6,10 @@
  */
 import { create, createRegistry, type DescFile, type Registry, toBinary } from '@bufbuild/protobuf';
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
+import * as v1 from '../../etcd/proto/gen/grpc/reflection/v1/reflection_pb.ts';
+import * as v1alpha from '../../etcd/proto/gen/grpc/reflection/v1alpha/reflection_pb.ts';
 import type { StreamHandler } from '../../grpc/server-call.ts';
 import { type StatusName, statusCodes } from '../../grpc/status.ts';
-import * as v1 from '../proto/gen/grpc/reflection/v1/reflection_pb.ts';
-import * as v1alpha from '../proto/gen/grpc/reflection/v1alpha/reflection_pb.ts';
 import type { Handlers, ServiceRegistry } from './registry.ts';
 
 type Answer = v1.ServerReflectionResponse['messageResponse'];

@@ -1,7 +1,8 @@
 /** Streams answers from a generator, as fast as the client reads them. */
+
+import { statusOfError } from '../../etcd/errors.ts';
 import type { StreamingHandler } from '../../grpc/server.ts';
 import type { ServerCall } from '../../grpc/server-call.ts';
-import { statusOfError } from '../errors.ts';
 
 /** Turns a generator into a handler. The call ends with the generator, or with the error it throws. */
 export function streamHandler<Request, Response>(

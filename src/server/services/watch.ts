@@ -1,10 +1,11 @@
 /** etcd's Watch service: one stream of watches of the key-value service for each call. */
+
+import { exact } from '../../etcd/convert/requests.ts';
+import { WatchAnswers } from '../../etcd/convert/watch-answers.ts';
+import { statusOfError } from '../../etcd/errors.ts';
+import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { StreamHandler } from '../../grpc/server-call.ts';
 import type { WatchSink, WatchStream } from '../../kv/api.ts';
-import { exact } from '../convert/requests.ts';
-import { WatchAnswers } from '../convert/watch-answers.ts';
-import { statusOfError } from '../errors.ts';
-import * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
 import {
   credentialsOf,
   refuseOnLearner,

@@ -1,6 +1,6 @@
 /** Settings that an application has written or changed itself, for those who have no compiler. */
 import { checkOptions, meantBy, type NamesOf, wrongValue } from '../../base/known-options.ts';
-import { invalid } from './invalid.ts';
+import { invalid } from '../../etcd/invalid.ts';
 import type { ServerSettings } from './settings.ts';
 
 const settingNames: NamesOf<ServerSettings> = {

@@ -3,9 +3,10 @@
  * counts until there is a member in the directory. From then on that knows its cluster by itself, which
  * may have changed since, as may the command line.
  */
+
+import { invalid } from '../../etcd/invalid.ts';
+import { parseUrls, sameEndpoint } from '../../etcd/urls.ts';
 import type { Flags } from './flag-texts.ts';
-import { invalid } from './invalid.ts';
-import { parseUrls, sameEndpoint } from './urls.ts';
 
 export interface ClusterSettings {
   /** Where the other members reach this one. */

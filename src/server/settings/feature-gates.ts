@@ -1,6 +1,7 @@
 /** `--feature-gates` of etcd: none has an effect here, but a name that etcd does not know is a mistake. */
+
+import { invalid } from '../../etcd/invalid.ts';
 import type { Flags } from './flag-texts.ts';
-import { invalid } from './invalid.ts';
 
 /** Those of etcd 3.6 and 3.7. */
 const known: ReadonlySet<string> = new Set([

@@ -5,8 +5,8 @@
  * member `no` does not mean false.
  */
 import type { Document, Scalar } from 'yaml';
+import { invalid } from '../../etcd/invalid.ts';
 import { type FlagName, fileSections, flagNamed, flagTable } from './flag-table.ts';
-import { invalid } from './invalid.ts';
 
 const switchWords = new Map([
   ...['y', 'yes', 'on'].map((word) => [word, 'true'] as const),

@@ -1,7 +1,7 @@
 /** The texts of flags, read as what they are: lists, switches, numbers, durations. */
 import { durationMs } from '../../base/duration.ts';
+import { invalid } from '../../etcd/invalid.ts';
 import { type FlagName, flagTable } from './flag-table.ts';
-import { invalid } from './invalid.ts';
 
 /** Whoever knows the cluster's token may prove to be a member, where `peer-auto-tls` is given. */
 const secret: ReadonlySet<FlagName> = new Set(['initial-cluster-token', 'discovery-password']);

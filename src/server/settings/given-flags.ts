@@ -3,9 +3,10 @@
  * Rules of etcd's: the same setting on the command line and in the environment is an error, and
  * beside a configuration file neither of them counts.
  */
+
+import { invalid } from '../../etcd/invalid.ts';
 import { fileTexts } from './file-texts.ts';
 import { type FlagName, flagNamed, flagTable } from './flag-table.ts';
-import { invalid } from './invalid.ts';
 
 /** Texts by flag, and what an operator should be told. */
 export interface GivenFlags {

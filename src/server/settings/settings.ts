@@ -4,15 +4,15 @@
  */
 
 import { durationMs } from '../../base/duration.ts';
+import { invalid } from '../../etcd/invalid.ts';
+import { type Endpoint, parseClientUrls, parseUrls } from '../../etcd/urls.ts';
 import type { TlsProtocol } from '../../ports/streams.ts';
 import { type ClusterSettings, clusterSettings } from './cluster-settings.ts';
 import { checkFeatureGates } from './feature-gates.ts';
 import type { FlagName } from './flag-table.ts';
 import { Flags } from './flag-texts.ts';
 import { type FlagSources, givenFlags } from './given-flags.ts';
-import { invalid } from './invalid.ts';
 import { clientTls, peerTls, type TlsFiles, tlsProtocol } from './tls-settings.ts';
-import { type Endpoint, parseClientUrls, parseUrls } from './urls.ts';
 
 export type { TlsFiles } from './tls-settings.ts';
 

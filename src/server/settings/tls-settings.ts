@@ -1,8 +1,9 @@
 /** What is set about TLS, on the side of the clients and between members. */
+
+import { invalid } from '../../etcd/invalid.ts';
 import type { AllowedNames, TlsProtocol, TlsVersion } from '../../ports/streams.ts';
 import type { FlagName } from './flag-table.ts';
 import type { Flags } from './flag-texts.ts';
-import { invalid } from './invalid.ts';
 
 /** Files of one side's TLS, and what is demanded of the other side. */
 export interface TlsFiles {

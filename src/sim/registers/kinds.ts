@@ -6,7 +6,7 @@
 import { SeededRandom } from '../../base/seeded-random.ts';
 import { machine } from '../../machine/definition.ts';
 import { map } from '../../machine/parts.ts';
-import type { Group } from '../../member/group.ts';
+import type { Group } from '../../member/groups/group.ts';
 import type { Member } from '../../member/member.ts';
 import type { OpenOptions } from '../run/cluster.ts';
 import { applyTo, type Change, noRegister, type Register, Registers } from './registers.ts';

@@ -1,5 +1,5 @@
 /** What clients and checks of registers have to do with, wherever registers are kept. */
-import type { ProposeOptions } from '../../member/group.ts';
+import type { ProposeOptions } from '../../member/groups/group.ts';
 import type { Change, Register } from './registers.ts';
 
 /** A group of registers as clients and checks see it, wherever its state is. */

@@ -6,8 +6,8 @@
  */
 import { machine } from '../../machine/definition.ts';
 import { cell, map } from '../../machine/parts.ts';
+import type { TypedGroup } from '../../member/groups/typed-group.ts';
 import type { Member } from '../../member/member.ts';
-import type { TypedGroup } from '../../member/typed-group.ts';
 import type { OpenOptions } from '../run/cluster.ts';
 import { applyTo, type Change, noRegister, type Register } from './registers.ts';
 import type { RegisterService } from './service.ts';

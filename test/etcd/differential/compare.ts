@@ -4,15 +4,15 @@
  */
 import { create } from '@bufbuild/protobuf';
 import { QuorateError } from '../../../src/base/errors.ts';
+import { methodOf } from '../../../src/etcd/methods.ts';
+import * as pb from '../../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { GrpcClient } from '../../../src/grpc/client.ts';
 import type { Status } from '../../../src/grpc/status.ts';
+import { NodeHttp } from '../../../src/platform/http/node-http.ts';
 import { NodeClock } from '../../../src/platform/node-clock.ts';
 import { NodeCompression } from '../../../src/platform/node-compression.ts';
-import { NodeHttp } from '../../../src/platform/node-http.ts';
 import type { HttpConnection } from '../../../src/ports/http.ts';
-import * as pb from '../../../src/server/proto/gen/etcdserverpb/rpc_pb.ts';
-import { methodOf } from '../../../src/server/services/registry.ts';
-import { settled } from '../../../src/server/tls.ts';
+import { settled } from '../../../src/ports/settled.ts';
 import type { AnyRequest } from './requests.ts';
 
 /** A server, as the test talks to it. */

@@ -4,9 +4,9 @@
  * requests whose different outcome would make all that follows differ; those are tried on their own.
  */
 import { create } from '@bufbuild/protobuf';
-import * as authpb from '../../../src/server/proto/gen/authpb/auth_pb.ts';
-import * as pb from '../../../src/server/proto/gen/etcdserverpb/rpc_pb.ts';
-import { methodOf } from '../../../src/server/services/registry.ts';
+import { methodOf } from '../../../src/etcd/methods.ts';
+import * as authpb from '../../../src/etcd/proto/gen/authpb/auth_pb.ts';
+import * as pb from '../../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Answer } from './compare.ts';
 import type { AnyRequest } from './requests.ts';
 

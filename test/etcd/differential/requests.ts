@@ -4,10 +4,10 @@
  */
 import { create, type DescMessage, type MessageInitShape } from '@bufbuild/protobuf';
 import type { SeededRandom } from '../../../src/base/seeded-random.ts';
+import { methodOf } from '../../../src/etcd/methods.ts';
+import * as authpb from '../../../src/etcd/proto/gen/authpb/auth_pb.ts';
+import * as pb from '../../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Method } from '../../../src/grpc/method.ts';
-import * as authpb from '../../../src/server/proto/gen/authpb/auth_pb.ts';
-import * as pb from '../../../src/server/proto/gen/etcdserverpb/rpc_pb.ts';
-import { methodOf } from '../../../src/server/services/registry.ts';
 
 /** One request, for whichever server. */
 export interface AnyRequest {

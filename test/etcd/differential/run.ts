@@ -1,8 +1,8 @@
 /** One differential run: requests in turn, watches over their history, differences collected. */
 import { create } from '@bufbuild/protobuf';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
-import * as pb from '../../../src/server/proto/gen/etcdserverpb/rpc_pb.ts';
-import { methodOf } from '../../../src/server/services/registry.ts';
+import { methodOf } from '../../../src/etcd/methods.ts';
+import * as pb from '../../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { type Answer, comparable, describe, type Peer } from './compare.ts';
 import { isKnown } from './known.ts';
 import { type AnyRequest, RequestMaker } from './requests.ts';

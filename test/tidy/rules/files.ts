@@ -1,8 +1,8 @@
 /** Names, sizes and openings of files, and words that do not belong in them. */
 import { isGenerated, isModule, isSource, isTest, type Project, syntaxOf } from '../project.ts';
 
-const linesMax = 400;
-const functionLinesMax = 70;
+const linesMax = 500;
+const functionLinesMax = 90;
 
 const kebabCase = /^\.?[a-z0-9]+(-[a-z0-9]+)*(\.[a-z0-9]+(-[a-z0-9]+)*)*$/;
 

@@ -4,7 +4,7 @@ import { isModule, isSource, isTest, type Project } from '../project.ts';
 import { roomOf, underConstruction } from '../rooms.ts';
 
 /** What browsers load: it ships, bundled with all that it imports. */
-const pages = ['console/main.tsx', 'console/lab/main.tsx'];
+const pages = ['web/main.tsx', 'web/lab/main.tsx'];
 
 /** No module imports itself by way of others. Types count: a circle of types is one idea cut in two. */
 export function noCycles(project: Project): string[] {
@@ -38,7 +38,7 @@ export function noDeadFiles(
       // Applications, which are started where they were copied to.
       path.startsWith('examples/') ||
       // How the pages are bundled.
-      /^console\/([^/]+\/)?vite\.config\.ts$/.test(path) ||
+      /^web\/([^/]+\/)?vite\.config\.ts$/.test(path) ||
       // Measured processes are started by their path.
       /^bench\/[^/]+\/worker\.ts$/.test(path) ||
       !path.includes('/') ||

@@ -1,0 +1,86 @@
+/**
+ * The URLs of etcd's settings: a scheme, a host, a port, and nothing else; or, for clients alone, the path
+ * of a socket.
+ */
+import type { Address } from '../ports/streams.ts';
+import { invalid } from './invalid.ts';
+
+export { addressText, isLoopback } from '../engine/peers/address.ts';
+
+/** Where a URL leads. */
+export interface Endpoint {
+  readonly url: string;
+  readonly address: Address;
+  readonly secure: boolean;
+}
+
+/** What every system takes. Node may cut a longer path short, and listen at another file. */
+const socketPathBytesMax = 103;
+
+/**
+ * Reads URLs of a server for its clients: beside those with hosts there are `unix:///DIRECTORY/FILE`,
+ * `unix://FILE` in the working directory, and the same with `unixs` for TLS. Throws `invalid-config`.
+ */
+export function parseClientUrls(texts: readonly string[], what: string): Endpoint[] {
+  return texts.map((text) => parseSocketUrl(text, what) ?? parseUrls([text], what)[0]!);
+}
+
+/** Undefined for those with hosts. */
+function parseSocketUrl(text: string, what: string): Endpoint | undefined {
+  const [, secure, encoded] = /^unix(s?):(?:\/\/)?(.*)$/.exec(text) ?? [];
+  if (encoded === undefined) return undefined;
+  let path: string;
+  try {
+    path = decodeURIComponent(encoded);
+  } catch {
+    throw invalid(`${what}: "${text}" is no URL`);
+  }
+  if (/^$|\/$|[?#\0]/.test(path)) throw invalid(`${what}: URL must lead to a file: ${text}`);
+  const bytes = new TextEncoder().encode(path).length;
+  if (bytes > socketPathBytesMax) {
+    const limit = `a socket's path may have ${socketPathBytesMax} bytes, and this one has ${bytes}`;
+    throw invalid(`${what}: ${limit}: ${path}`);
+  }
+  return { url: text, address: { host: 'localhost', port: 0, path }, secure: secure === 's' };
+}
+
+/** Reads URLs with hosts, by which members reach each other. Throws `invalid-config`. */
+export function parseUrls(texts: readonly string[], what: string): Endpoint[] {
+  return texts.map((text) => {
+    let url: URL;
+    try {
+      url = new URL(text);
+    } catch {
+      const isQuoted = /^["'\u2018-\u201f]/.test(text);
+      const why = isQuoted ? ': the quotation marks are a part of what was given' : '';
+      throw invalid(`${what}: "${text}" is no URL${why}`);
+    }
+    if (url.protocol !== 'http:' && url.protocol !== 'https:') {
+      throw invalid(`${what}: URL scheme must be http or https: ${text}`);
+    }
+    if (url.pathname !== '/' || url.search !== '' || url.hash !== '' || url.username !== '') {
+      throw invalid(`${what}: URL must not contain a path: ${text}`);
+    }
+    const port = /:(\d+)\/?$/.exec(text)?.[1];
+    if (port === undefined)
+      throw invalid(`${what}: URL address does not have the form "host:port": ${text}`);
+    const host = url.hostname.replace(/^\[(.*)\]$/, '$1');
+    return { url: text, address: { host, port: Number(port) }, secure: url.protocol === 'https:' };
+  });
+}
+
+/**
+ * Whether two URLs may lead to one place: a name may stand for any address, which is not looked up
+ * here.
+ */
+export function sameEndpoint(a: string, b: string): boolean {
+  const [first, second] = [parseUrls([a], 'url')[0]!, parseUrls([b], 'url')[0]!];
+  const hosts = [first.address.host, second.address.host];
+  const isSameHost = hosts[0] === hosts[1] || !hosts.every(isAddress);
+  const isSamePort = first.address.port === second.address.port;
+  return first.secure === second.secure && isSameHost && isSamePort;
+}
+
+function isAddress(host: string): boolean {
+  return /^[\d.]+$|:/.test(host);
+}

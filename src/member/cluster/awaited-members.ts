@@ -1,0 +1,11 @@
+/** What a member tells of its cluster while it waits for that to begin: what it was told itself. */
+import { foundingState } from '../../engine/cluster/founding.ts';
+import type { MemberOptions } from '../options.ts';
+import type { MemberInfo } from './member-info.ts';
+
+/** The members as they will be if they found the cluster together. */
+export function awaitedMembers({ peers = [] }: Pick<MemberOptions, 'peers'>): MemberInfo[] {
+  return foundingState(peers, 0).members.map(({ id, name, address, tags }) => {
+    return { id, name, address, tags, role: 'joining', awaitsPromotion: false, leader: false };
+  });
+}

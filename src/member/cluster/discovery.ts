@@ -1,0 +1,111 @@
+/**
+ * How members find each other without configured addresses. This is the interface that a member needs;
+ * a gossip agent, or anything else, provides it. Discovery only finds and reports members: who votes is
+ * decided by the cluster's own log.
+ */
+
+import type { Cancel } from '../../ports/callbacks.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
+import type { MemberInfo } from './member-info.ts';
+
+/** Where members are, and who seems to be gone, as far as is known now. */
+export interface Discovery {
+  /** Tells the others where this member is reached. */
+  announce(self: { readonly name: string; readonly address: string }): void;
+  /** Addresses, `host:port`, of other members of this cluster that seem to be alive. */
+  addresses(): readonly string[];
+  /** Names of members that were seen and seem to be gone. */
+  gone(): readonly string[];
+}
+
+/** What becomes of a member that has been gone for long. */
+export interface DeadMemberPolicy {
+  /** Gone for this long is dead. Default 10 minutes. */
+  readonly afterMs?: number;
+  /**
+   * Asked, on the leader, once for each member that is dead: `remove` takes it out of the cluster
+   * for good. Without it a dead member is only reported, as a warning.
+   */
+  readonly decide?: (member: MemberInfo, goneMs: number) => 'keep' | 'remove';
+}
+
+const AFTER_MS = 600_000;
+const LOOK_EVERY_MS = 1000;
+
+/** What the watch needs of the member. */
+export interface WatchInit {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly discovery: Discovery;
+  readonly policy: DeadMemberPolicy;
+  readonly members: () => readonly MemberInfo[];
+  /** Whether this member leads the system group, and so is the one to act. */
+  readonly leads: () => boolean;
+  readonly remove: (member: MemberInfo) => Promise<void>;
+}
+
+interface Gone {
+  readonly sinceMs: number;
+  /** What is left to do: report it, remove it, or nothing. */
+  next: 'report' | 'remove' | 'nothing';
+}
+
+/** Watches for members that have been gone for long. */
+export class DeadMemberWatch {
+  readonly #init: WatchInit;
+  /** By name. */
+  readonly #gone = new Map<string, Gone>();
+  #cancel: Cancel = () => {};
+
+  constructor(init: WatchInit) {
+    this.#init = init;
+    this.#later();
+  }
+
+  stop(): void {
+    this.#cancel();
+  }
+
+  #later(): void {
+    this.#cancel = this.#init.clock.after(LOOK_EVERY_MS, () => {
+      this.#look();
+      this.#later();
+    });
+  }
+
+  #look(): void {
+    const { clock, discovery, policy, members, leads } = this.#init;
+    const nowMs = clock.monotonicMs();
+    const gone = new Set(discovery.gone());
+    for (const name of this.#gone.keys()) if (!gone.has(name)) this.#gone.delete(name);
+    for (const name of gone) {
+      const known: Gone = this.#gone.get(name) ?? { sinceMs: nowMs, next: 'report' };
+      this.#gone.set(name, known);
+      const goneMs = nowMs - known.sinceMs;
+      if (known.next === 'nothing' || goneMs < (policy.afterMs ?? AFTER_MS) || !leads()) continue;
+      const member = members().find((each) => each.name === name);
+      if (member === undefined) continue;
+      const isDecided = known.next === 'remove';
+      known.next = 'nothing';
+      if (isDecided || this.#report(member, goneMs) === 'remove') this.#remove(member, known);
+    }
+  }
+
+  #report(member: MemberInfo, goneMs: number): 'keep' | 'remove' {
+    const { logger, policy } = this.#init;
+    const { id, name } = member;
+    logger.warn({ id, name, goneMs: Math.round(goneMs) }, 'a member has been gone for long');
+    return policy.decide?.(member, goneMs) ?? 'keep';
+  }
+
+  /** Until it succeeds, for as long as this member leads and the other is gone. */
+  #remove(member: MemberInfo, known: Gone): void {
+    const { logger, remove } = this.#init;
+    const { id, name } = member;
+    remove(member).catch((err: unknown) => {
+      known.next = 'remove';
+      logger.warn({ id, name, err }, 'a dead member could not be removed yet');
+    });
+  }
+}

@@ -1,0 +1,116 @@
+/**
+ * What operators ask a member from a process that is no member: who belongs to the cluster, changes of
+ * that, and what the application answers itself, such as a store.
+ *
+ *     0 · a question about the cluster, as JSON → the answer, as JSON
+ *     1 · payload → what the application makes of it
+ */
+import { QuorateError } from '../../base/errors.ts';
+import { encodeJson } from '../../base/json-bytes.ts';
+import { version } from '../../base/version.ts';
+import type { Engine } from '../../engine/engine.ts';
+import type { MemberId } from '../../raft/entry.ts';
+import type { GroupInfo } from '../groups/member-groups.ts';
+import type { Learners } from './learners.ts';
+import type { MemberInfo } from './member-info.ts';
+
+/** A question about the cluster itself. */
+export type ClusterQuestion =
+  | { readonly type: 'status' }
+  | { readonly type: 'announce-learner'; readonly address: string }
+  | { readonly type: 'promote'; readonly member: MemberId }
+  | { readonly type: 'remove'; readonly member: MemberId };
+
+/** How the cluster is, as the member sees it that was asked. */
+export interface ClusterStatus {
+  readonly clusterId: number;
+  /** Who was asked, and which release that runs. */
+  readonly asked: MemberId;
+  readonly version: string;
+  readonly members: readonly (MemberInfo & { readonly reachable: boolean })[];
+  readonly groups: readonly GroupInfo[];
+}
+
+/** Answers an application's own questions from outside. */
+export type OperatorAnswer = (payload: Uint8Array) => Promise<Uint8Array>;
+
+/** The first byte of a question. */
+export const operatorQuestions = { cluster: 0, application: 1 } as const;
+
+/** What the answers need of their member. */
+interface Asked {
+  readonly id: MemberId;
+  readonly engine: Engine;
+  readonly learners: Learners;
+  members(): readonly MemberInfo[];
+  groups(): readonly GroupInfo[];
+  removeMember(id: MemberId): Promise<void>;
+}
+
+export class OperatorCalls {
+  /** Set by whoever answers for the application. */
+  application: OperatorAnswer | undefined;
+  readonly #member: Asked;
+  readonly #mayChange: boolean;
+
+  /** @param mayChange whether members are removed and promoted from outside */
+  constructor(member: Asked, mayChange: boolean) {
+    this.#member = member;
+    this.#mayChange = mayChange;
+  }
+
+  /** @throws QuorateError `unknown-command` without a store, `malformed-message`, `access-denied`, and what a change fails with */
+  async answer(payload: Uint8Array): Promise<Uint8Array> {
+    const rest = payload.subarray(1);
+    if (payload[0] === operatorQuestions.cluster) return this.#answerCluster(decoded(rest));
+    if (payload[0] !== operatorQuestions.application) {
+      throw new QuorateError('malformed-message', 'there is no such question to a member');
+    }
+    if (this.application !== undefined) return this.application(rest);
+    const text = 'this member keeps no keys: only one that was opened with openStore does';
+    throw new QuorateError('unknown-command', text);
+  }
+
+  async #answerCluster(question: ClusterQuestion): Promise<Uint8Array> {
+    if (question.type !== 'status') {
+      if (!this.#mayChange) {
+        const text = 'the members of a server are changed through the address of its clients';
+        throw new QuorateError('access-denied', text);
+      }
+      await this.#change(question);
+    }
+    return encodeJson(this.#status());
+  }
+
+  async #change(question: Exclude<ClusterQuestion, { type: 'status' }>): Promise<void> {
+    const { learners } = this.#member;
+    switch (question.type) {
+      case 'announce-learner':
+        return learners.announce(question.address);
+      case 'promote':
+        return learners.promote(question.member);
+      case 'remove':
+        return this.#member.removeMember(question.member);
+      default:
+        throw new QuorateError('malformed-message', 'there is no such question');
+    }
+  }
+
+  #status(): ClusterStatus {
+    const { id, engine } = this.#member;
+    const linked = new Set(engine.peers.connected());
+    const members = this.#member
+      .members()
+      .map((info) => ({ ...info, reachable: info.id === id || linked.has(info.id) }));
+    const { clusterId } = engine.system.state;
+    return { clusterId, asked: id, version, members, groups: this.#member.groups() };
+  }
+}
+
+function decoded(bytes: Uint8Array): ClusterQuestion {
+  try {
+    return JSON.parse(new TextDecoder().decode(bytes)) as ClusterQuestion;
+  } catch (cause) {
+    throw new QuorateError('malformed-message', 'no question about the cluster', { cause });
+  }
+}

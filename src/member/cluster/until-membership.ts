@@ -1,0 +1,49 @@
+/** Waits for what changes only with members, groups or configurations. */
+import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+
+/** Whose membership is looked at. */
+export interface MembershipHost {
+  /** Calls `listener` after each change; returns how to stop that. */
+  onMembership(listener: () => void): () => void;
+  after(delayMs: number, callback: () => void): Cancel;
+  /** Settles when it has ended: from then on nothing changes any more. */
+  readonly closed: Promise<unknown>;
+}
+
+/**
+ * Looks at `condition` now and after each change; what that throws ends the waiting, too.
+ * @throws QuorateError `closing` when the host has ended meanwhile
+ */
+export async function untilMembership(
+  host: MembershipHost,
+  condition: () => boolean,
+  limits: { readonly limitMs: number; readonly signal?: CancelSignal | undefined },
+): Promise<'holds' | 'late' | 'aborted'> {
+  const { limitMs, signal } = limits;
+  const stops: (() => void)[] = [];
+  const found = new Promise<'holds' | 'late' | 'aborted'>((resolve, reject) => {
+    const look = (): void => {
+      try {
+        if (condition()) resolve('holds');
+      } catch (error) {
+        reject(error as Error);
+      }
+    };
+    const abort = (): void => resolve('aborted');
+    stops.push(
+      host.after(limitMs, () => resolve('late')),
+      host.onMembership(look),
+    );
+    signal?.addEventListener('abort', abort, { once: true });
+    stops.push(() => signal?.removeEventListener('abort', abort));
+    if (signal?.aborted === true) abort();
+    const closing = new QuorateError('closing', 'this member has closed', { maybeApplied: true });
+    void host.closed.then(() => reject(closing));
+    look();
+  });
+  return found.finally(() => {
+    for (const stop of stops) stop();
+  });
+}

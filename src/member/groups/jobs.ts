@@ -1,0 +1,33 @@
+/** Jobs that run because this member leads: when it closes they are told to end, and waited for a while. */
+import { FiredSignal } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+
+export class Jobs {
+  /** Fires when the member begins to close: no job begins any more. */
+  readonly ending = new FiredSignal();
+  readonly #running = new Set<Promise<void>>();
+
+  /** A job has begun, which {@link Jobs.end} waits for. */
+  began(job: Promise<unknown>): void {
+    const over = (): void => void this.#running.delete(ended);
+    const ended: Promise<void> = job.then(over, over);
+    this.#running.add(ended);
+  }
+
+  /** Tells all to end; undefined if none runs, else settled when they have, or after so long. */
+  end(
+    graceMs: number,
+    after: (delayMs: number, callback: () => void) => Cancel,
+  ): Promise<void> | undefined {
+    this.ending.fire(new QuorateError('closing', 'the member is closing'));
+    if (this.#running.size === 0) return undefined;
+    return new Promise((resolve) => {
+      const cancel = after(graceMs, resolve);
+      void Promise.all(this.#running).then(() => {
+        cancel();
+        resolve();
+      });
+    });
+  }
+}

@@ -1,0 +1,34 @@
+/** In which session a command is proposed, so that it takes effect once. */
+import { QuorateError } from '../../base/errors.ts';
+import { wrongValue } from '../../base/known-options.ts';
+import type { SessionMark } from '../../engine/group/envelope.ts';
+
+/** The longest name of a session's client. */
+export const clientCharactersMax = 256;
+
+/** @throws QuorateError `invalid-config` for a session that cannot be */
+export function sessionOf({
+  session,
+  idempotencyKey,
+}: {
+  readonly session?: SessionMark;
+  readonly idempotencyKey?: string;
+}): SessionMark | undefined {
+  if (session === undefined && idempotencyKey === undefined) return undefined;
+  const mark = session ?? { client: idempotencyKey!, sequence: 1 };
+  const { client, sequence } = mark;
+  if (typeof client !== 'string') throw wrongValue("a session's client", client, 'text');
+  if (session !== undefined && idempotencyKey !== undefined) {
+    throw new QuorateError('invalid-config', 'a session and an idempotency key at once');
+  }
+  if (client.length === 0 || client.length > clientCharactersMax) {
+    const text = `a session's client has 1 to ${clientCharactersMax} characters`;
+    throw new QuorateError('invalid-config', text, { details: { characters: client.length } });
+  }
+  if (!Number.isSafeInteger(sequence) || sequence < 1) {
+    throw new QuorateError('invalid-config', 'a session counts its commands from 1', {
+      details: { sequence },
+    });
+  }
+  return mark;
+}

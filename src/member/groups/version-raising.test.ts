@@ -1,0 +1,113 @@
+/** What a member says of its machine's version reaches the others, however often it fails before. */
+import { expect, test } from 'vitest';
+import { QuorateError } from '../../base/errors.ts';
+import { decodeEntry } from '../../machine/command-wire.ts';
+import type { Logger } from '../../ports/logger.ts';
+import { type RaisedGroup, type RaisingHost, VersionRaising } from './version-raising.ts';
+
+/** A group of one member, whose machine has version 2 while `active` holds. */
+function raised(failures: number, { leads = false, knows = true, code = 'no-leader' } = {}) {
+  const proposed: string[] = [];
+  const warnings: string[] = [];
+  const delays: number[] = [];
+  const timers: (() => void)[] = [];
+  const announced = new Map<number, number>();
+  let left = failures;
+  const machine = {
+    definition: { version: 2, chain: [{ version: 2 }, { version: 1 }] },
+    activeVersion: 1,
+    state: { definition: { state: { seats: 1 } } },
+    outdatedUpTo: 0,
+    announced: (member: number) => announced.get(member),
+    tryVersion: () => undefined,
+  };
+  const group = {
+    id: 5,
+    name: 'book',
+    machine,
+    leadership: { isLeader: leads },
+    status: () => {
+      const none = { votersOutgoing: [], learners: [], learnersNext: [] };
+      return { configuration: { voters: [1], ...none } };
+    },
+    async propose(bytes: Uint8Array) {
+      const entry = decodeEntry(bytes);
+      proposed.push(entry.type);
+      if (left-- > 0) throw new QuorateError(code as 'no-leader', 'there is none');
+      if (entry.type === 'announce') announced.set(entry.member, entry.version);
+      if (entry.type === 'activate') machine.activeVersion = entry.version;
+    },
+  };
+  const host = {
+    id: 1,
+    engine: { knows: () => knows, replica: () => ({}) },
+    logger: { warn: (_facts: object, text: string) => void warnings.push(text) } as Logger,
+    after(delayMs: number, callback: () => void) {
+      delays.push(delayMs);
+      timers.push(callback);
+      return () => void timers.splice(timers.indexOf(callback), 1);
+    },
+  };
+  const raising = new VersionRaising(
+    group as unknown as RaisedGroup,
+    host as unknown as RaisingHost,
+  );
+  /** All that follows at once, and what waits for a time. */
+  const goOn = async (): Promise<void> => {
+    for (const timer of timers.splice(0)) timer();
+    await new Promise(setImmediate);
+  };
+  return { raising, proposed, warnings, delays, timers, machine, goOn };
+}
+
+test('what fails is told, and tried again until it succeeds, more and more rarely', async () => {
+  const { raising, proposed, warnings, delays, timers, goOn } = raised(3);
+  raising.look();
+  raising.look();
+  for (let n = 0; n < 5; n++) await goOn();
+  expect(proposed).toEqual(['announce', 'announce', 'announce', 'announce']);
+  expect(warnings).toHaveLength(3);
+  expect(warnings[0]).toMatch(/could not be told which version .* tried again/);
+  // After the last it looks whether the leader gets to the next version.
+  expect(delays).toEqual([1000, 2000, 4000, 1000]);
+  expect(timers).toEqual([]);
+});
+
+test('the leader makes the next version active, as soon as plain values are kept', async () => {
+  const late = raised(0, { leads: true, knows: false });
+  late.raising.look();
+  await late.goOn();
+  expect(late.machine.activeVersion).toBe(1);
+  const { raising, proposed, warnings, machine, goOn } = raised(2, { leads: true });
+  raising.look();
+  for (let n = 0; n < 5; n++) await goOn();
+  expect(machine.activeVersion).toBe(2);
+  expect(proposed.at(-1)).toBe('activate');
+  expect(warnings).toHaveLength(2);
+});
+
+test('the leader passes over a version that it does not have itself', async () => {
+  const { raising, proposed, machine, goOn } = raised(0, { leads: true });
+  machine.definition.chain = [{ version: 3 }, { version: 1 }];
+  raising.look();
+  for (let n = 0; n < 3; n++) await goOn();
+  expect(proposed).toEqual(['announce']);
+  expect(machine.activeVersion).toBe(1);
+});
+
+test('nobody is warned because a member closes', async () => {
+  const { raising, warnings, timers, goOn } = raised(1, { code: 'closing' });
+  raising.look();
+  await goOn();
+  expect([warnings, timers.length]).toEqual([[], 1]);
+});
+
+test('nothing is tried once the group has ended', async () => {
+  const { raising, proposed, timers, goOn } = raised(1);
+  raising.look();
+  await goOn();
+  expect(timers).toHaveLength(1);
+  raising.end();
+  await goOn();
+  expect([proposed, timers]).toEqual([['announce'], []]);
+});

@@ -1,0 +1,180 @@
+/**
+ * Raises the version of a group's machine once every member can run a later one: each member says in
+ * the group's log what it can run, and the leader makes the latest version active that all of them
+ * have named. What fails is told, and tried again until it succeeds.
+ *
+ * The leader tries a migration before it proposes it. One that fails thus never comes into the log,
+ * where it would be replayed, with another outcome, by the program in which it is mended.
+ */
+import { QuorateError } from '../../base/errors.ts';
+import type { Engine } from '../../engine/engine.ts';
+import { encodeEntry, type TypedEntry } from '../../machine/command-wire.ts';
+import { partsOf } from '../../machine/part-facts.ts';
+import type { TypedMachine } from '../../machine/typed-machine.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+import type { Logger } from '../../ports/logger.ts';
+import type { Status } from '../../raft/status.ts';
+import type { ProposeOptions } from './group.ts';
+
+/** What this needs of the member. */
+export interface RaisingHost {
+  readonly id: number;
+  readonly engine: Pick<Engine, 'knows' | 'replica'>;
+  readonly logger: Logger;
+  after(delayMs: number, callback: () => void): Cancel;
+}
+
+/** The group, as far as this is concerned with it. */
+export interface RaisedGroup {
+  readonly id: number;
+  readonly name: string;
+  readonly machine: Pick<
+    TypedMachine,
+    'definition' | 'activeVersion' | 'announced' | 'state' | 'tryVersion' | 'outdatedUpTo'
+  >;
+  readonly leadership: { readonly isLeader: boolean };
+  status(): Pick<Status, 'configuration'>;
+  propose(command: Uint8Array, options?: ProposeOptions): Promise<unknown>;
+}
+
+type Activation = TypedEntry & { readonly type: 'activate' };
+
+/** Before the first repetition; then twice as long each time, up to the limit. */
+const retryMs = 1000;
+const retryMsMax = 300_000;
+
+export class VersionRaising {
+  readonly #group: RaisedGroup;
+  readonly #host: RaisingHost;
+  /** Proposals that are under way, or wait to be repeated. */
+  readonly #busy = new Map<TypedEntry['type'], Cancel | undefined>();
+  #retryMs = retryMs;
+  #ended = false;
+  #wondering: Cancel | undefined;
+  #outdatedUpTo = 0;
+
+  constructor(group: RaisedGroup, host: RaisingHost) {
+    this.#group = group;
+    this.#host = host;
+  }
+
+  /** Something may have changed: who is a member, who leads, what was said, what is active. */
+  look(): void {
+    const { machine, id, leadership } = this.#group;
+    const { engine, id: member } = this.#host;
+    // A deleted group is told of its end only after its engine has let go of it.
+    if (this.#ended || engine.replica(id) === undefined) return;
+    const { version } = machine.definition;
+    const { activeVersion: active } = machine;
+    // A first version with nothing before it and nothing said of it needs no words.
+    const said = machine.announced(member) ?? (active === 0 ? version : active);
+    if (said !== version) {
+      this.#propose({ type: 'announce', member, version }, { timeoutMs: Number.MAX_SAFE_INTEGER });
+    }
+    this.#tellSettled();
+    if (active === 0) return;
+    const common = this.#versionOfAll();
+    const keepsPlain = engine.knows('plain-values-kept');
+    // The first release would begin anew with plain values: the last of its members is waited for.
+    const { state } = machine.state.definition;
+    const hasPlain = partsOf(state).some(({ kind }) => kind === 'value');
+    if (common <= active || (hasPlain && !keepsPlain)) return;
+    const entry = { type: 'activate', version: common, keepsPlain } as const;
+    if (leadership.isLeader) this.#propose(entry);
+    else this.#wonder(entry);
+  }
+
+  /** Whoever waits for the version here shall hear why the leader does not get there. */
+  #wonder(entry: Activation): void {
+    const { machine, id } = this.#group;
+    if (this.#wondering !== undefined) return;
+    this.#wondering = this.#host.after(retryMs, () => {
+      try {
+        const isWhole = this.#host.engine.replica(id)?.isInstalling === false;
+        if (isWhole && machine.activeVersion < entry.version) machine.tryVersion(entry);
+      } catch (error) {
+        // The member closes, or its store has failed, on which it ends with the next command.
+        if (!(error instanceof QuorateError)) throw error;
+      }
+    });
+  }
+
+  /** A version took over in this life of the member, and the log before it is gone. */
+  #tellSettled(): void {
+    const { machine, name: group } = this.#group;
+    const { activeVersion: version, outdatedUpTo } = machine;
+    if (this.#outdatedUpTo > 0 && outdatedUpTo === 0) {
+      const text = `version ${version} of the machine is active, and this member needs none before it`;
+      this.#host.logger.info({ group, version }, text);
+    }
+    this.#outdatedUpTo = outdatedUpTo;
+  }
+
+  end(): void {
+    this.#ended = true;
+    for (const cancel of this.#busy.values()) cancel?.();
+    this.#wondering?.();
+  }
+
+  #propose(entry: TypedEntry & { readonly version: number }, options?: ProposeOptions): void {
+    const { type, version } = entry;
+    if (this.#busy.has(type)) return;
+    this.#busy.set(type, undefined);
+    const again = (): void => {
+      this.#busy.delete(type);
+      try {
+        this.look();
+      } catch (error) {
+        if (!isClosing(error)) throw error;
+      }
+    };
+    const failed = (err: unknown): void => {
+      if (this.#ended) return;
+      const facts = { err, group: this.#group.name, version, againMs: this.#retryMs };
+      if (!isClosing(err)) {
+        this.#host.logger.warn(facts, `${failures[type]}: it is tried again`);
+      }
+      this.#busy.set(type, this.#host.after(this.#retryMs, again));
+      this.#retryMs = Math.min(2 * this.#retryMs, retryMsMax);
+    };
+    this.#attempt(entry, options).then(() => {
+      this.#retryMs = retryMs;
+      again();
+    }, failed);
+  }
+
+  async #attempt(entry: TypedEntry, options: ProposeOptions | undefined): Promise<void> {
+    if (entry.type === 'activate') {
+      // Not in the middle of a command, which may be where the versions have changed.
+      await undefined;
+      const failure = this.#group.machine.tryVersion(entry);
+      if (failure !== undefined) throw failure;
+    }
+    await this.#group.propose(encodeEntry(entry), options);
+  }
+
+  /** The latest version that this member has, and that every member has said it can run. */
+  #versionOfAll(): number {
+    const { definition } = this.#group.machine;
+    const { configuration } = this.#group.status();
+    const members = [
+      ...configuration.voters,
+      ...configuration.votersOutgoing,
+      ...configuration.learners,
+      ...configuration.learnersNext,
+    ];
+    const common = Math.min(...members.map((id) => this.#group.machine.announced(id) ?? 0));
+    return definition.chain.find(({ version }) => version <= common)?.version ?? 0;
+  }
+}
+
+/** A member has closed. If it is this one, the group is about to hear of it. */
+function isClosing(error: unknown): boolean {
+  return error instanceof QuorateError && error.code === 'closing';
+}
+
+const failures = {
+  command: '',
+  announce: 'the others could not be told which version of the machine this member can run',
+  activate: 'the next version of the machine could not become active',
+} as const;

@@ -1,0 +1,297 @@
+/**
+ * A member's metrics for Prometheus. They are read from the member only when somebody scrapes them, so
+ * they cost nothing in between. docs/operate.md lists them; names and labels are part of the interface.
+ */
+import { Counter, Gauge, Histogram, Registry } from 'prom-client';
+import type { LogStatus } from '../../engine/log/member-log.ts';
+import type { PeerStatus } from '../../engine/peers/peer-handler.ts';
+import type { Status } from '../../raft/status.ts';
+import {
+  boundsSeconds,
+  type RequestKind,
+  type RequestWatch,
+  requestKinds,
+} from '../request-watch.ts';
+
+/** One group, as it is on this member. */
+export interface GroupFigures {
+  readonly name: string;
+  readonly status: Status;
+  readonly pendingProposals: number;
+  readonly leaderChanges: number;
+  /** Its state differs from the others': it answers nothing. */
+  readonly isQuarantined: boolean;
+}
+
+/** What the metrics are read from. */
+export interface MemberFigures {
+  readonly name: string;
+  readonly id: number;
+  readonly groups: readonly GroupFigures[];
+  readonly peers: readonly (PeerStatus & { readonly name: string })[];
+  readonly log: LogStatus;
+  readonly requests: RequestWatch;
+  readonly pendingRequests: number;
+}
+
+/** What one metric shows at the moment: a value for each combination of labels. */
+type Samples = readonly (readonly [labels: Readonly<Record<string, string>>, value: number])[];
+
+interface Reading {
+  readonly labelNames: readonly string[];
+  readonly read: (figures: MemberFigures) => Samples;
+}
+
+interface Metric extends Reading {
+  readonly type: typeof Gauge | typeof Counter;
+  readonly name: string;
+  readonly help: string;
+}
+
+const gauge = (name: string, help: string, reading: Reading): Metric => ({
+  type: Gauge,
+  name,
+  help,
+  ...reading,
+});
+const counter = (name: string, help: string, reading: Reading): Metric => ({
+  type: Counter,
+  name,
+  help,
+  ...reading,
+});
+
+const perGroup = (value: (group: GroupFigures) => number): Reading => ({
+  labelNames: ['group'],
+  read: ({ groups }) => groups.map((group) => [{ group: group.name }, value(group)]),
+});
+const perPeer = (value: (peer: PeerStatus) => number): Reading => ({
+  labelNames: ['peer'],
+  read: ({ peers }) => peers.map((peer) => [{ peer: peer.name }, value(peer)]),
+});
+const single = (value: (figures: MemberFigures) => number): Reading => ({
+  labelNames: [],
+  read: (figures) => [[{}, value(figures)]],
+});
+
+const identity: Reading = {
+  labelNames: ['name', 'id'],
+  read: ({ name, id }) => [[{ name, id: String(id) }, 1]],
+};
+
+const followerLag: Reading = {
+  labelNames: ['group', 'member'],
+  read: ({ groups }) =>
+    groups.flatMap(({ name, status: { id, lastIndex, progress } }) =>
+      progress
+        .filter(({ member }) => member !== id)
+        .map(({ member, match }) => [{ group: name, member: String(member) }, lastIndex - match]),
+    ),
+};
+
+const outcomes: Reading = {
+  labelNames: ['kind', 'outcome'],
+  read: ({ requests }) =>
+    requestKinds.flatMap((kind) => {
+      const { answered, failed } = requests.figures[kind];
+      const all = [['answered', answered] as const, ...failed];
+      return all.map(([outcome, count]) => [{ kind, outcome }, count] as const);
+    }),
+};
+
+const metrics: readonly Metric[] = [
+  gauge('member_info', 'Always 1; says who this is.', identity),
+  gauge(
+    'group_is_leader',
+    'Whether this member leads the group.',
+    perGroup(({ status }) => (status.role === 'leader' ? 1 : 0)),
+  ),
+  gauge(
+    'group_has_leader',
+    'Whether a leader is known.',
+    perGroup(({ status }) => (status.leader === 0 ? 0 : 1)),
+  ),
+  gauge(
+    'group_quarantined',
+    'Whether the state on this member differs from the others, so that it answers nothing.',
+    perGroup(({ isQuarantined }) => (isQuarantined ? 1 : 0)),
+  ),
+  gauge(
+    'group_term',
+    'The term.',
+    perGroup(({ status }) => status.term),
+  ),
+  gauge(
+    'group_first_index',
+    'The first entry in the log.',
+    perGroup(({ status }) => status.firstIndex),
+  ),
+  gauge(
+    'group_last_index',
+    'The last entry in the log.',
+    perGroup(({ status }) => status.lastIndex),
+  ),
+  gauge(
+    'group_commit_index',
+    'The last entry known to be committed.',
+    perGroup(({ status }) => status.commit),
+  ),
+  gauge(
+    'group_applied_index',
+    'The last entry applied.',
+    perGroup(({ status }) => status.applied),
+  ),
+  gauge(
+    'group_pending_proposals',
+    'Proposals of this member on their way.',
+    perGroup(({ pendingProposals }) => pendingProposals),
+  ),
+  counter(
+    'group_leader_changes_total',
+    'How often the known leader changed.',
+    perGroup(({ leaderChanges }) => leaderChanges),
+  ),
+  gauge('group_follower_lag_entries', 'Entries that a member lacks; on the leader.', followerLag),
+  gauge(
+    'peer_connected',
+    'Whether there is a link to the peer.',
+    perPeer(({ connected }) => (connected ? 1 : 0)),
+  ),
+  gauge(
+    'peer_queue_bytes',
+    'What waits to be sent to the peer.',
+    perPeer(({ queueBytes }) => queueBytes),
+  ),
+  counter(
+    'peer_received_bytes_total',
+    'Bytes received from the peer.',
+    perPeer(({ bytesIn }) => bytesIn),
+  ),
+  counter(
+    'peer_sent_bytes_total',
+    'Bytes sent to the peer.',
+    perPeer(({ bytesOut }) => bytesOut),
+  ),
+  counter(
+    'log_batches_total',
+    'Batches written and synced.',
+    single(({ log }) => log.batches),
+  ),
+  counter(
+    'log_entries_total',
+    'Entries written.',
+    single(({ log }) => log.entries),
+  ),
+  counter(
+    'log_bytes_total',
+    'Bytes of batches written.',
+    single(({ log }) => log.bytes),
+  ),
+  counter(
+    'log_vote_writes_total',
+    'Writes of the votes.',
+    single(({ log }) => log.voteWrites),
+  ),
+  gauge(
+    'log_segments',
+    'Segments in use.',
+    single(({ log }) => log.segments),
+  ),
+  gauge(
+    'log_waiting_bytes',
+    'What waits for the next batch.',
+    single(({ log }) => log.waitingBytes),
+  ),
+  gauge(
+    'log_cache_bytes',
+    'Entries held in memory.',
+    single(({ log }) => log.cacheBytes),
+  ),
+  gauge(
+    'requests_pending',
+    'Requests that wait for an answer.',
+    single(({ pendingRequests }) => pendingRequests),
+  ),
+  counter(
+    'requests_total',
+    'Requests that ended: answered, or by the code of what they failed with.',
+    outcomes,
+  ),
+  counter(
+    'requests_slow_total',
+    'Requests that took longer than slowRequestMs.',
+    single(({ requests }) => requests.slow),
+  ),
+];
+
+/**
+ * A registry of prom-client's with all of a member's metrics in it, to be merged with an
+ * application's own or asked for its text.
+ * @param figures gives nothing as long as the member waits for its cluster
+ */
+export function memberRegistry(
+  requests: RequestWatch,
+  figures: () => MemberFigures | undefined,
+): Registry {
+  const registry = new Registry();
+  for (const { type: Type, name, help, labelNames, read } of metrics) {
+    new Type({
+      name: `quorate_${name}`,
+      help,
+      labelNames,
+      registers: [registry],
+      collect() {
+        this.reset();
+        const current = figures();
+        if (current === undefined) return;
+        for (const [labels, value] of read(current)) this.inc(labels, value);
+      },
+    });
+  }
+  new RequestSeconds(registry, requests);
+  return registry;
+}
+
+const secondsName = 'quorate_request_seconds';
+const secondsHelp = 'How long requests took.';
+
+/**
+ * How long requests took. prom-client's own histogram wants to observe each value; here the buckets
+ * are filled by {@link RequestWatch}, and only read.
+ */
+class RequestSeconds extends Histogram<'kind'> {
+  readonly #requests: RequestWatch;
+
+  constructor(registry: Registry, requests: RequestWatch) {
+    super({
+      name: secondsName,
+      help: secondsHelp,
+      labelNames: ['kind'],
+      buckets: [...boundsSeconds],
+      registers: [registry],
+    });
+    this.#requests = requests;
+  }
+
+  /** What prom-client asks of its histograms, for a text and for all else. */
+  async getForPromString() {
+    const values = requestKinds.flatMap((kind) => this.#valuesOf(kind));
+    const metric = { name: secondsName, help: secondsHelp, type: 'histogram', aggregator: 'sum' };
+    return { ...metric, values };
+  }
+
+  #valuesOf(kind: RequestKind) {
+    const { buckets, secondsSum } = this.#requests.figures[kind];
+    let count = 0;
+    const within = [...buckets].map((more, at) => {
+      count += more;
+      const labels = { kind, le: boundsSeconds[at] ?? '+Inf' };
+      return { metricName: `${secondsName}_bucket`, labels, value: count };
+    });
+    return [
+      ...within,
+      { metricName: `${secondsName}_sum`, labels: { kind }, value: secondsSum },
+      { metricName: `${secondsName}_count`, labels: { kind }, value: count },
+    ];
+  }
+}

@@ -1,0 +1,67 @@
+/** What operators do with a cluster, whatever it is made of: look at it, and say who belongs to it. */
+import type { Client } from '../client/client.ts';
+import { parseClientUrls } from '../etcd/urls.ts';
+import type { Logger } from '../ports/logger.ts';
+import type { Random } from '../ports/random.ts';
+import type { Credentials } from '../ports/streams.ts';
+import type { EtcdPorts } from '../store/backends/etcd-connections.ts';
+import { EtcdHome } from '../store/backends/etcd-home.ts';
+import { RemoteHome } from '../store/backends/remote-home.ts';
+import { Store, type StoreOptions } from '../store/store.ts';
+import { EtcdOperation } from './etcd-operation.ts';
+import type { Operation } from './operation.ts';
+import { RemoteOperation } from './remote-operation.ts';
+
+/** A cluster in the hands of an operator. Made by `connectOperator`. */
+export interface Operator extends Omit<Operation, 'close'> {
+  /** The keys that it keeps. Embedded members have some where `openStore` has opened them. */
+  readonly store: Store;
+  close(): Promise<void>;
+}
+
+/** Servers to be operated. */
+export interface OperatedServers extends StoreOptions {
+  /** `https://HOST:PORT`, or `http://`, of any members. */
+  readonly endpoints: readonly string[];
+  /** For `https`: authorities in place of the system's, and the own certificate, all PEM texts. */
+  readonly tls?: Credentials;
+  readonly user?: { readonly name: string; readonly password: string };
+}
+
+type OperatorPorts = EtcdPorts & { readonly random: Random; readonly logger: Logger };
+
+/** @throws QuorateError `invalid-config` */
+export function operateServers(
+  ports: OperatorPorts,
+  options: OperatedServers & { readonly instance: string },
+): Operator {
+  const { endpoints: urls, tls: credentials = {}, user } = options;
+  const endpoints = parseClientUrls(urls, 'endpoints');
+  const target = { endpoints, tls: { credentials, protocols: ['h2'] }, user };
+  const store = new Store(new EtcdHome(ports, target), options);
+  return operator(new EtcdOperation(ports, target), store);
+}
+
+/** @param client of the embedded members, which is closed with the operator */
+export function operateMembers(
+  ports: OperatorPorts,
+  client: Client,
+  options: StoreOptions & { readonly instance: string },
+): Operator {
+  const home = new RemoteHome({ ...ports, client });
+  return operator(new RemoteOperation(home), new Store(home, options));
+}
+
+function operator(operation: Operation, store: Store): Operator {
+  return {
+    store,
+    members: () => operation.members(),
+    add: (address, options) => operation.add(address, options),
+    remove: (id) => operation.remove(id),
+    promote: (id) => operation.promote(id),
+    async close() {
+      operation.close();
+      await store.close();
+    },
+  };
+}

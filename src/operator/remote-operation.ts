@@ -1,0 +1,39 @@
+/** Embedded members in the hands of an operator, through the listener of any of them. */
+import { QuorateError } from '../base/errors.ts';
+import type { RemoteHome } from '../store/backends/remote-home.ts';
+import type { OperatedMember, Operation } from './operation.ts';
+
+export class RemoteOperation implements Operation {
+  readonly #home: RemoteHome;
+
+  /** @param home is closed by its store */
+  constructor(home: RemoteHome) {
+    this.#home = home;
+  }
+
+  async members(): Promise<readonly OperatedMember[]> {
+    const { members } = await this.#home.cluster({ type: 'status' });
+    return members.map(({ id, name, address, awaitsPromotion, leader, reachable }) => ({
+      ...{ id: String(id), name, addresses: [address], clientUrls: [] },
+      ...{ role: awaitsPromotion ? 'learner' : 'voter', leader, reachable, problems: [] },
+    }));
+  }
+
+  async add(address: string, { learner }: { readonly learner: boolean }): Promise<void> {
+    if (!learner) {
+      const text = 'an embedded member joins by itself: open it with "join" and the secret';
+      throw new QuorateError('invalid-config', text);
+    }
+    await this.#home.cluster({ type: 'announce-learner', address });
+  }
+
+  async remove(id: string): Promise<void> {
+    await this.#home.cluster({ type: 'remove', member: Number(id) });
+  }
+
+  async promote(id: string): Promise<void> {
+    await this.#home.cluster({ type: 'promote', member: Number(id) });
+  }
+
+  close(): void {}
+}

@@ -1,0 +1,194 @@
+/**
+ * A directory for one process at a time. The lock must end with the process, however it ends, and
+ * must not be taken from a process that only sleeps; a file with a process id in it can promise
+ * neither, since ids are used again, and mean nothing in another container. So the kernel holds it.
+ *
+ * Where `open` can take a kernel lock (macOS, Windows), that is used. Linux has flock, but Node does
+ * not reach it; what Node has is a socket in the file system: bound by a living process it accepts
+ * connections even while that process is stopped, and it refuses them from the moment in which the
+ * process is gone. It works across containers that share the volume, as an abstract socket would
+ * not. (Two machines that share a directory over a network are not kept apart by it.)
+ *
+ * Sockets are files, and a dead one must be cleared away without clearing away a living one. So a
+ * name is never used twice: the sockets are `lock.1`, `lock.2`, …, and the highest counts.
+ * 1. If the highest accepts a connection, the directory is locked.
+ * 2. Else listen on a socket under a temporary name, and link it to the next number. A link fails if
+ *    the name is there, so one of several wins; and what has a number listens, or did once.
+ * 3. Look again: is mine the highest? If not, some other came, went and was cleared away between
+ *    1 and 2; give up the name and begin again. If yes, clear away the lower ones. The highest name
+ *    stays when its process is done, so that numbers only ever grow.
+ */
+import { randomBytes } from 'node:crypto';
+import fs from 'node:fs';
+import net from 'node:net';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { QuorateError } from '../../base/errors.ts';
+import type { Done } from '../../ports/callbacks.ts';
+import type { DirectoryLock } from '../../ports/disk.ts';
+import type { SystemProfile } from '../process/system-profile.ts';
+import { diskError, type Place, systemCode } from '../system-errors.ts';
+
+const openFile = promisify(fs.open);
+
+function closeFile(descriptor: number, place: Place, done: Done): void {
+  fs.close(descriptor, (error) => {
+    done(error ? diskError(error, { ...place, doing: 'unlocking' }) : null);
+  });
+}
+
+/** How often a lock is tried for that others take and leave at the same time. */
+const attemptsMax = 20;
+
+/** Locks `at`, the directory that the port calls `path`; throws `directory-locked`. */
+export async function lockDirectory(
+  at: string,
+  path: string,
+  profile: SystemProfile,
+): Promise<DirectoryLock> {
+  const { exclusiveOpenFlags } = profile;
+  const locked = new QuorateError('directory-locked', `another process works in ${at}`, {
+    details: { path: path || at },
+  });
+  if (exclusiveOpenFlags === null) return lockBySocket({ path, at, locked });
+  return lockByOpen({ path, at, locked }, exclusiveOpenFlags);
+}
+
+/** A directory that is to be locked, and what is thrown if another process has it. */
+interface Wanted {
+  readonly path: string;
+  readonly at: string;
+  readonly locked: QuorateError;
+}
+
+async function lockByOpen({ path, at, locked }: Wanted, flags: number): Promise<DirectoryLock> {
+  const { O_RDWR, O_CREAT } = fs.constants;
+  // Not a FileHandle: that would close itself, and unlock, when nobody refers to it any more.
+  let descriptor: number;
+  try {
+    descriptor = await openFile(join(at, 'lock'), O_RDWR | O_CREAT | flags, 0o600);
+  } catch (error) {
+    if (['EAGAIN', 'EWOULDBLOCK', 'EBUSY'].includes(systemCode(error))) throw locked;
+    throw error;
+  }
+  return { release: (done) => closeFile(descriptor, { path, at }, done) };
+}
+
+async function lockBySocket({ path, at, locked }: Wanted): Promise<DirectoryLock> {
+  // A socket's address holds about a hundred characters; a descriptor of the directory is short.
+  const directory = await openFile(at, fs.constants.O_RDONLY);
+  try {
+    const short = `/proc/self/fd/${directory}`;
+    const base = fs.existsSync(short) ? short : at;
+    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+      const held = await tryLock(base, locked);
+      if (held === null) continue;
+      const release = (done: Done): void => {
+        void letGo(base, held).then(() => closeFile(directory, { path, at }, done));
+      };
+      return { release };
+    }
+    throw locked;
+  } catch (error) {
+    fs.closeSync(directory);
+    throw error;
+  }
+}
+
+/** A socket that holds the lock, and its number. */
+interface Held {
+  readonly server: net.Server;
+  readonly number: number;
+}
+
+/**
+ * Ends a lock. An empty file takes the socket's place, which refuses connections as a dead socket
+ * does: the directory can then be copied by programs that know only files.
+ */
+async function letGo(base: string, { server, number }: Held): Promise<void> {
+  const temporary = join(base, `lock.${randomBytes(8).toString('hex')}.tmp`);
+  try {
+    await fs.promises.writeFile(temporary, '', { mode: 0o600 });
+    await fs.promises.rename(temporary, join(base, `lock.${number}`));
+  } catch {
+    // A full disk, or a directory that was removed: the socket stays, and holds nothing.
+    await fs.promises.unlink(temporary).catch(() => {});
+  }
+  await close(server);
+}
+
+/** What holds the lock, or `null` if another came between: try again. */
+async function tryLock(base: string, locked: QuorateError): Promise<Held | null> {
+  const highest = Math.max(0, ...(await numbers(base)));
+  if (highest > 0 && (await listens(join(base, `lock.${highest}`)))) throw locked;
+  const mine = highest + 1;
+  const temporary = join(base, `lock.${randomBytes(8).toString('hex')}.tmp`);
+  const server = await listen(temporary);
+  try {
+    await fs.promises.link(temporary, join(base, `lock.${mine}`));
+    await fs.promises.unlink(temporary);
+    const present = await numbers(base);
+    if (Math.max(...present) === mine) {
+      await clearAway(base, mine);
+      return { server, number: mine };
+    }
+    await fs.promises.unlink(join(base, `lock.${mine}`));
+  } catch (error) {
+    // Another was quicker: it took the number, or cleared this temporary name away.
+    if (!['EEXIST', 'ENOENT'].includes(systemCode(error))) {
+      await close(server);
+      throw error;
+    }
+  }
+  await close(server);
+  return null;
+}
+
+/** The numbers of the sockets, read until two readings agree: one may miss what moves under it. */
+async function numbers(base: string): Promise<number[]> {
+  let before = '';
+  for (;;) {
+    const names = (await fs.promises.readdir(base)).filter((name) => /^lock\.\d+$/.test(name));
+    const now = names.sort().join();
+    if (now === before || names.length === 0) return names.map((name) => Number(name.slice(5)));
+    before = now;
+  }
+}
+
+async function clearAway(base: string, mine: number): Promise<void> {
+  for (const name of await fs.promises.readdir(base)) {
+    const number = /^lock\.(\d+)$/.exec(name)?.[1];
+    const old = number === undefined ? /^lock\..*\.tmp$/.test(name) : Number(number) < mine;
+    if (old) await fs.promises.unlink(join(base, name)).catch(() => {});
+  }
+}
+
+function listen(at: string): Promise<net.Server> {
+  return new Promise((resolve, reject) => {
+    const server = net.createServer((asking) => asking.destroy());
+    server.on('error', reject);
+    // Otherwise a worker of `node:cluster` would let another process listen, and hold the lock.
+    server.listen({ path: at, exclusive: true }, () => {
+      server.unref();
+      resolve(server);
+    });
+  });
+}
+
+function close(server: net.Server): Promise<void> {
+  return new Promise((resolve) => server.close(() => resolve()));
+}
+
+/** Whether a process listens there. Only a clear refusal means that none does. */
+function listens(at: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = net.connect(at);
+    socket.on('connect', () => {
+      socket.destroy();
+      resolve(true);
+    });
+    socket.on('error', (error) => {
+      resolve(!['ECONNREFUSED', 'ENOENT'].includes(systemCode(error)));
+    });
+  });
+}

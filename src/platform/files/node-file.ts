@@ -1,0 +1,190 @@
+/**
+ * An open file on Node. The hot path is `writeAndSync`: one call to a thread of libuv's pool, which
+ * on Linux writes through a second descriptor opened with O_DSYNC, so that write and sync are one
+ * system call on one thread and one wake-up of the event loop. Measured (4 KiB, preallocated): a
+ * fifth less time and CPU than a write and an fdatasync by callback, and no worse than writing
+ * synchronously, which would stall the loop when the page cache is throttled.
+ */
+import fs from 'node:fs';
+import { assert } from '../../base/assert.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Answer, Done } from '../../ports/callbacks.ts';
+import { type DiskFile, fileBytesMax, transferBytesMax } from '../../ports/disk.ts';
+import { diskError, type Place, syncError } from '../system-errors.ts';
+
+/** How many zeros are written at once while a file is preallocated. */
+const zerosBytes = 1024 * 1024;
+
+let zeros: Uint8Array | undefined;
+
+/** See {@link DiskFile}. */
+export class NodeFile implements DiskFile {
+  readonly path: string;
+  readonly #place: Place;
+  readonly #descriptor: number;
+  /** Opens the same file once more, so that writes are durable when they return; −1 if it cannot. */
+  readonly #openDurable: () => number;
+  #durableDescriptor: number | undefined;
+  #pending = 0;
+  #closed = false;
+
+  constructor(place: Place, descriptor: number, openDurable: () => number) {
+    this.path = place.path;
+    this.#place = place;
+    this.#descriptor = descriptor;
+    this.#openDurable = openDurable;
+  }
+
+  write(buffers: readonly Uint8Array[], position: number, done: Done): void {
+    this.#write(this.#descriptor, buffers, position, (error) => {
+      done(error === null ? null : this.#failed('writing', error));
+    });
+  }
+
+  writeAndSync(buffers: readonly Uint8Array[], position: number, done: Done): void {
+    this.#check(position);
+    let durable: number;
+    try {
+      this.#durableDescriptor ??= this.#openDurable();
+      durable = this.#durableDescriptor;
+    } catch (error) {
+      process.nextTick(done, this.#failed('opening', error));
+      return;
+    }
+    if (durable === -1) {
+      this.write(buffers, position, (error) => {
+        if (error === null) this.sync(done);
+        else done(error);
+      });
+      return;
+    }
+    this.#write(durable, buffers, position, (error) => {
+      if (error === null) return done(null);
+      const failed = this.#failed('writing', error);
+      // An I/O error of a durable write may be that of its sync: the content is then unknown.
+      done(failed.code === 'disk-failed' ? syncError(error, this.#place) : failed);
+    });
+  }
+
+  sync(done: Done): void {
+    this.#begin();
+    fs.fdatasync(this.#descriptor, (error) => {
+      this.#pending--;
+      done(error === null ? null : syncError(error, this.#place));
+    });
+  }
+
+  preallocate(sizeBytes: number, done: Done): void {
+    this.#check(sizeBytes);
+    this.size((answer) => {
+      if (answer instanceof QuorateError) done(answer);
+      else if (answer >= sizeBytes) done(null);
+      else this.#fill(answer, sizeBytes, done);
+    });
+  }
+
+  read(into: Uint8Array, position: number, answer: Answer<number>): void {
+    this.#check(position);
+    assert(into.length <= transferBytesMax, () => `a read of ${into.length} bytes is too long`);
+    this.#begin();
+    fs.read(this.#descriptor, into, 0, into.length, position, (error, count) => {
+      this.#pending--;
+      answer(error === null ? count : this.#failed('reading', error));
+    });
+  }
+
+  truncate(sizeBytes: number, done: Done): void {
+    this.#check(sizeBytes);
+    this.#begin();
+    fs.ftruncate(this.#descriptor, sizeBytes, (error) => {
+      this.#pending--;
+      done(error === null ? null : this.#failed('truncating', error));
+    });
+  }
+
+  size(answer: Answer<number>): void {
+    this.#begin();
+    fs.fstat(this.#descriptor, (error, facts) => {
+      this.#pending--;
+      answer(error === null ? facts.size : this.#failed('looking at', error));
+    });
+  }
+
+  close(done: Done): void {
+    assert(!this.#closed, () => `${this.path} is closed`);
+    assert(this.#pending === 0, () => `${this.path} is closed while operations are under way`);
+    this.#closed = true;
+    const durable = this.#durableDescriptor ?? -1;
+    const closeFirst = (error: NodeJS.ErrnoException | null | undefined): void => {
+      fs.close(this.#descriptor, (other) => {
+        const failed = error ?? other;
+        done(failed ? this.#failed('closing', failed) : null);
+      });
+    };
+    if (durable === -1) closeFirst(null);
+    else fs.close(durable, closeFirst);
+  }
+
+  /** Writes zeros from `position` up to `end`, and syncs. */
+  #fill(position: number, end: number, done: Done): void {
+    if (position === end) {
+      this.sync(done);
+      return;
+    }
+    zeros ??= new Uint8Array(zerosBytes);
+    // Pieces end on whole multiples, so that none but the first and last straddles a page.
+    const length = Math.min(zerosBytes - (position % zerosBytes), end - position);
+    this.write([zeros.subarray(0, length)], position, (error) => {
+      if (error === null) this.#fill(position + length, end, done);
+      else done(error);
+    });
+  }
+
+  #write(
+    descriptor: number,
+    buffers: readonly Uint8Array[],
+    position: number,
+    done: (error: unknown) => void,
+  ): void {
+    this.#check(position);
+    let wanted = 0;
+    for (const buffer of buffers) wanted += buffer.length;
+    assert(wanted <= transferBytesMax, () => `a write of ${wanted} bytes is too long`);
+    this.#begin();
+    const finished = (error: NodeJS.ErrnoException | null, written: number): void => {
+      this.#pending--;
+      if (error === null && written !== wanted) done(this.#short(wanted, written));
+      else done(error);
+    };
+    if (buffers.length === 1) {
+      fs.write(descriptor, buffers[0]!, 0, wanted, position, finished);
+    } else {
+      fs.writev(descriptor, buffers, position, finished);
+    }
+  }
+
+  #begin(): void {
+    assert(!this.#closed, () => `${this.path} is closed`);
+    this.#pending++;
+  }
+
+  #check(position: number): void {
+    assert(!this.#closed, () => `${this.path} is closed`);
+    assert(
+      Number.isSafeInteger(position) && position >= 0 && position <= fileBytesMax,
+      () => `${position} is no position in a file`,
+    );
+  }
+
+  #failed(doing: string, error: unknown): QuorateError {
+    return diskError(error, { ...this.#place, doing });
+  }
+
+  #short(wanted: number, written: number): QuorateError {
+    return new QuorateError(
+      'short-write',
+      `writing ${this.path}: ${written} of ${wanted} bytes were written`,
+      { details: { path: this.path, wanted, written } },
+    );
+  }
+}

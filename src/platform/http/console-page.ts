@@ -1,0 +1,39 @@
+/**
+ * Reads the console's page from where the build has put it: in the package, wherever this module runs
+ * from: its own file, the bundled program, or an application's bundle.
+ */
+import { readdir, readFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { dirname, extname, join } from 'node:path';
+import { QuorateError } from '../../base/errors.ts';
+import type { PageFile } from '../../ports/console-page.ts';
+
+const types: Readonly<Record<string, string>> = {
+  '.html': 'text/html; charset=utf-8',
+  '.js': 'text/javascript; charset=utf-8',
+  '.css': 'text/css; charset=utf-8',
+  '.svg': 'image/svg+xml',
+};
+
+let files: Promise<ReadonlyMap<string, PageFile>> | undefined;
+
+/** See `ReadConsolePage`. Read once, when the first one looks. */
+export function readConsolePage(): Promise<ReadonlyMap<string, PageFile>> {
+  files ??= read().catch((cause: unknown) => {
+    files = undefined;
+    const text =
+      "the console's page is not beside this program; bundles must leave quorate outside";
+    throw new QuorateError('file-not-found', text, { cause });
+  });
+  return files;
+}
+
+async function read(): Promise<ReadonlyMap<string, PageFile>> {
+  const manifest = createRequire(import.meta.url).resolve('quorate/package.json');
+  const folder = join(dirname(manifest), 'dist', 'console');
+  const names = (await readdir(folder)).filter((name) => extname(name) in types);
+  const texts = await Promise.all(names.map((name) => readFile(join(folder, name), 'utf8')));
+  return new Map(
+    names.map((name, at) => [name, { text: texts[at]!, type: types[extname(name)]! }]),
+  );
+}

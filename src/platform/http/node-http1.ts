@@ -1,0 +1,260 @@
+/**
+ * Connections of clients that speak HTTP/1.1, on Node's own parser. Node times slow requests only
+ * for servers that listen themselves, so that is done here.
+ */
+import type {
+  IncomingMessage,
+  OutgoingHttpHeaders,
+  Server,
+  ServerOptions,
+  ServerResponse,
+} from 'node:http';
+import type net from 'node:net';
+import { assert } from '../../base/assert.ts';
+import type {
+  ExchangeEvents,
+  HttpExchange,
+  HttpHeaders,
+  HttpLimits,
+  HttpListenerEvents,
+  HttpRequest,
+  ResetReason,
+} from '../../ports/http.ts';
+import type { Address, PeerCertificate } from '../../ports/streams.ts';
+import { http } from '../node-modules.ts';
+import { plainBytes } from '../plain-bytes.ts';
+import { type HttpPeer, peerOf } from './node-http-peer.ts';
+import { WebSocketExchange, wantsWebSocket } from './node-web-socket.ts';
+
+/** For the header fields of a request, and for its body. */
+const headersTimeoutMs = 10_000;
+const bodyTimeoutMs = 60_000;
+/** A connection that asks nothing more is closed. */
+const idleTimeoutMs = 60_000;
+
+interface Http1Connection {
+  readonly peer: HttpPeer;
+  /** Exchanges that have begun and not ended: one, but for clients that pipeline. */
+  exchanges: number;
+  timer: NodeJS.Timeout | undefined;
+  draining: boolean;
+}
+
+/** All connections of one listener that speak HTTP/1.1. */
+export class Http1Connections {
+  readonly #server: Server;
+  readonly #limits: Required<HttpLimits>;
+  readonly #connections = new WeakMap<net.Socket, Http1Connection>();
+
+  constructor(limits: Required<HttpLimits>, events: HttpListenerEvents) {
+    this.#limits = limits;
+    this.#server = http.createServer({
+      maxHeaderSize: limits.headerBytesMax,
+      keepAliveTimeout: idleTimeoutMs,
+      allowHalfOpen: true,
+      // Older versions of Node do not ask: there every upgrade comes as one, see below.
+      shouldUpgradeCallback: wantsWebSocket,
+    } as ServerOptions);
+    this.#server.on('request', (message: IncomingMessage, response: ServerResponse) => {
+      const connection = this.#connections.get(message.socket);
+      if (connection !== undefined) events.exchange(this.#exchange(connection, message, response));
+    });
+    this.#server.on('upgrade', (message: IncomingMessage, socket: net.Socket, head: Buffer) => {
+      if (head.length > 0) socket.unshift(head);
+      const connection = this.#connections.get(socket);
+      if (connection === undefined) socket.destroy();
+      else if (wantsWebSocket(message)) events.exchange(this.#socketExchange(connection, message));
+      else this.#withoutUpgrade(message, socket);
+    });
+    this.#server.on('clientError', (error: Error & { code?: string }, socket) => {
+      // It speaks something else, and would not understand the answer.
+      if (error.code === 'HPE_INVALID_METHOD') return void socket.destroy();
+      const status =
+        error.code === 'HPE_HEADER_OVERFLOW'
+          ? '431 Request Header Fields Too Large'
+          : '400 Bad Request';
+      if (socket.writable) socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\n\r\n`);
+      else socket.destroy();
+    });
+  }
+
+  /** Serves a socket from which nothing has been taken. */
+  serve(socket: net.Socket): { drain(): void; destroy(): void } {
+    const connection: Http1Connection = {
+      peer: peerOf(socket),
+      exchanges: 0,
+      timer: undefined,
+      draining: false,
+    };
+    this.#connections.set(socket, connection);
+    const expect = (): void => {
+      clearTimeout(connection.timer);
+      connection.timer = setTimeout(() => socket.destroy(), headersTimeoutMs);
+    };
+    expect();
+    socket.once('close', () => clearTimeout(connection.timer));
+    this.#server.emit('connection', socket);
+    socket.resume();
+    return {
+      drain: () => {
+        connection.draining = true;
+        if (connection.exchanges === 0) socket.destroy();
+      },
+      destroy: () => void socket.destroy(),
+    };
+  }
+
+  /** Node leaves the socket alone once a client asks for a WebSocket, which may yet be refused. */
+  #socketExchange(connection: Http1Connection, message: IncomingMessage): HttpExchange {
+    const { socket } = message;
+    const response = new http.ServerResponse(message);
+    response.shouldKeepAlive = false;
+    response.assignSocket(socket);
+    response.once('finish', () => socket.end());
+    const exchange = this.#exchange(connection, message, response);
+    exchange.openSocket = (protocol) => {
+      clearTimeout(connection.timer);
+      response.detachSocket(socket);
+      const key = message.headers['sec-websocket-key'] ?? '';
+      return new WebSocketExchange(exchange, socket, { key, protocol, limits: this.#limits });
+    };
+    return exchange;
+  }
+
+  /** Clients of HTTP/2 ask for that by the way, and take an answer without it just as well. */
+  #withoutUpgrade(message: IncomingMessage, socket: net.Socket): void {
+    const { method, url, httpVersion, rawHeaders } = message;
+    let head = `${method} ${url} HTTP/${httpVersion}\r\n`;
+    for (let at = 0; at < rawHeaders.length; at += 2) {
+      const [name, value] = rawHeaders.slice(at, at + 2) as [string, string];
+      if (name.toLowerCase() !== 'upgrade') head += `${name}: ${value}\r\n`;
+    }
+    socket.unshift(Buffer.from(`${head}\r\n`, 'latin1'));
+    this.#server.emit('connection', socket);
+    socket.resume();
+  }
+
+  #exchange(
+    connection: Http1Connection,
+    message: IncomingMessage,
+    response: ServerResponse,
+  ): Http1Exchange {
+    const { socket } = message;
+    connection.exchanges++;
+    clearTimeout(connection.timer);
+    connection.timer = setTimeout(() => socket.destroy(), bodyTimeoutMs);
+    message.once('end', () => clearTimeout(connection.timer));
+    if (connection.draining) response.setHeader('connection', 'close');
+    response.once('close', () => {
+      connection.exchanges--;
+      if (connection.draining && connection.exchanges === 0) socket.destroy();
+    });
+    return new Http1Exchange(message, response, { ...connection.peer, limits: this.#limits });
+  }
+}
+
+/** One request to a server of Node's, and its response. */
+export class Http1Exchange implements HttpExchange {
+  readonly request: HttpRequest;
+  readonly remote: Address;
+  readonly secure: boolean;
+  readonly certificate: PeerCertificate | null;
+  openSocket?: (protocol?: string) => HttpExchange;
+  readonly #message: IncomingMessage;
+  readonly #response: ServerResponse;
+  readonly #limits: Required<HttpLimits>;
+  #events: ExchangeEvents | undefined;
+  #full = false;
+
+  constructor(
+    message: IncomingMessage,
+    response: ServerResponse,
+    init: HttpPeer & {
+      readonly limits: Required<HttpLimits>;
+      /** Where a router has changed the message's own. */
+      readonly path?: string;
+    },
+  ) {
+    this.#message = message;
+    this.#response = response;
+    this.remote = init.remote;
+    this.secure = init.secure;
+    this.certificate = init.certificate;
+    this.#limits = init.limits;
+    this.request = {
+      version: 1,
+      method: message.method ?? '',
+      path: init.path ?? message.url ?? '',
+      authority: message.headers.host ?? '',
+      headers: message.headers as HttpHeaders,
+    };
+    message.on('error', () => {});
+    response.on('error', () => {});
+    response.once('close', () => this.#events?.closed(response.writableFinished));
+  }
+
+  get bufferedBytes(): number {
+    return this.#response.writableLength;
+  }
+
+  subscribe(events: ExchangeEvents): void {
+    assert(this.#events === undefined, 'an exchange has one subscriber');
+    this.#events = events;
+    this.#message.on('data', (bytes: Buffer) => events.received(plainBytes(bytes)));
+    this.#message.on('end', () => events.ended());
+    this.#response.on('drain', () => {
+      if (!this.#full) return;
+      this.#full = false;
+      events.drained?.();
+    });
+  }
+
+  pause(): void {
+    this.#message.pause();
+  }
+
+  resume(): void {
+    this.#message.resume();
+  }
+
+  respond(status: number, headers: HttpHeaders): void {
+    if (this.#response.headersSent || this.#response.destroyed) return;
+    const response = this.#response;
+    response.writeHead(status, headers as OutgoingHttpHeaders);
+    // Send the headers together with a body written in this tick. Cork the socket, not the response:
+    // Node 22 and early 24 drop the chunks of a corked response when it ends.
+    const { socket } = response;
+    socket?.cork();
+    response.flushHeaders();
+    process.nextTick(() => socket?.uncork());
+  }
+
+  write(bytes: Uint8Array): boolean {
+    const response = this.#response;
+    if (response.destroyed || response.writableEnded) return false;
+    if (response.writableLength > this.#limits.bufferedBytesMax) {
+      response.destroy();
+      return false;
+    }
+    const welcome = response.write(bytes);
+    this.#full ||= !welcome;
+    return !this.#full;
+  }
+
+  end(): void {
+    if (!this.#response.writableEnded) this.#response.end();
+    // What has not been read of the request would be taken for the next one's beginning.
+    this.#message.resume();
+  }
+
+  respondOnly(status: number, headers: HttpHeaders): void {
+    if (this.#response.headersSent || this.#response.destroyed) return;
+    this.#response.writeHead(status, headers as OutgoingHttpHeaders);
+    this.end();
+  }
+
+  reset(_reason: ResetReason): void {
+    this.#response.destroy();
+    this.#message.destroy();
+  }
+}

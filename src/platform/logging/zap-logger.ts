@@ -1,0 +1,36 @@
+/**
+ * The log of `quorate serve`, which programs read that know etcd's: one JSON object a line, with
+ * zap's names, as etcd's loggers have them since 3.4.
+ */
+import type { Logger } from '../../ports/logger.ts';
+import { jsonLine, type LineLoggerOptions, lineLogger } from './line-logger.ts';
+
+/** Makes a logger. */
+export function zapLogger(options: LineLoggerOptions = {}): Logger {
+  return lineLogger(options, (level, { err: error, ...facts }, msg, wallMs) =>
+    jsonLine({
+      level,
+      // Microseconds, of which the clock here knows none.
+      ts: new Date(wallMs).toISOString().replace('Z', '000Z'),
+      caller: callerOf(new Error()),
+      msg,
+      ...facts,
+      ...(error === undefined ? {} : { error: textOf(error) }),
+    }),
+  );
+}
+
+function textOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  return error.cause instanceof Error ? `${error.message}: ${error.cause.message}` : error.message;
+}
+
+/**
+ * Whose line it is: folder, file and line, as zap has it. The stack's fifth line names them, or the
+ * next where a line is recorded on its way.
+ */
+function callerOf({ stack = '' }: Error): string {
+  const line = stack.split('\n').find((each, at) => at >= 4 && !each.includes('recordedLine'));
+  const match = /([^/\\]+[/\\][^/\\]+:\d+):\d+\)?$/.exec(line ?? '');
+  return match?.[1] ?? 'quorate';
+}

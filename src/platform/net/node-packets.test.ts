@@ -1,0 +1,34 @@
+import { expect, test } from 'vitest';
+import { ask, untilReal } from '../../../test/ports/harness.ts';
+import { packetsSuite } from '../../../test/ports/packets-suite.ts';
+import type { PacketSocket } from '../../ports/packets.ts';
+import type { Address } from '../../ports/streams.ts';
+import { NodePackets } from './node-packets.ts';
+
+packetsSuite('Node', async () => ({
+  port: new NodePackets(),
+  until: untilReal,
+  close: async () => {},
+}));
+
+test('a socket for both kinds of IP speaks with those of IPv4, under their own addresses', async () => {
+  const world = { until: untilReal };
+  const froms: Address[] = [];
+  const sockets: PacketSocket[] = [];
+  // Bound to `::` it would do the same, but be open to the network.
+  for (const host of ['::ffff:127.0.0.1', '127.0.0.1']) {
+    const events = { received: (_: Uint8Array, from: Address) => void froms.push(from) };
+    sockets.push(
+      await ask<PacketSocket>(world, (answer) => {
+        new NodePackets().bind({ host, port: 0 }, events, answer);
+      }),
+    );
+  }
+  const [both, four] = sockets.map(({ address }) => ({ host: '127.0.0.1', port: address.port }));
+  sockets[0]!.send(new Uint8Array(1), four!);
+  await untilReal(() => froms.length === 1);
+  sockets[1]!.send(new Uint8Array(1), both!);
+  await untilReal(() => froms.length === 2);
+  expect(froms).toEqual([both, four]);
+  for (const socket of sockets) socket.close();
+});

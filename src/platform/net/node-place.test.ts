@@ -1,0 +1,68 @@
+/** Sockets in the file system: what may lie where one is to be, and what becomes of it. */
+import { existsSync, linkSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import net from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { QuorateError } from '../../base/errors.ts';
+import type { Listener } from '../../ports/streams.ts';
+import { serverNameOf } from './node-place.ts';
+import { listenForSockets } from './node-streams.ts';
+
+let folder: string;
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'quorate-place-'));
+});
+afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+const listen = (path: string): Promise<Listener | QuorateError> =>
+  new Promise((resolve) => {
+    const events = { accepted: (socket: net.Socket) => void socket.destroy() };
+    listenForSockets({ address: { host: 'localhost', port: 0, path } }, events, resolve);
+  });
+
+async function listener(path: string): Promise<Listener> {
+  const found = await listen(path);
+  if (found instanceof QuorateError) throw found;
+  return found;
+}
+
+const close = (open: Listener): Promise<unknown> => new Promise((resolve) => open.close(resolve));
+
+test('a socket that a killed process has left is replaced; one that is served is not', async () => {
+  const [first, path] = [join(folder, 'first'), join(folder, 'socket')];
+  const killed = await listener(first);
+  // The name that its end does not remove.
+  linkSync(first, path);
+  await close(killed);
+  expect([existsSync(first), existsSync(path)]).toEqual([false, true]);
+
+  const open = await listener(path);
+  expect(open.address).toEqual({ host: 'localhost', port: 0, path });
+  const second = await listen(path);
+  expect(second).toMatchObject({ code: 'address-in-use', message: expect.stringContaining(path) });
+  const reached = net.connect({ path });
+  await new Promise((resolve) => reached.once('connect', resolve));
+  reached.destroy();
+  await close(open);
+  expect(existsSync(path)).toBe(false);
+});
+
+test('other files stay as they are, and a directory that is not there is named', async () => {
+  const path = join(folder, 'notes');
+  writeFileSync(path, 'mine');
+  expect(await listen(path)).toMatchObject({ code: 'address-in-use' });
+  expect(readFileSync(path, 'utf8')).toBe('mine');
+  expect(await listen(join(folder, 'none', 'socket'))).toMatchObject({
+    code: 'file-not-found',
+    message: expect.stringContaining('no such directory'),
+  });
+  expect(await listen(join(path, 'socket'))).toBeInstanceOf(QuorateError);
+});
+
+test("a certificate names the file, as etcd's clients want it", () => {
+  const at = (path: string) => serverNameOf({ host: 'localhost', port: 0, path });
+  expect(at('/run/quorate/db.internal')).toBe('db.internal');
+  expect(at('localhost:2379')).toBe('localhost');
+  expect(serverNameOf({ host: '10.0.0.1', port: 2379 })).toBe('10.0.0.1');
+});

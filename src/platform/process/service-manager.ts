@@ -1,0 +1,58 @@
+/**
+ * How a service manager is told what a process is at: systemd's sd_notify(3), which other managers
+ * speak too. A text goes as one datagram to the Unix socket that `NOTIFY_SOCKET` names. Node has no
+ * such sockets, and a helper process will not do: by default only the main process of a unit is
+ * heard. So the system's own functions are called, on Linux, where there are service managers of
+ * that kind.
+ */
+import { QuorateError } from '../../base/errors.ts';
+
+const unixFamily = 1;
+const datagramsClosedOnExec = 2 | 0o2000000;
+/** Without a signal where nobody listens. */
+const noSignal = 0x4000;
+
+/**
+ * Sends a text such as `READY=1`; does nothing where nobody wants to know.
+ * @param socketPath a path, or `@` and a name without a file
+ * @throws QuorateError `unreachable` where nobody listens there, or the system offers no way
+ */
+export async function notifyServiceManager(
+  text: string,
+  socketPath = process.env.NOTIFY_SOCKET ?? '',
+): Promise<void> {
+  if (socketPath === '') return;
+  if (process.platform !== 'linux' || !/^[/@]/.test(socketPath)) {
+    throw new QuorateError('unreachable', `there is no way to ${socketPath} here`);
+  }
+  const { default: koffi } = await import('koffi').catch((cause: unknown) => {
+    const message = 'the optional package koffi is not installed, which this takes';
+    throw new QuorateError('unreachable', message, { cause });
+  });
+  const system = koffi.load(null);
+  const socket = system.func('int socket(int family, int type, int protocol)');
+  const close = system.func('int close(int file)');
+  const send = system.func(
+    'intptr_t sendto(int file, void *text, size_t length, int flags, void *address, uint32_t size)',
+  );
+  const file: number = socket(unixFamily, datagramsClosedOnExec, 0);
+  const [bytes, address] = [Buffer.from(text), socketAddress(socketPath)];
+  const sent = Number(send(file, bytes, bytes.length, noSignal, address, address.length));
+  const errorNumber = koffi.errno();
+  close(file);
+  if (sent === bytes.length) return;
+  throw new QuorateError('unreachable', `${socketPath} took no message: error ${errorNumber}`);
+}
+
+/** `struct sockaddr_un`: a path ends with a zero; a name without a file begins with one. */
+function socketAddress(socketPath: string): Buffer {
+  const isName = socketPath.startsWith('@');
+  const family = Buffer.alloc(2);
+  new DataView(family.buffer, family.byteOffset).setUint16(0, unixFamily, isLittleEndian());
+  const text = isName ? `\0${socketPath.slice(1)}` : `${socketPath}\0`;
+  return Buffer.concat([family, Buffer.from(text)]);
+}
+
+function isLittleEndian(): boolean {
+  return new Uint8Array(Uint16Array.of(1).buffer)[0] === 1;
+}

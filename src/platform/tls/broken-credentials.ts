@@ -1,0 +1,34 @@
+/** Which part of credentials OpenSSL cannot use: its own words do not say. */
+import { X509Certificate } from 'node:crypto';
+import type { Credentials, CredentialsPart } from '../../ports/streams.ts';
+import { tls } from '../node-modules.ts';
+
+/** Undefined: each can be read by itself, and they fit together. */
+export function brokenPart(credentials: Credentials): CredentialsPart | undefined {
+  const { certificate: cert, key, authorities, revocationLists } = credentials;
+  if (cert !== undefined && isRefused({ cert })) return 'certificate';
+  if (key !== undefined && isRefused({ key })) return 'key';
+  if (cert !== undefined && key !== undefined && isRefused({ cert, key })) return 'pair';
+  if (authorities?.some((authority) => !isCertificate(authority)) === true) return 'authorities';
+  if (revocationLists?.some((crl) => isRefused({ crl })) === true) return 'revocationLists';
+  return undefined;
+}
+
+/** Whether there is one, at least; for authorities OpenSSL takes anything. */
+export function isCertificate(text: string): boolean {
+  try {
+    new X509Certificate(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function isRefused(options: Parameters<typeof tls.createSecureContext>[0]): boolean {
+  try {
+    tls.createSecureContext(options);
+    return false;
+  } catch {
+    return true;
+  }
+}

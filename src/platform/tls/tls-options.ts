@@ -1,0 +1,91 @@
+/** What all TLS here has in common: versions, credentials, no resumption, and the errors' words. */
+import { constants } from 'node:crypto';
+import type { PeerCertificate, SecureContextOptions } from 'node:tls';
+import { QuorateError } from '../../base/errors.ts';
+import type { AllowedNames, Credentials, ListenerTls, TlsProtocol } from '../../ports/streams.ts';
+import { tls } from '../node-modules.ts';
+import { systemCode } from '../system-errors.ts';
+import { brokenPart, isCertificate } from './broken-credentials.ts';
+import { opensslSuites } from './cipher-suites.ts';
+
+/**
+ * Node's options for one side's credentials. Sessions are not resumed: a resumed one would not look
+ * at certificates and revocation lists again, so that a client whose certificate was revoked could
+ * come back with its ticket.
+ *
+ * Throws if one of the authorities holds no certificate: OpenSSL would take that for an empty list.
+ */
+export function contextOptions(credentials: Credentials): SecureContextOptions {
+  const { certificate, key, authorities, revocationLists, protocol = {} } = credentials;
+  if (authorities?.every(isCertificate) === false) {
+    throw new Error('no certificate can be read from the authorities');
+  }
+  return {
+    ...protocolOptions(protocol),
+    secureOptions: constants.SSL_OP_NO_TICKET,
+    ...(certificate === undefined ? {} : { cert: certificate }),
+    ...(key === undefined ? {} : { key }),
+    ...(authorities === undefined ? {} : { ca: [...authorities] }),
+    ...(revocationLists === undefined ? {} : { crl: [...revocationLists] }),
+  };
+}
+
+/**
+ * The same for one who listens. Throws if something is missing without which nobody could connect,
+ * or anybody: where no authority is named, Node trusts the public ones, and they know half the world.
+ */
+export function listenerOptions(
+  credentials: Credentials,
+  clientCertificate: ListenerTls['clientCertificate'],
+): SecureContextOptions {
+  const { certificate = '', key = '', authorities = [] } = credentials;
+  if (certificate === '' || key === '')
+    throw new Error('a listener needs a certificate and its key');
+  if (clientCertificate === 'required' && authorities.length === 0) {
+    throw new Error(
+      'certificates are required, and no authority is named that they must come from',
+    );
+  }
+  return contextOptions(credentials);
+}
+
+function protocolOptions({
+  versionMin,
+  versionMax,
+  cipherSuites = [],
+}: TlsProtocol): SecureContextOptions {
+  return {
+    minVersion: `TLSv${versionMin ?? '1.2'}`,
+    ...(versionMax === undefined ? {} : { maxVersion: `TLSv${versionMax}` as const }),
+    ...(cipherSuites.length === 0 ? {} : { ciphers: opensslSuites(cipherSuites) }),
+  };
+}
+
+/** Why a side that has shown this certificate is not one of those that are allowed, or nothing. */
+export function disallowed(
+  { commonNames = [], hostNames = [] }: AllowedNames,
+  certificate: PeerCertificate,
+): string | undefined {
+  const commonName = String(certificate.subject?.CN ?? '');
+  if (commonNames.length > 0 && !commonNames.includes(commonName)) {
+    return `client certificate authentication failed: CN "${commonName}" is not allowed`;
+  }
+  if (hostNames.length === 0) return undefined;
+  const fits = hostNames.some((name) => tls.checkServerIdentity(name, certificate) === undefined);
+  return fits
+    ? undefined
+    : 'client certificate authentication failed: none of its names is allowed';
+}
+
+/**
+ * What went wrong with TLS, in OpenSSL's words.
+ * @param credentials where they could not be used
+ */
+export function tlsError(error: unknown, doing: string, credentials?: Credentials): QuorateError {
+  const part = credentials && brokenPart(credentials);
+  const reason = error instanceof Error ? error.message : String(error);
+  return new QuorateError('tls-failed', `${doing}: ${reason}`, {
+    cause: error,
+    details: { system: systemCode(error), ...(part === undefined ? {} : { part }) },
+  });
+}

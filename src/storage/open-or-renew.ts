@@ -1,0 +1,57 @@
+/**
+ * Opens a store whose state other members have as well: one that is damaged is begun anew, and the
+ * engine gets its state from them. What is left of it is kept aside until the next start with a
+ * whole one, for whoever wants to look, or has nothing else in the end.
+ */
+import { QuorateError } from '../base/errors.ts';
+import type { Logger } from '../ports/logger.ts';
+import type { OrderedStore, Stores } from '../ports/store.ts';
+import { holdsState } from './layered-store.ts';
+
+/** What this needs of whoever opens the store. */
+export interface Renewal {
+  /** Whether nobody else has the state. */
+  isAlone(): boolean;
+  readonly logger: Logger;
+}
+
+/** @throws QuorateError `store-damaged` where nobody else has the state; `disk-failed`, `disk-full` */
+export async function openOrRenew(
+  stores: Stores,
+  path: string,
+  { isAlone, logger }: Renewal,
+): Promise<OrderedStore> {
+  const open = (): Promise<OrderedStore | QuorateError> =>
+    new Promise((resolve) => stores.open(path, resolve));
+  const found = await open();
+  if (!(found instanceof QuorateError)) {
+    if (holdsState(found)) stores.remove(asidePath(path), () => {});
+    return found;
+  }
+  if (found.code !== 'store-damaged') throw found;
+  if (isAlone()) {
+    const message = `${found.message}; no other member has its state: restore a backup`;
+    throw new QuorateError('store-damaged', message, { cause: found, details: found.details });
+  }
+  const message = 'a store is damaged: its state will be fetched from the other members';
+  logger.error({ store: path, err: found }, message);
+  await settled((done) => stores.remove(asidePath(path), done));
+  await settled((done) => {
+    if (stores.move === undefined) stores.remove(path, done);
+    else stores.move(path, asidePath(path), done);
+  });
+  const renewed = await open();
+  if (renewed instanceof QuorateError) throw renewed;
+  return renewed;
+}
+
+/** Beside the directories in which it is looked for stores. */
+function asidePath(path: string): string {
+  return `damaged/${path}`;
+}
+
+function settled(begin: (done: (error: QuorateError | null) => void) => void): Promise<void> {
+  return new Promise((resolve, reject) => {
+    begin((error) => (error === null ? resolve() : reject(error)));
+  });
+}

@@ -1,0 +1,32 @@
+/** How a call to an etcd ended, as an error in the words of the key-value service. */
+import { type ErrorCode, QuorateError } from '../../base/errors.ts';
+import { codeOfText } from '../../etcd/errors.ts';
+import { type Status, statusCodes, statusFrom } from '../../grpc/status.ts';
+
+/** Ends after which the server may have done, or may yet do, what it was asked. */
+const unsure: ReadonlySet<number> = new Set([
+  ...[statusCodes.cancelled, statusCodes.unknown, statusCodes['deadline-exceeded']],
+  ...[statusCodes.internal, statusCodes.unavailable, statusCodes.aborted],
+]);
+
+const codes: Readonly<Record<number, ErrorCode>> = {
+  [statusCodes.cancelled]: 'request-canceled',
+  [statusCodes['deadline-exceeded']]: 'timeout',
+  [statusCodes.unavailable]: 'rpc-unavailable',
+  [statusCodes.unauthenticated]: 'invalid-auth-token',
+};
+
+/** The error that a status means, or the error that carries one; what is no status stays. */
+export function codedError(ended: Status): QuorateError;
+export function codedError(ended: unknown): unknown;
+export function codedError(ended: unknown): unknown {
+  const isStatus = typeof ended === 'object' && ended !== null && !(ended instanceof Error);
+  const status = isStatus ? (ended as Status) : statusFrom(ended);
+  if (status === undefined) return ended;
+  const code = codeOfText(status.message) ?? codes[status.code] ?? 'rpc-failed';
+  const text = status.message === '' ? `the call ended with status ${status.code}` : status.message;
+  return new QuorateError(code, text, {
+    maybeApplied: unsure.has(status.code),
+    details: { status },
+  });
+}

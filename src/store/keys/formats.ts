@@ -1,0 +1,112 @@
+/** What values are made of: text, JSON, bytes, or JSON that a schema has checked. */
+import { QuorateError } from '../../base/errors.ts';
+import { checked, type StandardSchema } from '../../machine/standard-schema.ts';
+import { isWellFormed, strictText } from '../key-layout.ts';
+
+/** How values become bytes and come back. Both may throw, or answer with a promise. */
+export interface Format<Value, Given = Value> {
+  encode(value: Given): Uint8Array | Promise<Uint8Array>;
+  decode(bytes: Uint8Array): Value | Promise<Value>;
+}
+
+/** A format, or a schema for values that are kept as JSON. */
+export type FormatLike<Value, Given = Value> = Format<Value, Given> | StandardSchema<Given, Value>;
+
+/** What JSON can say. */
+export type Json =
+  | null
+  | boolean
+  | number
+  | string
+  | readonly Json[]
+  | { readonly [name: string]: Json | undefined };
+
+const encoder = new TextEncoder();
+
+/** Text, as UTF-8: what etcd's own tools write and show. */
+export const text: Format<string> = {
+  encode(value) {
+    if (typeof value === 'string' && isWellFormed(value)) return encoder.encode(value);
+    const given =
+      typeof value === 'string'
+        ? 'text with half of a character was given'
+        : `${typeof value} was given: keyspace(prefix, json()) takes other values`;
+    throw new QuorateError('unsupported-value', `text was expected, and ${given}`);
+  },
+  decode: strictText,
+};
+
+/** Bytes as they are. */
+export const bytes: Format<Uint8Array> = {
+  encode(value) {
+    if (value instanceof Uint8Array) return value;
+    const given = typeof value;
+    throw new QuorateError('unsupported-value', `bytes were expected, and ${given} was given`);
+  },
+  decode: (value) => value,
+};
+
+/**
+ * JSON that nobody checks: the type is a promise of yours. A schema in its place keeps it.
+ *
+ * @example
+ * ```ts
+ * import { json, memoryStore } from 'quorate/store';
+ *
+ * const users = memoryStore().keyspace('users/', json<{ name: string }>());
+ * await users.put('1', { name: 'Ada' });
+ * ```
+ */
+export function json<Value = Json>(): Format<Value> {
+  return { encode: jsonBytes, decode: (value) => JSON.parse(strictText(value)) as Value };
+}
+
+/** The format that is meant: a schema is asked whenever a value is written, and when it is read. */
+export function formatOf<Value, Given>(like: FormatLike<Value, Given>): Format<Value, Given> {
+  const isObject = (typeof like === 'object' || typeof like === 'function') && like !== null;
+  if (!isObject || !('~standard' in like || ('encode' in like && 'decode' in like))) {
+    const given = isObject ? `{ ${Object.keys(like).join(', ')} }` : String(like);
+    const text = `a format is json(), text, bytes or a schema, and not ${given}`;
+    throw new QuorateError('invalid-config', text);
+  }
+  if (!('~standard' in like)) return like;
+  const schema = like as StandardSchema<unknown, Value>;
+  return {
+    encode(given) {
+      const result = checked(schema, given);
+      // What was given is kept, not what the schema makes of it: that is made anew when it is read.
+      return result instanceof Promise ? result.then(() => jsonBytes(given)) : jsonBytes(given);
+    },
+    decode: (value) => checked(schema, JSON.parse(strictText(value))),
+  };
+}
+
+/** Reads a stored value, and names the key where it is not what it should be. */
+export async function decoded<Value>(
+  format: Format<Value, never>,
+  key: string,
+  value: Uint8Array,
+  facts: { readonly revision?: number } = {},
+): Promise<Value> {
+  try {
+    return await format.decode(value);
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    const message = `the value of "${key}" is not what was expected: ${reason}`;
+    const details = { key, ...facts, ...(cause instanceof QuorateError ? cause.details : {}) };
+    throw new QuorateError('invalid-input', message, { cause, details });
+  }
+}
+
+/** @throws QuorateError `unsupported-value` */
+export function jsonBytes(value: unknown): Uint8Array {
+  let written: string | undefined;
+  let cause: unknown;
+  try {
+    written = JSON.stringify(value);
+  } catch (error) {
+    cause = error;
+  }
+  if (written !== undefined) return encoder.encode(written);
+  throw new QuorateError('unsupported-value', `JSON cannot say this: ${typeof value}`, { cause });
+}

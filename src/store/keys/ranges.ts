@@ -1,0 +1,109 @@
+/** Keys of a keyspace as keys of the store: what goes before them, and which of them are meant. */
+import { compareBytes, prefixEnd } from '../../base/compare-bytes.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { joinBytes } from '../../base/join-bytes.ts';
+import type { NamesOf } from '../../base/known-options.ts';
+import { type Key, keyBytes, keyText, ownPrefix } from '../key-layout.ts';
+import type { ByteRange } from './changes.ts';
+
+/** Some keys of a keyspace; by default all. */
+export interface KeyRange {
+  /** This one alone. */
+  readonly key?: Key;
+  /** Those that begin so. */
+  readonly prefix?: Key;
+  /** From this one on, up to `to`, which is not among them. */
+  readonly from?: Key;
+  readonly to?: Key;
+}
+
+export const keyRangeNames: NamesOf<KeyRange> = { key: true, prefix: true, from: true, to: true };
+
+/** Where a keyspace lies. */
+export interface Place {
+  readonly prefix: Uint8Array;
+  /** Whether it may hold keys of the store's own. */
+  readonly own: boolean;
+}
+
+/** The keys that are the store's own. */
+export const ownKeys: { readonly prefix: Uint8Array; holds(key: Uint8Array): boolean } = {
+  prefix: keyBytes(ownPrefix),
+  holds(key: Uint8Array): boolean {
+    const { prefix } = ownKeys;
+    return (
+      key.length >= prefix.length && compareBytes(key.subarray(0, prefix.length), prefix) === 0
+    );
+  },
+};
+
+/** A single byte 0 as the end of a range: there is none. */
+const noEnd = Uint8Array.of(0);
+
+export class Ranges {
+  readonly #place: Place;
+
+  constructor(place: Place) {
+    this.#place = place;
+  }
+
+  /** @throws QuorateError `key-not-provided` */
+  key(key: Key): Uint8Array {
+    const whole = joinBytes([this.#place.prefix, keyBytes(key)]);
+    if (whole.length === 0) throw new QuorateError('key-not-provided', 'a key must not be empty');
+    return whole;
+  }
+
+  /** A key that is to be written. @throws QuorateError `key-not-provided`, `reserved-key` */
+  written(key: Key): Uint8Array {
+    const whole = this.key(key);
+    if (this.#place.own || !ownKeys.holds(whole)) return whole;
+    throw new QuorateError('reserved-key', `"${keyText(whole)}" is the store's own`);
+  }
+
+  /** The key as the keyspace calls it. */
+  name(key: Uint8Array): string {
+    return keyText(key.subarray(this.#place.prefix.length));
+  }
+
+  inner(prefix: Key): Place {
+    return { ...this.#place, prefix: joinBytes([this.#place.prefix, keyBytes(prefix)]) };
+  }
+
+  /** @throws QuorateError `invalid-config` where the parts contradict each other */
+  range({ key, prefix, from, to }: KeyRange): ByteRange {
+    const kinds = [key, prefix, from ?? to].filter((given) => given !== undefined);
+    if (kinds.length > 1) {
+      throw new QuorateError('invalid-config', 'give either key, or prefix, or from and to');
+    }
+    if (key !== undefined) {
+      const first = this.key(key);
+      return { key: first, rangeEnd: joinBytes([first, noEnd]) };
+    }
+    const all = joinBytes([this.#place.prefix, keyBytes(prefix ?? '')]);
+    const first = from === undefined ? all : this.key(from);
+    const last = to === undefined ? (prefixEnd(all) ?? noEnd) : this.key(to);
+    // The first of all keys is the single byte 0: there is no empty one.
+    return { key: first.length === 0 ? noEnd : first, rangeEnd: last };
+  }
+
+  /** The store's own keys are shown to nobody but who asks for them by their names. */
+  isShown(key: Uint8Array, range: ByteRange): boolean {
+    return this.#place.own || !ownKeys.holds(key) || ownKeys.holds(range.key);
+  }
+
+  /** What may be written of a range: all of it but the store's own keys. */
+  writtenParts(range: KeyRange): readonly ByteRange[] {
+    const all = this.range(range);
+    if (this.#place.own) return [all];
+    const { prefix } = ownKeys;
+    const behind = prefixEnd(prefix)!;
+    const isEndless = compareBytes(all.rangeEnd, noEnd) === 0;
+    const before = isEndless || compareBytes(all.rangeEnd, prefix) > 0 ? prefix : all.rangeEnd;
+    const after = compareBytes(all.key, behind) < 0 ? behind : all.key;
+    return [
+      { key: all.key, rangeEnd: before },
+      { key: after, rangeEnd: all.rangeEnd },
+    ].filter(({ key, rangeEnd }) => rangeEnd === noEnd || compareBytes(key, rangeEnd) < 0);
+  }
+}

@@ -1,0 +1,87 @@
+/** A store whose process is a member of the cluster that keeps it. */
+import { QuorateError } from '../base/errors.ts';
+import type { NamesOf } from '../base/known-options.ts';
+import { isLoopback, parseAddress } from '../engine/peers/address.ts';
+import { openKv } from '../kv/open-kv.ts';
+import { openMemberOn } from '../member/open-member.ts';
+import { type MemberOptions, memberOptionNames } from '../member/options.ts';
+import type { Tuning } from '../member/startup-options.ts';
+import type { Ports } from '../ports/ports.ts';
+import { KvHome } from './backends/kv-home.ts';
+import { answerStores } from './backends/store-calls.ts';
+import { Store, type StoreOptions, storeOptionNames } from './store.ts';
+
+/** How a store is opened whose home is this process. */
+export interface OpenStoreOptions extends MemberOptions, StoreOptions {
+  /** For how long changes are remembered, for watches that were cut off. Default one hour. */
+  readonly historyMs?: number;
+}
+
+export const openStoreOptionNames: NamesOf<OpenStoreOptions> = {
+  ...{ ...memberOptionNames, ...storeOptionNames },
+  historyMs: true,
+};
+
+const historyMsDefault = 3_600_000;
+/** The others may be started later, by hand. */
+const openingMsMax = 2 ** 31 - 1;
+/** Ticks of a member until it stands for election. */
+const electionTicks = 20;
+const tickMsDefault = 50;
+
+/** @throws QuorateError as `openStore` says */
+export async function openStoreOn(
+  ports: Ports,
+  options: OpenStoreOptions,
+  tuning: Tuning = {},
+): Promise<Store> {
+  checkExposure(options);
+  const { signal } = options;
+  try {
+    return await open(ports, options, tuning);
+  } catch (error) {
+    // Its member closes then, and all that waits for it fails as `closing`.
+    if (signal?.aborted !== true || !endsWith(error, signal)) throw error;
+    throw new QuorateError('aborted', 'the caller gave up opening', { cause: signal.reason });
+  }
+}
+
+function endsWith(error: unknown, { reason }: AbortSignal): boolean {
+  return error === reason || (error instanceof QuorateError && error.code === 'closing');
+}
+
+async function open(ports: Ports, options: OpenStoreOptions, tuning: Tuning): Promise<Store> {
+  const { logger = ports.logger, signal, tickMs = tickMsDefault, name } = options;
+  const member = await openMemberOn(ports, options, tuning);
+  try {
+    await member.joined;
+    const kv = await openKv({
+      member,
+      ports,
+      logger,
+      electionTimeoutMs: tickMs * electionTicks,
+      autoCompaction: { mode: 'periodic', retention: options.historyMs ?? historyMsDefault },
+      timeoutMs: openingMsMax,
+      ...(signal === undefined ? {} : { signal }),
+    });
+    const { clock, random } = ports;
+    member.onStoreCall(answerStores(kv, clock));
+    const home = new KvHome({ clock, random, logger, kv, member });
+    return new Store(home, { ...options, instance: name });
+  } catch (error) {
+    await member.close();
+    // Where the member ended by itself, who waited for it is told only that it has closed.
+    throw (await member.closed) ?? error;
+  }
+}
+
+/** Whoever reaches a member without having to prove anything could read and write everything. */
+function checkExposure({ name, peers, listen, listenAlso = [], secret, tls }: MemberOptions): void {
+  if (secret !== undefined || tls !== undefined) return;
+  const own = peers?.find((peer) => peer.name === name)?.address;
+  for (const address of [listen ?? own ?? '127.0.0.1:0', ...listenAlso]) {
+    if (isLoopback(parseAddress(address).host)) continue;
+    const text = `${address} can be reached by other machines: give all members the same "secret", or "tls"`;
+    throw new QuorateError('insecure-listener', text, { details: { address } });
+  }
+}

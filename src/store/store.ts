@@ -1,0 +1,361 @@
+/**
+ * A store: keys and values that a fleet of processes shares, and what such a fleet needs, each in one
+ * call. It is the same wherever its home is.
+ */
+import { Registry } from 'prom-client';
+import { checkOptions, type NamesOf } from '../base/known-options.ts';
+import type { Home, Served, StoreMember } from './backends/home.ts';
+import { checkNumber, durationMsMax } from './check-number.ts';
+import { Cells } from './counters/cells.ts';
+import { Counter, digits } from './counters/counter.ts';
+import { type LimitAnswer, type LimitOptions, Limits } from './counters/limit.ts';
+import { keyBytes, namedKey } from './key-layout.ts';
+import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
+import { Keyspace } from './keys/keyspace.ts';
+import { Setting, type SettingOptions } from './keys/setting.ts';
+import { lead } from './locks/lead.ts';
+import { type Held, type LockOptions, withLock } from './locks/lock.ts';
+import { type OnceOptions, once, type Run } from './locks/once.ts';
+import { jobRegistry } from './metrics.ts';
+import { Queue, type QueueOptions } from './queues/queue.ts';
+import { Asking, type CallOptions } from './runtime/asking.ts';
+import type { Core } from './runtime/core.ts';
+import { Expiry } from './runtime/expiry.ts';
+import { SessionKeeper } from './runtime/session.ts';
+import { Works } from './runtime/works.ts';
+import { Writer } from './runtime/writer.ts';
+import { type Job, jobsOf } from './schedules/jobs.ts';
+import { Schedule, type ScheduledRun, type ScheduleOptions } from './schedules/schedule.ts';
+
+/** What all stores may be told, wherever their home is. */
+export interface StoreOptions {
+  /** How long a call may take that does not say so itself. Default 10,000. */
+  readonly timeoutMs?: number;
+  /**
+   * How long the cluster waits for a process that has fallen silent before it gives its locks to
+   * others. A process that cannot reach the cluster gives them up a little earlier. Default 10,000,
+   * and 1,000 at least.
+   */
+  readonly sessionTtlMs?: number;
+}
+
+export const storeOptionNames: NamesOf<StoreOptions> = { timeoutMs: true, sessionTtlMs: true };
+
+const timeoutMsDefault = 10_000;
+const sessionTtlMsDefault = 10_000;
+/** Leases are counted in seconds. */
+const sessionTtlMsMin = 1_000;
+const graceMsDefault = 5_000;
+/** Prometheus waits for 10 s by default. */
+const scrapeMsMax = 3_000;
+
+/** Keys and values that a fleet of processes shares, and what such a fleet needs. */
+export class Store extends Keyspace<string> {
+  readonly #core: Core;
+  readonly #counters: Cells<number>;
+  readonly #limits: Limits;
+  readonly #closed: Promise<void>;
+  #closing: Promise<void> | undefined;
+  #registry: Registry | undefined;
+
+  /** Use `openStore`, `connectStore` or `memoryStore`. */
+  constructor(home: Home, options: StoreOptions & { readonly instance: string }) {
+    const { timeoutMs = timeoutMsDefault, sessionTtlMs = sessionTtlMsDefault, instance } = options;
+    checkNumber('timeoutMs', timeoutMs);
+    checkNumber('sessionTtlMs', sessionTtlMs, { min: sessionTtlMsMin, max: durationMsMax });
+    const asking = new Asking(home, timeoutMs);
+    const sessions = new SessionKeeper(asking, sessionTtlMs);
+    const writer = new Writer(asking, sessions);
+    const expiry = new Expiry(asking);
+    const works = new Works(asking);
+    const core: Core = { instance, asking, sessions, writer, expiry, works };
+    super(core, { prefix: keyBytes(''), own: false }, text);
+    this.#core = core;
+    this.#counters = new Cells(core, 'counter', digits);
+    this.#limits = new Limits(core);
+    this.#closed = new Promise((resolve) => {
+      asking.closed.addEventListener('abort', resolve);
+    });
+    home.onEnd((error) => {
+      if (this.#closing !== undefined) return;
+      home.logger.error({ err: error }, 'the store closes: its member has stopped');
+      void this.close({ graceMs: 0 });
+    });
+  }
+
+  /** What this process serves of the store; undefined where it lives elsewhere. See `quorate/console`. */
+  get served(): Served | undefined {
+    return this.#core.asking.home.served;
+  }
+
+  /**
+   * Runs `work` while no other process of the fleet holds the lock of that name.
+   *
+   * The signal fires when the lock is about to be lost: end the work then. Only a process that stood
+   * still may go on without knowing; writes with `{ holding }` are refused then, and other systems can
+   * compare the `fencingToken`, which grows from holder to holder.
+   *
+   * @returns what `work` returns
+   * @throws QuorateError `lock-taken` after `waitMs`, `lock-lost` if it was lost before `work` had
+   *   ended, `aborted`, `closing`
+   *
+   * @example
+   * ```ts
+   * import { memoryStore } from 'quorate/store';
+   *
+   * const store = memoryStore();
+   * await store.lock('invoice/42', async (lock) => {
+   *   await store.put('invoices/42', 'paid', { holding: lock });
+   * });
+   * ```
+   */
+  lock<Result>(
+    name: string,
+    work: (held: Held) => Result | Promise<Result>,
+    options: LockOptions = {},
+  ): Promise<Result> {
+    return withLock(this.#core, namedKey('lock', name), work, options);
+  }
+
+  /**
+   * Runs `work` on one process of all that call this, as soon as it is this one's turn. When that
+   * process goes, loses the lead, or its work has ended, the next one takes over.
+   *
+   * @returns what `work` returned while it led
+   * @throws QuorateError `aborted`, `closing`, or what `work` throws while it leads
+   *
+   * @example
+   * ```ts
+   * import { memoryStore } from 'quorate/store';
+   *
+   * declare function pollMailbox(signal: AbortSignal): Promise<void>;
+   *
+   * await memoryStore().lead('mailbox', async ({ signal }) => {
+   *   while (!signal.aborted) await pollMailbox(signal);
+   * });
+   * ```
+   */
+  lead<Result>(
+    name: string,
+    work: (leading: Held) => Result | Promise<Result>,
+    options: { readonly signal?: AbortSignal } = {},
+  ): Promise<Result> {
+    return lead(this.#core, name, work, options);
+  }
+
+  /**
+   * Runs `work` unless a run of that name has completed before, on whichever process. One that fails,
+   * or whose process dies, is followed by the next call's. So work may begin twice, but what it writes
+   * through `writes` counts once.
+   *
+   * @returns what the run that completed returned, as JSON keeps it
+   * @throws QuorateError `lock-taken`, `aborted`, `closing`, `answer-not-kept`, or what `work` throws
+   *
+   * @example
+   * ```ts
+   * import { memoryStore } from 'quorate/store';
+   *
+   * declare function charge(order: string): Promise<{ receipt: string }>;
+   *
+   * const { receipt } = await memoryStore().once('charge/42', () => charge('42'));
+   * ```
+   */
+  once<Result>(
+    name: string,
+    work: (run: Run) => Result | Promise<Result>,
+    options: OnceOptions = {},
+  ): Promise<Result> {
+    return once(this.#core, name, work, options);
+  }
+
+  /**
+   * A setting that all processes share. Its value is in memory, and follows within moments when
+   * another process sets it.
+   *
+   * @param format a schema, or `text`, `json()`, `bytes`
+   * @throws QuorateError `invalid-input` if what is stored does not fit
+   *
+   * @example
+   * ```ts
+   * import { json, memoryStore } from 'quorate/store';
+   *
+   * const prices = await memoryStore().setting('prices', json<{ shipping: number }>(), {
+   *   initial: { shipping: 5 },
+   * });
+   * prices.onChange(({ shipping }) => console.log(`shipping costs ${shipping} now`));
+   * await prices.set({ shipping: 6 });
+   * console.log(prices.value.shipping);
+   * ```
+   */
+  setting<Value, Given = Value>(
+    name: string,
+    format: FormatLike<Value, Given>,
+    options: SettingOptions<Value>,
+  ): Promise<Setting<Value, Given>> {
+    return Setting.open(this.#core, name, format, options);
+  }
+
+  /**
+   * A number that all processes count on, exactly.
+   *
+   * @example
+   * ```ts
+   * import { memoryStore } from 'quorate/store';
+   *
+   * const invoices = memoryStore().counter('invoices');
+   * console.log(`invoice number ${await invoices.add()}`);
+   * ```
+   */
+  counter(name: string): Counter {
+    return new Counter(this.#counters.of(name));
+  }
+
+  /**
+   * Takes a point from a limit that holds for all processes together.
+   *
+   * @throws QuorateError `out-of-range`, `timeout`, `aborted`, `closing`
+   *
+   * @example
+   * ```ts
+   * import { memoryStore } from 'quorate/store';
+   *
+   * const { allowed, retryAfterMs } = await memoryStore().limit('login/ada', {
+   *   points: 5,
+   *   perMs: 60_000,
+   * });
+   * if (!allowed) console.log(`try again in ${retryAfterMs} ms`);
+   * ```
+   */
+  limit(key: string, options: LimitOptions): Promise<LimitAnswer> {
+    return this.#limits.take(key, options);
+  }
+
+  /** Gives all points of a limit back: after a login that succeeded, for instance. */
+  resetLimit(key: string, options: CallOptions = {}): Promise<void> {
+    return this.#limits.reset(key, options);
+  }
+
+  /**
+   * A queue of work for all processes.
+   *
+   * @param format a schema, or `text`, `json()`, `bytes`. Default `json()`.
+   *
+   * @example
+   * ```ts
+   * import { json, memoryStore } from 'quorate/store';
+   *
+   * declare function send(to: string): Promise<void>;
+   *
+   * const mails = memoryStore().queue('mails', json<{ to: string }>());
+   * await mails.push({ to: 'ada@example.org' });
+   * await mails.work(({ to }) => send(to), { concurrency: 4 });
+   * ```
+   */
+  queue<Value = Json, Given = Value>(
+    name: string,
+    format: FormatLike<Value, Given> = json<Value>() as Format<Value, never>,
+    options: QueueOptions = {},
+  ): Queue<Value, Given> {
+    return new Queue(this.#core, name, format, options);
+  }
+
+  /**
+   * Runs `work` at set times, on one process of all that call this: each time has one completed run.
+   * A run that fails is tried again; one whose process dies is done anew by another.
+   *
+   * @param cron `minute hour day month weekday`, with seconds before them if there are six parts
+   * @throws QuorateError `invalid-config`, `invalid-name`
+   *
+   * @example
+   * ```ts
+   * import { memoryStore } from 'quorate/store';
+   *
+   * declare function report(day: Date): Promise<void>;
+   *
+   * memoryStore().schedule('nightly report', '0 3 * * *', ({ time }) => report(time), {
+   *   timeZone: 'Europe/Berlin',
+   * });
+   * ```
+   */
+  schedule(
+    name: string,
+    cron: string,
+    work: (run: ScheduledRun) => unknown,
+    options: ScheduleOptions = {},
+  ): Schedule {
+    return new Schedule(this.#core, { name, cron, work }, options);
+  }
+
+  /** The jobs of the whole fleet: what runs, what ran last and how that ended, and what is next. */
+  jobs(options: CallOptions = {}): Promise<readonly Job[]> {
+    return jobsOf(this.#core, options);
+  }
+
+  /**
+   * Figures for Prometheus: of the jobs of the whole fleet, and of the member, where this process is
+   * one. Jobs are left out while the cluster cannot be asked.
+   */
+  metrics(): Promise<string> {
+    return this.metricsRegistry.metrics();
+  }
+
+  /** The same as a registry of prom-client's, to be merged with an application's own. */
+  get metricsRegistry(): Registry {
+    this.#registry ??= this.#makeRegistry();
+    return this.#registry;
+  }
+
+  /** The members of the cluster that keeps the store: who is there, can be reached, and leads. */
+  members(options: CallOptions = {}): Promise<readonly StoreMember[]> {
+    const { asking } = this.#core;
+    return asking.ask(options, (limits) => asking.home.members(limits));
+  }
+
+  /** What the clock shows by which the store goes; that of one in memory is the test's. */
+  now(): Date {
+    return new Date(this.#core.asking.clock.wallMs());
+  }
+
+  /** Settles when the store has closed, by `close()` or since its member has ended. */
+  get closed(): Promise<void> {
+    return this.#closed;
+  }
+
+  /**
+   * Ends everything: tells work under way to end, waits for it, gives back its locks, and leaves the
+   * cluster in order. What still waits for an answer fails as `closing`.
+   *
+   * @param options.graceMs how long work may take to end. Default 5,000.
+   */
+  close(options: { readonly graceMs?: number } = {}): Promise<void> {
+    checkOptions(options, { graceMs: 'number' });
+    this.#closing ??= this.#close(options.graceMs ?? graceMsDefault);
+    return this.#closing;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #makeRegistry(): Registry {
+    const { home } = this.#core.asking;
+    const jobs = jobRegistry(() =>
+      this.jobs({ timeoutMs: scrapeMsMax }).catch((error: unknown) => {
+        home.logger.debug({ err: error }, 'the metrics are told without the jobs');
+        return [];
+      }),
+    );
+    const { metricsRegistry: own } = home;
+    return own === undefined ? jobs : Registry.merge([own, jobs]);
+  }
+
+  async #close(graceMs: number): Promise<void> {
+    const { asking, sessions, works } = this.#core;
+    await works.end(graceMs);
+    await sessions.end({ timeoutMs: Math.min(graceMs, 1_000) }).catch((error: unknown) => {
+      asking.home.logger.debug({ err: error }, 'the session ends when its time is up');
+    });
+    asking.closed.fire(undefined);
+    await asking.home.close();
+  }
+}

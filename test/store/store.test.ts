@@ -1,0 +1,28 @@
+/** A store on its quick homes: memory, and one member in this process. */
+import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
+import { silentLogger } from '../../src/ports/logger.ts';
+import { memoryStore, openStore } from '../../src/store.ts';
+import { storeSuite } from './store-suite.ts';
+
+storeSuite('in memory', async () => {
+  const store = memoryStore();
+  return {
+    stores: [store, store.another()],
+    pass: (durationMs) => store.advance(durationMs),
+    close: () => store.close(),
+  };
+});
+
+storeSuite('one member', async () => {
+  const directory = await temporaryDirectory();
+  const options = { name: 'a', dataDir: directory.path, tickMs: 10, logger: silentLogger };
+  const store = await openStore(options);
+  return {
+    stores: [store, store],
+    pass: (durationMs) => new Promise((resolve) => setTimeout(resolve, durationMs)),
+    close: async () => {
+      await store.close();
+      await directory.remove();
+    },
+  };
+});
