@@ -34,6 +34,7 @@ import { type Store, type StoreOptions, storeOptionNames } from './store/store.t
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { StandardSchema } from './machine/standard-schema.ts';
+export type { ClusterHealth } from './operator/health.ts';
 export type { OperatedMember, Operation } from './operator/operation.ts';
 export type { OperatedServers, Operator } from './operator/operator.ts';
 export type { StoreMember } from './store/backends/home.ts';

@@ -8,7 +8,7 @@ export const statusUsage = `quorate status [flags]       who belongs to a cluste
 
 ${operatorUsage}
 
-  Ends with 1 if nobody leads, or a majority does not answer.
+  Exits with 1 if the cluster does not accept writes: no leader, no quorum, an alarm or a full disk.
 
   Examples: quorate status
             quorate status --member 127.0.0.1:7001 --json`;
@@ -16,23 +16,18 @@ ${operatorUsage}
 /** Runs the command. Throws `invalid-config` for wrong flags, and why nobody answers. */
 export function statusCommand(args: readonly string[]): Promise<number> {
   return asOperator(args, {}, async (operator, { flags }) => {
-    const members = await operator.members();
-    const healthy = isHealthy(members);
+    const { healthy, problems, members } = await operator.health();
     // Without a leader, or a store in the embedded members, there are none to be told.
     const jobs = healthy ? await operator.store.jobs().catch(() => []) : [];
-    if (flags.json) console.log(JSON.stringify({ healthy, members, jobs }));
+    if (flags.json) console.log(JSON.stringify({ healthy, problems, members, jobs }));
     else
       console.log(
         [memberTable(members), ...(jobs.length > 0 ? ['', jobTable(jobs)] : [])].join('\n'),
       );
+    if (!healthy && !flags.json)
+      console.log(`\nThe cluster does not accept writes: ${problems.join('; ')}`);
     return healthy ? 0 : 1;
   });
-}
-
-function isHealthy(members: readonly OperatedMember[]): boolean {
-  const voters = members.filter(({ role }) => role === 'voter');
-  const there = voters.filter(({ reachable }) => reachable);
-  return members.some(({ leader }) => leader) && 2 * there.length > voters.length;
 }
 
 /** Members as `status` and `members` show them. */

@@ -175,12 +175,22 @@ export interface ClusterMember {
   readonly isLearner: boolean;
 }
 
+/** A member's health, as seen by the member that reports it. */
+export interface MemberState {
+  readonly id: bigint;
+  readonly reachable: boolean;
+  /** Whether every group counts its vote. */
+  readonly voter: boolean;
+}
+
 export interface MemberAdded {
   readonly member: ClusterMember;
   readonly members: readonly ClusterMember[];
 }
 
 export interface KvStatus {
+  /** The members that have joined. */
+  readonly members?: readonly MemberState[];
   readonly dbSizeBytes: number;
   readonly dbSizeInUseBytes: number;
   /** Infinity: there is none. */

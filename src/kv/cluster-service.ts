@@ -3,15 +3,17 @@
  * ids and URLs. A member that was announced does not count for any quorum until it has started and
  * caught up, so adding one never endangers the cluster.
  */
+
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
+import { SYSTEM_GROUP } from '../engine/ids.ts';
 import type { MemberInfo } from '../member/cluster/member-info.ts';
 import { untilMembership } from '../member/cluster/until-membership.ts';
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
-import type { CallOptions, ClusterMember, KvCluster, MemberAdded } from './api.ts';
+import type { CallOptions, ClusterMember, KvCluster, MemberAdded, MemberState } from './api.ts';
 import type { ClusterCommand, ClusterRow } from './cluster-table.ts';
 import type { KvMachine } from './machine.ts';
 import { memberIdFor } from './member-ids.ts';
@@ -137,6 +139,14 @@ export class ClusterService implements KvCluster {
     return this.#members();
   }
 
+  memberStates(): readonly MemberState[] {
+    return this.#infos().map(({ id, role }) => ({
+      id: this.idOf(id),
+      reachable: id === this.#self || this.#member.engine.peers.isUp(id),
+      voter: role === 'voter',
+    }));
+  }
+
   async memberAdd(
     { peerUrls, isLearner }: { readonly peerUrls: readonly string[]; readonly isLearner: boolean },
     options: CallOptions = {},
@@ -240,7 +250,8 @@ export class ClusterService implements KvCluster {
   isVoter(member = this.#self): boolean {
     const { voters, votersOutgoing } = this.#proposer.group.status().configuration;
     const isSettled = votersOutgoing.length === 0;
-    return isSettled && voters.includes(member) && this.#info(member)?.role === 'voter';
+    if (!isSettled || !voters.includes(member) || this.#info(member) === undefined) return false;
+    return this.#member.engine.replica(SYSTEM_GROUP)!.configuration.voters.includes(member);
   }
 
   /** Settles when a condition holds, which is asked after each change of members or voters. */

@@ -79,6 +79,7 @@ export class Maintenance implements KvMaintenance {
       raftTerm: term,
       raftAppliedIndex: applied,
       isLearner: this.#cluster.isLearner,
+      members: this.#cluster.memberStates(),
       errors,
       alarms,
     };

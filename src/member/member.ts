@@ -4,6 +4,7 @@
  * Length: what an application may ask of a member stands here in one class, with what is said of it;
  * the work itself is done in files of their own.
  */
+
 import type { Registry } from 'prom-client';
 import { QuorateError } from '../base/errors.ts';
 import { checkBytes, checkListener, checkOptions } from '../base/known-options.ts';
@@ -53,6 +54,7 @@ import {
 } from './groups/member-groups.ts';
 import type { TypedGroup, TypedGroupHost } from './groups/typed-group.ts';
 import { LeaderChanges, memberFigures } from './monitoring/figures.ts';
+import { LeaderLog } from './monitoring/leader-log.ts';
 import { memberRegistry } from './monitoring/metrics.ts';
 import { type RaftEvent, type RaftEventOptions, RaftEvents } from './monitoring/raft-events.ts';
 import type { MemberOptions } from './options.ts';
@@ -96,6 +98,7 @@ export class Member implements TypedGroupHost {
   #settleClosed: (error: QuorateError | null) => void = () => {};
   #handOver: Promise<void> | undefined;
   readonly #leaderChanges = new LeaderChanges();
+  readonly #leaderLog: LeaderLog;
   #registry: Registry | undefined;
   #memberHandler: ((payload: Uint8Array) => Promise<Uint8Array>) | undefined;
 
@@ -131,6 +134,7 @@ export class Member implements TypedGroupHost {
     this.#links = links;
     this.#disk = new DiskDriver(ports.disk);
     const { logger } = this;
+    this.#leaderLog = new LeaderLog(logger);
     this.#groups = new MemberGroups(this, ports, logger);
     const { slowRequestMs = slowRequestDefaults.slowRequestMs } = options;
     const nowMs = (): number => ports.clock.monotonicMs();
@@ -518,6 +522,7 @@ export class Member implements TypedGroupHost {
       case 'leadership': {
         const { role, term, leader } = effect;
         this.#leaderChanges.note(effect.group, leader);
+        this.#leaderLog.note(this.#startup.engine!, effect);
         const isLeader = role === 'leader';
         return this.#groups.get(effect.group)?.leadershipChanged({ role, term, leader, isLeader });
       }
@@ -526,6 +531,7 @@ export class Member implements TypedGroupHost {
         for (const listener of this.#membershipListeners) listener();
         return;
       case 'group-deleted':
+        this.#leaderLog.forget(effect.group);
         this.backups.stop(deletedError(effect.group), effect.group);
         return this.#groups.deleted(effect.group);
       case 'called':

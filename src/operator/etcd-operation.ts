@@ -1,52 +1,58 @@
 /** Servers in the hands of an operator, in the words of etcd's protocol. */
+
 import { create } from '@bufbuild/protobuf';
 import { QuorateError } from '../base/errors.ts';
 import { methodOf } from '../etcd/methods.ts';
 import * as pb from '../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
-import { parseClientUrls } from '../etcd/urls.ts';
 import type { Method } from '../grpc/method.ts';
+import type { TxnRequest } from '../mvcc/request.ts';
+import type { Logger } from '../ports/logger.ts';
 import {
   EtcdConnections,
   type EtcdPorts,
   type EtcdTarget,
 } from '../store/backends/etcd-connections.ts';
 import { codedError } from '../store/backends/etcd-errors.ts';
+import { probeMembers } from '../store/backends/etcd-members.ts';
+import { txnMessage } from '../store/backends/etcd-messages.ts';
 import type { OperatedMember, Operation } from './operation.ts';
 
 const changeMsMax = 10_000;
 
 const methods = {
+  txn: methodOf(pb.KV.method.txn),
   list: methodOf(pb.Cluster.method.memberList),
   add: methodOf(pb.Cluster.method.memberAdd),
   remove: methodOf(pb.Cluster.method.memberRemove),
   promote: methodOf(pb.Cluster.method.memberPromote),
-  status: methodOf(pb.Maintenance.method.status),
 };
 
 export class EtcdOperation implements Operation {
   readonly #connections: EtcdConnections;
   readonly #target: EtcdTarget;
+  readonly #logger: Logger;
 
-  constructor(ports: EtcdPorts, target: EtcdTarget) {
+  constructor(ports: EtcdPorts & { readonly logger: Logger }, target: EtcdTarget) {
+    this.#logger = ports.logger;
     this.#connections = new EtcdConnections(ports, target);
     this.#target = target;
   }
 
   async members(): Promise<readonly OperatedMember[]> {
-    const listed = await this.#list();
-    const states = await Promise.all(listed.map((member) => this.#statusOf(member)));
-    return listed.map((member, at) => {
-      const state = states[at];
-      const role = member.name === '' ? 'announced' : member.isLearner ? 'learner' : 'voter';
-      return {
-        ...{ id: member.ID.toString(16), name: member.name, role },
-        ...{ addresses: member.peerURLs, clientUrls: member.clientURLs },
-        leader: states.some((each) => each?.leader === member.ID),
-        reachable: state !== undefined,
-        ...(state === undefined ? {} : { version: state.version, sizeBytes: Number(state.dbSize) }),
-        problems: state?.errors ?? [],
-      };
-    });
+    const probed = await probeMembers(this.#connections, await this.#list(), this.#logger);
+    return probed.map(({ member, status, reachable, leader, voter }) => ({
+      id: member.ID.toString(16),
+      name: member.name,
+      role: member.name === '' ? 'announced' : voter ? 'voter' : 'learner',
+      addresses: member.peerURLs,
+      clientUrls: member.clientURLs,
+      leader,
+      reachable,
+      ...(status === undefined
+        ? {}
+        : { version: status.version, sizeBytes: Number(status.dbSize) }),
+      problems: status?.errors ?? [],
+    }));
   }
 
   async add(address: string, { learner }: { readonly learner: boolean }): Promise<void> {
@@ -62,36 +68,34 @@ export class EtcdOperation implements Operation {
     await this.#change(methods.promote, create(pb.MemberPromoteRequestSchema, { ID: idOf(id) }));
   }
 
+  async transact(request: TxnRequest, timeoutMs: number): Promise<unknown> {
+    // After an endpoint has failed, the next attempt goes to the next one.
+    for (let left = this.#target.endpoints.length - 1; ; left--) {
+      try {
+        return await this.#connections.unary(methods.txn, txnMessage(request), { timeoutMs });
+      } catch (error) {
+        if (left <= 0) throw error;
+        this.#logger.debug({ err: error }, 'transaction failed; trying the next endpoint');
+      }
+    }
+  }
+
   close(): void {
     this.#connections.close();
   }
 
   /** As any of them knows it: also while nobody leads. */
-  async #list(): Promise<readonly pb.Member[]> {
+  async #list(): Promise<pb.MemberListResponse> {
     let failure: unknown;
     for (const endpoint of this.#target.endpoints) {
       try {
         const request = create(pb.MemberListRequestSchema);
-        return (await this.#connections.askOne(endpoint, methods.list, request)).members;
+        return await this.#connections.askOne(endpoint, methods.list, request);
       } catch (error) {
         failure = codedError(error);
       }
     }
     throw failure;
-  }
-
-  /** Undefined where the member does not answer here. */
-  async #statusOf({ clientURLs }: pb.Member): Promise<pb.StatusResponse | undefined> {
-    for (const url of clientURLs) {
-      try {
-        const [endpoint] = parseClientUrls([url], 'client URL');
-        const request = create(pb.StatusRequestSchema);
-        return await this.#connections.askOne(endpoint!, methods.status, request);
-      } catch {
-        // Another of its addresses may lead there.
-      }
-    }
-    return undefined;
   }
 
   async #change<Request, Response>(

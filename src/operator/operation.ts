@@ -1,4 +1,5 @@
 /** What operators know of a cluster's members, and may do to them, whatever the cluster is made of. */
+import type { TxnRequest } from '../mvcc/request.ts';
 
 /** A member of a cluster, as its operators see it. */
 export interface OperatedMember {
@@ -13,12 +14,12 @@ export interface OperatedMember {
   /** Whether its vote counts, it only follows, or it has not come yet. */
   readonly role: 'voter' | 'learner' | 'announced';
   readonly leader: boolean;
-  /** Whether it answers: here, or the embedded member that was asked. */
+  /** Whether it responded, or is connected to a member that did. */
   readonly reachable: boolean;
   /** Of servers that answer: their release, as etcd's clients know it, and the size of their store. */
   readonly version?: string;
   readonly sizeBytes?: number;
-  /** What a server says is wrong. */
+  /** What the member reports as wrong. */
   readonly problems: readonly string[];
 }
 
@@ -34,5 +35,7 @@ export interface Operation {
   remove(id: string): Promise<void>;
   /** Lets a learner vote. */
   promote(id: string): Promise<void>;
+  /** Runs an idempotent transaction, for health checks. */
+  transact(request: TxnRequest, timeoutMs: number): Promise<unknown>;
   close(): void;
 }

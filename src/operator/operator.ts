@@ -1,4 +1,5 @@
 /** What operators do with a cluster, whatever it is made of: look at it, and say who belongs to it. */
+
 import type { Client } from '../client/client.ts';
 import { parseClientUrls } from '../etcd/urls.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -9,11 +10,14 @@ import { EtcdHome } from '../store/backends/etcd-home.ts';
 import { RemoteHome } from '../store/backends/remote-home.ts';
 import { Store, type StoreOptions } from '../store/store.ts';
 import { EtcdOperation } from './etcd-operation.ts';
+import { type ClusterHealth, checkHealth } from './health.ts';
 import type { Operation } from './operation.ts';
 import { RemoteOperation } from './remote-operation.ts';
 
 /** A cluster in the hands of an operator. Made by `connectOperator`. */
-export interface Operator extends Omit<Operation, 'close'> {
+export interface Operator extends Omit<Operation, 'close' | 'transact'> {
+  /** Checks whether the cluster accepts writes, without changing any key. */
+  health(): Promise<ClusterHealth>;
   /** The keys that it keeps. Embedded members have some where `openStore` has opened them. */
   readonly store: Store;
   close(): Promise<void>;
@@ -39,7 +43,7 @@ export function operateServers(
   const endpoints = parseClientUrls(urls, 'endpoints');
   const target = { endpoints, tls: { credentials, protocols: ['h2'] }, user };
   const store = new Store(new EtcdHome(ports, target), options);
-  return operator(new EtcdOperation(ports, target), store);
+  return operator(new EtcdOperation(ports, target), store, options);
 }
 
 /** @param client of the embedded members, which is closed with the operator */
@@ -49,13 +53,19 @@ export function operateMembers(
   options: StoreOptions & { readonly instance: string },
 ): Operator {
   const home = new RemoteHome({ ...ports, client });
-  return operator(new RemoteOperation(home), new Store(home, options));
+  return operator(new RemoteOperation(home), new Store(home, options), options);
 }
 
-function operator(operation: Operation, store: Store): Operator {
+function operator(
+  operation: Operation,
+  store: Store,
+  { timeoutMs = 5000 }: StoreOptions,
+): Operator {
   return {
     store,
     members: () => operation.members(),
+    health: async () =>
+      checkHealth(await operation.members(), (probe) => operation.transact(probe, timeoutMs)),
     add: (address, options) => operation.add(address, options),
     remove: (id) => operation.remove(id),
     promote: (id) => operation.promote(id),

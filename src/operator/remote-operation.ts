@@ -1,5 +1,7 @@
 /** Embedded members in the hands of an operator, through the listener of any of them. */
+
 import { QuorateError } from '../base/errors.ts';
+import type { TxnRequest } from '../mvcc/request.ts';
 import type { RemoteHome } from '../store/backends/remote-home.ts';
 import type { OperatedMember, Operation } from './operation.ts';
 
@@ -12,10 +14,16 @@ export class RemoteOperation implements Operation {
   }
 
   async members(): Promise<readonly OperatedMember[]> {
-    const { members } = await this.#home.cluster({ type: 'status' });
-    return members.map(({ id, name, address, awaitsPromotion, leader, reachable }) => ({
-      ...{ id: String(id), name, addresses: [address], clientUrls: [] },
-      ...{ role: awaitsPromotion ? 'learner' : 'voter', leader, reachable, problems: [] },
+    const { members, asked, problems = [] } = await this.#home.cluster({ type: 'status' });
+    return members.map(({ id, name, address, role, leader, reachable }) => ({
+      id: String(id),
+      name,
+      addresses: [address],
+      clientUrls: [],
+      role: role === 'voter' ? 'voter' : 'learner',
+      leader,
+      reachable,
+      problems: id === asked ? problems : [],
     }));
   }
 
@@ -33,6 +41,10 @@ export class RemoteOperation implements Operation {
 
   async promote(id: string): Promise<void> {
     await this.#home.cluster({ type: 'promote', member: Number(id) });
+  }
+
+  transact(request: TxnRequest, timeoutMs: number): Promise<unknown> {
+    return this.#home.transact(request, { timeoutMs, signal: new AbortController().signal });
   }
 
   close(): void {}

@@ -26,6 +26,11 @@ export interface ConnectStoreOptions extends StoreOptions {
   readonly tls?: Credentials;
   /** Where the cluster has users. */
   readonly user?: { readonly name: string; readonly password: string };
+  /**
+   * Allows `http://` endpoints on other machines without a `user`. Anyone who can reach them can read
+   * and write every key, so use it only on a private network. Default false.
+   */
+  readonly allowInsecure?: boolean;
   /** Pino-shaped. Default: warnings and errors as JSON lines to standard error. */
   readonly logger?: Logger;
 }
@@ -42,7 +47,12 @@ export interface ConnectMembersOptions extends StoreOptions {
 
 const connectOptionNames: NamesOf<ConnectStoreOptions> = {
   ...storeOptionNames,
-  ...{ endpoints: true, name: true, tls: 'object', user: 'object', logger: 'logger' },
+  endpoints: true,
+  name: true,
+  tls: 'object',
+  user: 'object',
+  allowInsecure: true,
+  logger: 'logger',
 };
 
 /** @throws QuorateError as `connectStore` says */
@@ -56,7 +66,7 @@ export function connectStoreOn(
   if (endpoints.length === 0) {
     throw new QuorateError('invalid-config', 'endpoints: name at least one');
   }
-  if (user === undefined) endpoints.forEach(refuseBare);
+  if (user === undefined && options.allowInsecure !== true) endpoints.forEach(refuseBare);
   const plain = endpoints.find(({ secure }) => !secure);
   if (options.tls !== undefined && plain !== undefined) {
     const text = `${plain.url} would not use "tls": write https, or unixs`;
@@ -93,6 +103,6 @@ function urlsOf(endpoints: string | readonly string[] = []): string[] {
 
 function refuseBare({ url, address, secure }: Endpoint): void {
   if (secure || isLoopback(address.host)) return;
-  const text = `${url} leads to another machine: use https, or a user with a password`;
+  const text = `${url} leads to another machine: use https or a user with a password, or set allowInsecure: true on a private network`;
   throw new QuorateError('insecure-listener', text, { details: { url } });
 }

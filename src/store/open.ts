@@ -1,7 +1,9 @@
 /** A store whose process is a member of the cluster that keeps it. */
+
 import { QuorateError } from '../base/errors.ts';
 import type { NamesOf } from '../base/known-options.ts';
 import { isLoopback, parseAddress } from '../engine/peers/address.ts';
+import { caughtUp } from '../kv/caught-up.ts';
 import { openKv } from '../kv/open-kv.ts';
 import { openMemberOn } from '../member/open-member.ts';
 import { type MemberOptions, memberOptionNames } from '../member/options.ts';
@@ -64,6 +66,7 @@ async function open(ports: Ports, options: OpenStoreOptions, tuning: Tuning): Pr
       timeoutMs: openingMsMax,
       ...(signal === undefined ? {} : { signal }),
     });
+    await caughtUp(member);
     const { clock, random } = ports;
     member.onStoreCall(answerStores(kv, clock));
     const home = new KvHome({ clock, random, logger, kv, member });

@@ -10,6 +10,7 @@ export interface MemberInfo {
   /** Where other members reach it. */
   readonly address: string;
   readonly tags: Readonly<Record<string, string>>;
+  /** `voter` once every group that is open on this member counts its vote. */
   readonly role: 'voter' | 'learner' | 'joining';
   /** Whether it stays a learner until `Member.learners` is told to promote it. */
   readonly awaitsPromotion: boolean;
@@ -21,8 +22,11 @@ export interface MemberInfo {
 export function memberInfos(engine: Engine): MemberInfo[] {
   const replica = engine.replica(SYSTEM_GROUP)!;
   const { voters, learners } = replica.configuration;
+  const replicas = [...engine.replicas()];
   return engine.system.state.members.map(({ id, name, address, tags, awaitsPromotion = false }) => {
-    const role = voters.includes(id) ? 'voter' : learners.includes(id) ? 'learner' : 'joining';
+    const votes = replicas.every(({ configuration }) => configuration.voters.includes(id));
+    const hasJoined = voters.includes(id) || learners.includes(id);
+    const role = votes ? 'voter' : hasJoined ? 'learner' : 'joining';
     return { id, name, address, tags, role, awaitsPromotion, leader: replica.leader === id };
   });
 }

@@ -9,7 +9,8 @@ import { QuorateError } from '../../base/errors.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import { version } from '../../base/version.ts';
 import type { Engine } from '../../engine/engine.ts';
-import type { MemberId } from '../../raft/entry.ts';
+import { SYSTEM_GROUP } from '../../engine/ids.ts';
+import { type MemberId, NOBODY } from '../../raft/entry.ts';
 import type { GroupInfo } from '../groups/member-groups.ts';
 import type { Learners } from './learners.ts';
 import type { MemberInfo } from './member-info.ts';
@@ -29,6 +30,8 @@ export interface ClusterStatus {
   readonly version: string;
   readonly members: readonly (MemberInfo & { readonly reachable: boolean })[];
   readonly groups: readonly GroupInfo[];
+  /** Why the responding member cannot accept writes. Absent in responses of earlier releases. */
+  readonly problems?: readonly string[];
 }
 
 /** Answers an application's own questions from outside. */
@@ -103,8 +106,26 @@ export class OperatorCalls {
       .members()
       .map((info) => ({ ...info, reachable: info.id === id || linked.has(info.id) }));
     const { clusterId } = engine.system.state;
-    return { clusterId, asked: id, version, members, groups: this.#member.groups() };
+    const groups = this.#member.groups();
+    return { clusterId, asked: id, version, members, groups, problems: writeProblems(engine) };
   }
+}
+
+function writeProblems(engine: Engine): string[] {
+  const problems = engine.log.space === 'enough' ? [] : ['the disk is full'];
+  for (const { id, name } of [
+    { id: SYSTEM_GROUP, name: 'system' },
+    ...engine.system.state.groups,
+  ]) {
+    const replica = engine.replica(id);
+    if (replica === undefined) continue;
+    const { voters } = replica.configuration;
+    const connected = voters.filter((voter) => voter === engine.self || engine.peers.isUp(voter));
+    if (replica.diverged !== undefined) problems.push(`group ${name} is quarantined`);
+    else if (replica.leader === NOBODY) problems.push(`group ${name} has no leader`);
+    else if (2 * connected.length <= voters.length) problems.push(`group ${name} has no quorum`);
+  }
+  return problems;
 }
 
 function decoded(bytes: Uint8Array): ClusterQuestion {

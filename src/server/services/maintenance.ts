@@ -1,9 +1,11 @@
 /** etcd's Maintenance service: status, alarms, hashes, snapshots, leadership, translated. */
+
 import { create } from '@bufbuild/protobuf';
 import { QuorateError } from '../../base/errors.ts';
 import { clusterVersion, etcdVersion } from '../../base/etcd-version.ts';
 import { exact } from '../../etcd/convert/requests.ts';
 import { headerOf, toldQuota } from '../../etcd/convert/responses.ts';
+import { wantsPeerReport, withPeerReport } from '../../etcd/peer-report.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Alarm, AlarmType } from '../../kv/api.ts';
 import { optionsOf, type ServiceHost } from './context.ts';
@@ -42,16 +44,13 @@ function memberHandlers(
       });
     },
 
-    async status(_request, call) {
+    async status(request, call) {
       const options = await optionsOf(host, call, 'serve');
       const status = await kv.status(options);
       const errors: string[] = [];
       if (status.errors.includes('no-leader')) errors.push('etcdserver: no leader');
-      if (status.errors.some((each) => each !== 'no-leader')) {
-        const request = { action: 'get', memberId: 0n, alarm: undefined } as const;
-        for (const alarm of await kv.alarm(request, options)) errors.push(textOfAlarm(alarm));
-      }
-      return create(pb.StatusResponseSchema, {
+      errors.push(...status.alarms.map(textOfAlarm));
+      const response = create(pb.StatusResponseSchema, {
         header: headerOf(kv.header()),
         version: etcdVersion,
         storageVersion: clusterVersion,
@@ -66,6 +65,7 @@ function memberHandlers(
         downgradeInfo: create(pb.DowngradeInfoSchema),
         errors,
       });
+      return wantsPeerReport(request) ? withPeerReport(response, status.members ?? []) : response;
     },
 
     async moveLeader({ targetID }, call) {

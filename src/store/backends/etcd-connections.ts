@@ -63,6 +63,11 @@ export class EtcdConnections {
     this.#target = target;
   }
 
+  /** The configured endpoints. */
+  get urls(): readonly string[] {
+    return this.#target.endpoints.map(({ url }) => url);
+  }
+
   /** One request, one answer. @throws QuorateError in the words of the key-value service */
   async unary<Request, Response>(
     method: Method<Request, Response>,

@@ -4,13 +4,13 @@ import { QuorateError } from '../../base/errors.ts';
 import { codeOfText } from '../../etcd/errors.ts';
 import { methodOf } from '../../etcd/methods.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
-import { parseClientUrls } from '../../etcd/urls.ts';
 import type { ClientStream } from '../../grpc/client.ts';
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Random } from '../../ports/random.ts';
 import { EtcdConnections, type EtcdPorts, type EtcdTarget } from './etcd-connections.ts';
+import { probeMembers } from './etcd-members.ts';
 import { eventAnswer, rangeAnswer, rangeMessage, txnAnswer, txnMessage } from './etcd-messages.ts';
 import type {
   AttemptLimits,
@@ -34,7 +34,6 @@ const methods = {
   leaseKeepAlive: methodOf(pb.Lease.method.leaseKeepAlive),
   leaseRevoke: methodOf(pb.Lease.method.leaseRevoke),
   memberList: methodOf(pb.Cluster.method.memberList),
-  status: methodOf(pb.Maintenance.method.status),
 };
 
 export class EtcdHome implements Home {
@@ -118,14 +117,14 @@ export class EtcdHome implements Home {
 
   async members(limits: AttemptLimits): Promise<readonly StoreMember[]> {
     const request = create(pb.MemberListRequestSchema);
-    const { members } = await this.#connections.unary(methods.memberList, request, callOf(limits));
-    const leaders = await Promise.all(members.map((member) => this.#leaderSeenBy(member)));
-    return members.map(({ ID, name, isLearner }, at) => ({
-      id: ID.toString(16),
-      name,
-      reachable: leaders[at] !== undefined,
-      leader: leaders.includes(ID),
-      voter: !isLearner,
+    const list = await this.#connections.unary(methods.memberList, request, callOf(limits));
+    const probed = await probeMembers(this.#connections, list, this.logger);
+    return probed.map(({ member, reachable, leader, voter }) => ({
+      id: member.ID.toString(16),
+      name: member.name,
+      reachable,
+      leader,
+      voter,
     }));
   }
 
@@ -135,20 +134,6 @@ export class EtcdHome implements Home {
 
   async close(): Promise<void> {
     this.#connections.close();
-  }
-
-  /** Undefined where the member does not answer; 0n where it knows of none. */
-  async #leaderSeenBy({ clientURLs }: pb.Member): Promise<bigint | undefined> {
-    const request = create(pb.StatusRequestSchema);
-    for (const url of clientURLs) {
-      try {
-        const [endpoint] = parseClientUrls([url], 'client URL');
-        return (await this.#connections.askOne(endpoint!, methods.status, request)).leader;
-      } catch (error) {
-        this.logger.debug({ err: error, url }, 'a member does not answer here');
-      }
-    }
-    return undefined;
   }
 }
 

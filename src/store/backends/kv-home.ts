@@ -74,16 +74,11 @@ export class KvHome implements Home {
 
   async members(limits: CallOptions): Promise<readonly StoreMember[]> {
     const members = await this.#kv.memberList({ ...limits, linearizable: true });
-    const { leaderId, memberId } = this.#kv;
-    const linked = new Set(this.#member.engine.peers.connected());
-    const reached = this.#member.members().filter(({ id }) => linked.has(id));
-    return members.map(({ id, name, isLearner }) => ({
-      id: id.toString(16),
-      name,
-      reachable: id === memberId || reached.some((peer) => peer.name === name),
-      leader: id === leaderId,
-      voter: !isLearner,
-    }));
+    const { leader, members: states = [] } = await this.#kv.status(limits);
+    return members.map(({ id, name }) => {
+      const { reachable = false, voter = false } = states.find((each) => each.id === id) ?? {};
+      return { id: id.toString(16), name, reachable, leader: id === leader, voter };
+    });
   }
 
   get metricsRegistry(): Registry {

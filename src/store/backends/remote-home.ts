@@ -126,9 +126,12 @@ export class RemoteHome implements Home {
 
   async members(limits: AttemptLimits): Promise<readonly StoreMember[]> {
     const { members } = await this.cluster({ type: 'status' }, limits);
-    return members.map(({ id, name, reachable, leader, awaitsPromotion }) => ({
+    return members.map(({ id, name, reachable, leader, role }) => ({
       id: id.toString(16),
-      ...{ name, reachable, leader, voter: !awaitsPromotion },
+      name,
+      reachable,
+      leader,
+      voter: role === 'voter',
     }));
   }
 

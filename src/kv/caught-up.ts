@@ -1,0 +1,23 @@
+/** Waits until a member that has just joined can serve requests. */
+import type { Member } from '../member/member.ts';
+
+const POLL_MS = 10;
+
+/**
+ * Resolves once the member has applied the entry that made it a voter (or a permanent learner) in
+ * each open group. A restarted member finds that on its own disk, so it needs no quorum.
+ * @throws QuorateError `closing` if the member stops first
+ */
+export async function caughtUp(member: Member): Promise<void> {
+  while (!isCaughtUp(member)) {
+    await new Promise<void>((resolve) => void member.after(POLL_MS, resolve));
+  }
+}
+
+function isCaughtUp({ engine, id }: Member): boolean {
+  const staysLearner = engine.system.member(id)?.awaitsPromotion === true;
+  return [...engine.replicas()].every(
+    ({ configuration: { voters, learners }, isInstalling }) =>
+      !isInstalling && (voters.includes(id) || (staysLearner && learners.includes(id))),
+  );
+}

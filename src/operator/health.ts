@@ -1,0 +1,67 @@
+/** Decides whether a cluster accepts writes, by trying one that changes nothing. */
+import { type ErrorCode, QuorateError } from '../base/errors.ts';
+import type { TxnRequest } from '../mvcc/request.ts';
+import type { OperatedMember } from './operation.ts';
+
+/** The result of `Operator.health`. */
+export interface ClusterHealth {
+  /** Whether the cluster accepts writes. */
+  readonly healthy: boolean;
+  /** Why it does not. */
+  readonly problems: readonly string[];
+  readonly members: readonly OperatedMember[];
+}
+
+const key = new TextEncoder().encode('health');
+const empty = new Uint8Array();
+
+/** Goes through the quota check and the log like any put, but no version is ever negative. */
+const probe: TxnRequest = {
+  type: 'txn',
+  compare: [{ key, rangeEnd: empty, result: 'less', operand: { target: 'version', version: 0 } }],
+  success: [
+    {
+      type: 'put',
+      key,
+      value: empty,
+      lease: 0n,
+      prevKv: false,
+      ignoreValue: false,
+      ignoreLease: false,
+    },
+  ],
+  failure: [],
+};
+
+/** The caller may not write, the endpoint is a learner, or the members hold no keys. */
+const inconclusive: ReadonlySet<ErrorCode> = new Set([
+  'permission-denied',
+  'user-name-empty',
+  'learner-unsupported',
+  'unknown-command',
+]);
+
+export async function checkHealth(
+  members: readonly OperatedMember[],
+  transact: (request: TxnRequest) => Promise<unknown>,
+): Promise<ClusterHealth> {
+  const reported = new Set(members.flatMap(({ problems }) => problems));
+  // One partitioned server does not make the cluster unavailable.
+  reported.delete('etcdserver: no leader');
+  const problems = [...reported];
+  if (!members.some(({ leader }) => leader)) problems.push('there is no leader');
+  try {
+    if (problems.length === 0) await transact(probe);
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error;
+    if (!inconclusive.has(error.code))
+      problems.push(`a test write failed: ${error.message} (${error.code})`);
+    else if (!hasQuorum(members)) problems.push('a majority of the voters is unreachable');
+  }
+  return { healthy: problems.length === 0, problems, members };
+}
+
+function hasQuorum(members: readonly OperatedMember[]): boolean {
+  const voters = members.filter(({ role }) => role === 'voter');
+  return 2 * voters.filter(({ reachable }) => reachable).length > voters.length;
+}

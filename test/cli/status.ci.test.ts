@@ -1,0 +1,132 @@
+/** Status and member lists must describe the cluster as it is. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { statusCommand } from '../../src/cli/status.ts';
+import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
+import { type Logger, silentLogger } from '../../src/ports/logger.ts';
+import { openServer, readServerSettings } from '../../src/server.ts';
+import { connectStore, openStore } from '../../src/store.ts';
+import { freePorts } from '../processes/ports.ts';
+import { until } from '../processes/waiting.ts';
+
+const noSpace = { action: 'activate', memberId: 0n, alarm: 'no-space' } as const;
+
+async function status(...args: string[]) {
+  const log = vi.spyOn(console, 'log').mockImplementation(() => {});
+  try {
+    const code = await statusCommand([...args, '--json']);
+    return { code, ...JSON.parse(log.mock.lastCall![0]) };
+  } finally {
+    log.mockRestore();
+  }
+}
+
+async function embedded(logger: Logger = silentLogger) {
+  const directory = await temporaryDirectory();
+  onTestFinished(() => directory.remove());
+  const peers = (await freePorts(3)).map((port, at) => ({
+    name: 'abc'[at]!,
+    address: `127.0.0.1:${port}`,
+  }));
+  const open = async (name: string, count = 3) => {
+    const dataDir = join(directory.path, name);
+    const store = await openStore({ name, dataDir, logger, peers: peers.slice(0, count) });
+    onTestFinished(() => store.close());
+    return store;
+  };
+  return { open, address: peers[0]!.address, root: directory.path };
+}
+
+test('servers that advertise the same client URL are told apart', async () => {
+  const directory = await temporaryDirectory();
+  onTestFinished(() => directory.remove());
+  const urls = (await freePorts(6)).map((port) => `http://127.0.0.1:${port}`);
+  const endpoints = urls[0]!;
+  const servers = await Promise.all(
+    [0, 1, 2].map(async (at) => {
+      const server = await openServer(
+        await readServerSettings([
+          `--name=m${at}`,
+          `--data-dir=${join(directory.path, `m${at}`)}`,
+          '--log-level=error',
+          `--listen-client-urls=${urls[at]}`,
+          `--advertise-client-urls=${endpoints}`,
+          `--listen-peer-urls=${urls[at + 3]}`,
+          `--initial-advertise-peer-urls=${urls[at + 3]}`,
+          `--initial-cluster=m0=${urls[3]},m1=${urls[4]},m2=${urls[5]}`,
+        ]),
+      );
+      onTestFinished(() => server.close());
+      return server;
+    }),
+  );
+  const store = connectStore({ endpoints, logger: silentLogger });
+  onTestFinished(() => store.close());
+  const reachable = async () =>
+    (await store.members())
+      .filter((each) => each.reachable)
+      .map(({ name }) => name)
+      .sort()
+      .join();
+  await until('all to be reachable', async () => (await reachable()) === 'm0,m1,m2');
+  await servers[2]!.close();
+  await until('m2 to be unreachable', async () => (await reachable()) === 'm0,m1');
+  await store.put('key', 'value');
+  expect(await status('--endpoints', endpoints)).toMatchObject({ code: 0, problems: [] });
+  expect(await store.get('health')).toBeUndefined();
+
+  const body = JSON.stringify({ action: 'ACTIVATE', alarm: 'NOSPACE' });
+  await (await fetch(`${endpoints}/v3/maintenance/alarm`, { method: 'POST', body })).text();
+  expect(await status('--endpoints', endpoints)).toMatchObject({
+    code: 1,
+    problems: [expect.stringContaining('NOSPACE')],
+  });
+});
+
+test('status fails on embedded members with an alarm', async () => {
+  const { open, address } = await embedded();
+  const store = await open('a', 1);
+  await store.put('key', 'value');
+  expect(await status('--member', address)).toMatchObject({ code: 0 });
+  await store.served!.kv.alarm(noSpace);
+  expect(await status('--member', address)).toMatchObject({
+    code: 1,
+    problems: [expect.stringContaining('no-space')],
+  });
+});
+
+test('a listed voter counts in every group, and a replaced member opens caught up', async () => {
+  const lines: string[] = [];
+  const { open, root } = await embedded({
+    ...silentLogger,
+    info: (_, text) => void lines.push(text),
+  });
+  const a = await open('a', 1);
+  await a.put('key', 'kept');
+  expect(lines).toContain('a is now the leader of group kv');
+  const { member } = a.served!;
+  const premature: number[] = [];
+  const stop = member.onMembership(() => {
+    for (const { configuration } of member.engine.replicas()) {
+      for (const { id, role } of member.members()) {
+        if (role === 'voter' && !configuration.voters.includes(id)) premature.push(id);
+      }
+    }
+  });
+  const [b, lost] = await Promise.all([open('b'), open('c')]);
+  const lostId = lost.served!.member.id;
+  await lost.close();
+  rmSync(join(root, 'c'), { recursive: true });
+  await member.removeMember(lostId);
+  const c = await open('c');
+  stop();
+  expect(c.served!.kv.isVoter).toBe(true);
+  expect(premature).toEqual([]);
+  await a.close();
+  expect(await c.get('key')).toBe('kept');
+
+  // A restart still opens without a quorum.
+  await Promise.all([b.close(), c.close()]);
+  await open('c');
+});
