@@ -1,8 +1,10 @@
 /**
  * `quorate/client`: uses a cluster's groups from a process that is not one of its members.
  */
+
 import { QuorateError } from './base/errors.ts';
-import { checkOptions, type NamesOf } from './base/known-options.ts';
+import type { NamesOf } from './base/known-options.ts';
+import { readOptions } from './base/lenient-options.ts';
 import {
   type ClientMachines,
   type ConnectedClient,
@@ -62,7 +64,7 @@ export async function readAccess(
         content instanceof QuorateError ? reject(content) : resolve(content),
       );
     });
-  checkOptions(files, accessFileNames);
+  files = readOptions(files, accessFileNames);
   const { secretFile, caFile, certFile, keyFile } = files;
   const [secret, authority, certificate, key] = await Promise.all(
     [secretFile, caFile, certFile, keyFile].map(text),

@@ -2,7 +2,9 @@
  * `quorate/gossip`: membership, failure detection, events, queries and eventually consistent values
  * on HashiCorp Serf's wire. A real `serf agent` and one of these are members of one cluster.
  */
-import { checkOptions, type NamesOf } from './base/known-options.ts';
+
+import type { NamesOf } from './base/known-options.ts';
+import { readOptions } from './base/lenient-options.ts';
 import type { Gossip, GossipConfig, RetryJoin, ValuesConfig } from './gossip/api.ts';
 import { openGossipOn } from './gossip/open.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
@@ -87,8 +89,7 @@ const valuesNames: NamesOf<ValuesConfig> = {
  * ```
  */
 export function openGossip(options: OpenGossipOptions = {}): Promise<Gossip> {
-  checkGossipOptions(options);
-  const { logger = jsonLogger({ level: 'warn' }), ...config } = options;
+  const { logger = jsonLogger({ level: 'warn' }), ...config } = readGossipOptions(options);
   const host = {
     clock: new NodeClock(),
     random: nodeRandom(),
@@ -109,10 +110,11 @@ export function createGossipKey(): string {
   return btoa(String.fromCharCode(...new NodeCrypto().randomBytes(32)));
 }
 
-function checkGossipOptions(options: OpenGossipOptions): void {
-  checkOptions(options, gossipOptionNames);
-  const { settings = {}, retryJoin = {}, values = {} } = options;
-  checkOptions(settings, { ...lanSettings });
-  checkOptions(retryJoin, retryJoinNames);
-  checkOptions(values, valuesNames);
+function readGossipOptions(given: OpenGossipOptions): OpenGossipOptions {
+  const options = { ...readOptions(given, gossipOptionNames, ['logger', 'retryJoin']) };
+  const { settings, retryJoin, values } = options;
+  if (settings) options.settings = readOptions(settings, { ...lanSettings });
+  if (retryJoin !== undefined) options.retryJoin = readOptions(retryJoin, retryJoinNames);
+  if (values) options.values = readOptions(values, valuesNames);
+  return options;
 }

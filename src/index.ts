@@ -1,7 +1,9 @@
 /**
  * The main door: a replicated machine inside your own application.
  */
-import { checkOptions, wrongValue } from './base/known-options.ts';
+
+import { wrongValue } from './base/known-options.ts';
+import { readOptions } from './base/lenient-options.ts';
 import { BackupFile } from './member/backup/backup-file.ts';
 import type { BackupSource } from './member/backup/backup-source.ts';
 import {
@@ -16,7 +18,7 @@ import {
   restoreMemberOn,
   restoreMemberOptionNames,
 } from './member/backup/restored-directory.ts';
-import { checkMemberOptions } from './member/check-options.ts';
+import { readMemberOptions } from './member/check-options.ts';
 import { type LostMajorityReport, recoverLostMajorityOn } from './member/cluster/lost-majority.ts';
 import type { Member } from './member/member.ts';
 import { openMemberOn } from './member/open-member.ts';
@@ -28,6 +30,7 @@ import {
 } from './member/test-cluster.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import { readWhole, writeWhole } from './platform/files/backup-file.ts';
+import { holdsMember } from './platform/files/data-directory.ts';
 import { makeDirectoryWhole } from './platform/files/snapshot-file.ts';
 import { temporaryDirectory } from './platform/files/temporary-directory.ts';
 import { nodePorts } from './platform/node-ports.ts';
@@ -140,7 +143,8 @@ export type { Stream, StreamEvents } from './ports/streams.ts';
  * ```
  */
 export async function openMember(options: MemberOptions): Promise<Member> {
-  checkMemberOptions(options);
+  const isExisting = typeof options?.dataDir === 'string' && (await holdsMember(options.dataDir));
+  options = readMemberOptions(options, isExisting);
   const { dataDir, logger } = options;
   const ports = nodePorts(logger === undefined ? { dataDir } : { dataDir, logger });
   return openMemberOn(ports, options);
@@ -169,7 +173,7 @@ export async function recoverLostMajority(options: {
   /** Accept a damaged log: what is intact counts. Default false. */
   readonly repair?: boolean;
 }): Promise<LostMajorityReport> {
-  checkOptions(options, { dataDir: true, repair: true });
+  options = readOptions(options, { dataDir: true, repair: true });
   const { dataDir, repair = false } = options;
   const logger = nodePorts({ dataDir }).logger;
   const report = await recoverLostMajorityOn(nodePorts({ dataDir }), { repair });
@@ -229,7 +233,7 @@ export function backupFile(path: string): BackupFile {
 export async function restoreMember(
   options: RestoreMemberOptions & { readonly dataDir: string },
 ): Promise<RestoredMember> {
-  checkOptions(options, { ...restoreMemberOptionNames, dataDir: true });
+  options = readOptions(options, { ...restoreMemberOptionNames, dataDir: true }, ['groups']);
   return makeDirectoryWhole(options.dataDir, (dataDir) =>
     restoreMemberOn(nodePorts({ dataDir }), options),
   );
@@ -248,7 +252,7 @@ export async function restoreMember(
 export function backupDirectory(
   options: { readonly dataDir: string } & DirectoryBackupOptions,
 ): AsyncGenerator<Uint8Array, void> {
-  checkOptions(options, { ...directoryBackupOptionNames, dataDir: true });
+  options = readOptions(options, { ...directoryBackupOptionNames, dataDir: true }, ['groups']);
   return directoryBackup(nodePorts({ dataDir: options.dataDir }), options);
 }
 
@@ -264,7 +268,7 @@ export function exportBackup(
   source: BackupSource | AsyncIterable<Uint8Array>,
   options: { readonly group?: string } = {},
 ): AsyncGenerator<string, void> {
-  checkOptions(options, { group: true });
+  options = readOptions(options, { group: true });
   return exportFrom(source, () => new NodeCrypto().createSha256(), options.group);
 }
 
@@ -288,7 +292,7 @@ export function exportBackup(
  * ```
  */
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
-  checkOptions(options, testClusterOptionNames);
-  checkMemberOptions(options.options ?? {});
+  options = readOptions(options, testClusterOptionNames);
+  readMemberOptions(options.options ?? {});
   return TestCluster.open({ open: openMember, directory: temporaryDirectory }, options);
 }

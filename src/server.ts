@@ -2,8 +2,10 @@
  * `quorate/server`: a highly available key-value store that any client of etcd v3 can use, in an
  * application's own process. The same as the command `quorate serve`.
  */
+
 import { QuorateError } from './base/errors.ts';
-import { checkOptions, type NamesOf } from './base/known-options.ts';
+import type { NamesOf } from './base/known-options.ts';
+import { readOptions } from './base/lenient-options.ts';
 import { addressText, type Endpoint, parseClientUrls, parseUrls } from './etcd/urls.ts';
 import {
   type RestoreReport,
@@ -33,7 +35,7 @@ import type { Logger } from './ports/logger.ts';
 import { settled } from './ports/settled.ts';
 import { openServerOn, type Server, type ServerPorts } from './server/open-server.ts';
 import { type SavedSnapshot, streamSnapshotFrom } from './server/save-snapshot.ts';
-import { checkSettings, doubtfulSettings } from './server/settings/check-settings.ts';
+import { readSettingsObject } from './server/settings/check-settings.ts';
 import { readSettings, type ServerSettings } from './server/settings/settings.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
@@ -110,8 +112,8 @@ export async function openServer(
   settings: ServerSettings,
   options: OpenServerOptions = {},
 ): Promise<Server> {
-  checkOptions(options, serverOptionNames);
-  checkSettings(settings, 'server');
+  options = readOptions(options, serverOptionNames, ['logger']);
+  settings = readSettingsObject(settings, 'server');
   if (isEtcdDirectory(settings.dataDir)) {
     throw new QuorateError(
       'invalid-config',
@@ -130,8 +132,7 @@ export async function openServer(
     readConsolePage,
     processFigures,
   };
-  const warnings = [...settings.warnings, ...doubtfulSettings(settings)];
-  return openServerOn(ports, await withCertificates({ ...settings, warnings }), options);
+  return openServerOn(ports, await withCertificates(settings), options);
 }
 
 /**
@@ -193,8 +194,8 @@ export async function restoreSnapshot(
     readonly withoutAuth?: boolean;
   } = {},
 ): Promise<RestoreReport> {
-  checkOptions(options, restoreOptionNames);
-  checkSettings(settings, 'restore');
+  options = readOptions(options, restoreOptionNames, ['bumpRevision']);
+  settings = readSettingsObject(settings, 'restore');
   const { skipHashCheck = false, bumpRevision = 0, markCompacted = false } = options;
   const { withoutAuth = false } = options;
   const { name, dataDir, clusterToken, initialCluster } = settings;
@@ -242,7 +243,7 @@ export async function saveSnapshot(
     readonly keyPath?: string | undefined;
   },
 ): Promise<SavedSnapshot> {
-  checkOptions(options, saveOptionNames);
+  options = readOptions(options, saveOptionNames);
   const files = new NodeTextFiles();
   const read = async (path: string | undefined): Promise<string | undefined> =>
     path === undefined ? undefined : settled((answer) => files.read(path, answer));
@@ -274,7 +275,7 @@ export function readSnapshotStatus(
   file: string,
   options: { readonly skipHashCheck?: boolean } = {},
 ): SnapshotStatus {
-  checkOptions(options, { skipHashCheck: true });
+  options = readOptions(options, { skipHashCheck: true });
   const source = new SnapshotFile(file);
   try {
     const { skipHashCheck = false } = options;

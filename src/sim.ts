@@ -2,12 +2,14 @@
  * The door to the simulated world: nodes with clocks, disks and a network that belong to a test,
  * and every fault that reliability can be tested with. A run is repeated from its seed.
  */
+
 import { crc32c } from './base/crc32c.ts';
 import type { Machine } from './engine/group/machine.ts';
 import { type AnyDefinition, MachineDefinition } from './machine/definition.ts';
 import type { Group } from './member/groups/group.ts';
 import type { TypedGroup } from './member/groups/typed-group.ts';
 import { readConsolePage } from './platform/http/console-page.ts';
+import { useProcessWarnings } from './platform/logging/process-warnings.ts';
 import { ownCommand } from './platform/process/own-command.ts';
 import {
   coreCount,
@@ -19,9 +21,9 @@ import {
 } from './platform/process/simulation-host.ts';
 import type { FailureReport } from './sim/run/trial.ts';
 import {
-  checkSimulation,
   ownQueries,
   rawMachine,
+  readSimulationOptions,
   type SimulateOptions,
   type SimulationSummary,
   simulateKind,
@@ -103,7 +105,8 @@ export async function simulate(
   machine: AnyDefinition | (() => Machine),
   options: SimulateOptions<Group> | TypedSimulateOptions<AnyDefinition>,
 ): Promise<SimulationSummary> {
-  checkSimulation(options);
+  useProcessWarnings();
+  options = readSimulationOptions(options);
   if (!(machine instanceof MachineDefinition)) {
     return simulateKind(rawMachine(machine), seeded(options as SimulateOptions<Group>), telling);
   }

@@ -1,14 +1,28 @@
-import { expect, it } from 'vitest';
-import { checkOptions, type NamesOf } from './known-options.ts';
+import { expect, it, vi } from 'vitest';
+import {
+  checkOptions,
+  checkOptionsStrictly,
+  checkOptionValues,
+  type NamesOf,
+} from './known-options.ts';
 
-const known = { name: true, peers: true, clusterToken: true, tickMs: true, ttlMs: true, on: true };
+const warn = vi.fn();
+const logger = { warn };
+/** The released options of `connectStore`, and one added since. */
+const known = {
+  timeoutMs: true,
+  sessionTtlMs: true,
+  client: true,
+  name: true,
+  logger: true,
+  priority: 'number',
+};
 
 it.each([
-  ['peer', 'peers'],
-  ['Peers', 'peers'],
-  ['clustertoken', 'clusterToken'],
-  ['tickMS', 'tickMs'],
-  ['ttl', 'ttlMs'],
+  ['clients', 'client'],
+  ['Client', 'client'],
+  ['timeoutMS', 'timeoutMs'],
+  ['timeout', 'timeoutMs'],
   ['nmae', 'name'],
 ])('refuses %s, which means %s', (given, meant) => {
   expect(() => checkOptions({ [given]: 1 }, known)).toThrow(
@@ -17,16 +31,42 @@ it.each([
 });
 
 it.each([
-  ['what is known', { name: 'a', peers: [] }],
+  ['what is known', { name: 'a', client: {} }],
   ['what is like nothing that is known', { port: 80, historyMs: 5, to: 'x' }],
   ['what is close to an option that is given too', { name: 'a', names: ['a', 'b'] }],
-  ['what is undefined', { peer: undefined }],
+  ['what is undefined', { clients: undefined }],
 ])('lets pass %s', (_, given) => {
   expect(() => checkOptions(given, known)).not.toThrow();
 });
 
 it.each([null, undefined, 'a', 5])('refuses %s, which has no options', (given) => {
   expect(() => checkOptions(given, known)).toThrow('options are an object');
+});
+
+it.each([
+  ['tz', 'the options are timeoutMs, '],
+  ['priorty', 'did you mean `priority`?'],
+])('warns once about %s, which resembles no released option', (name, hint) => {
+  warn.mockClear();
+  for (const value of [1, 2]) checkOptions({ [name]: value, logger }, known);
+  expect(warn).toHaveBeenCalledExactlyOnceWith(
+    {},
+    expect.stringContaining(`\`${name}\` is ignored: ${hint}`),
+  );
+});
+
+it.each([{ match: 'a*' }, { match: undefined }, /a/, new Set(['a'])])(
+  'rejects %o in a destructive call',
+  (given) => {
+    expect(() => checkOptionsStrictly(given, known)).toThrow(
+      expect.objectContaining({ code: 'invalid-config' }),
+    );
+  },
+);
+
+it('checks only the values of options that are passed on', () => {
+  expect(() => checkOptionValues({ timeout: 1 }, known)).not.toThrow();
+  expect(() => checkOptionValues({ priority: 'high' }, known)).toThrow('must be a number');
 });
 
 interface Kinds {

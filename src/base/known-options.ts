@@ -1,11 +1,15 @@
 /**
- * Options of public functions, looked at for those who have no compiler that does it: a misspelt one
- * would be ignored, and something else would happen than was asked for; a wrong value would show much
- * later, as an error from deep inside or a call that never ends.
+ * Runtime validation of options, for callers without a type checker.
+ *
+ * Check once, at the public entry point, against all of that call's options: checking the same
+ * object again with a smaller table warns about valid options. Keep tables in constants.
  */
+
 import type { CancelSignal } from './cancel-signal.ts';
 import { QuorateError } from './errors.ts';
 import { nearest } from './nearest.ts';
+import { releasedNames } from './released-options.ts';
+import { type WarningLogger, warningsMax, warnOnce } from './warnings.ts';
 
 /**
  * The names of an interface's options; its type wants every one of them. Each has its kind, or `true`
@@ -54,43 +58,75 @@ const kinds: Readonly<Record<string, Kind>> = {
 /** How many names are shown to whoever gives something else than options. */
 const shownMax = 4;
 
+/** A {@link NamesOf} table, or an object of defaults, in which a number requires a number. */
+export type OptionTable = Readonly<Record<string, unknown>>;
+
+type Given = Readonly<Record<string, unknown>>;
+
 /**
- * Refuses an option that is unknown, but close to a known one that is not given, and one of the wrong
- * kind. Other unknown ones pass: a program may hand over an object that holds more, for others or for
- * another release.
- * @param known as {@link NamesOf}, or defaults: where one is a number, another is wanted
- * @throws QuorateError `invalid-config`, which names what was probably meant
+ * Rejects a value of the wrong type and a misspelling of a released option that is not also given
+ * (see `released-options.ts`). Warns once about any other unknown option, so adding a name to a
+ * table never rejects similar names. Calls that 0.1 released use `readOptions` instead.
+ * @throws QuorateError `invalid-config`
  */
-export function checkOptions(given: unknown, known: Readonly<Record<string, unknown>>): void {
-  if (!isObject(given)) {
-    const some = Object.keys(known).slice(0, shownMax).join(', ');
-    throw new QuorateError(
-      'invalid-config',
-      `options are an object such as { ${some} }, not ${shown(given)}`,
-    );
+export function checkOptions(given: unknown, known: OptionTable): void {
+  check(given, known, rejectMisspelling);
+}
+
+/**
+ * For destructive calls, where an ignored filter would delete too much: rejects every unknown
+ * option, even one whose value is `undefined`.
+ * @throws QuorateError `invalid-config`
+ */
+export function checkOptionsStrictly(given: unknown, known: OptionTable): void {
+  if (
+    Array.isArray(given) ||
+    given instanceof RegExp ||
+    given instanceof Set ||
+    given instanceof Map
+  ) {
+    throw notOptions(given, known);
   }
-  const options = given as Readonly<Record<string, unknown>>;
+  check(given, known, rejectUnknown);
+}
+
+/**
+ * Checks only the types of known options, for an object whose names are checked elsewhere.
+ * @throws QuorateError `invalid-config`
+ */
+export function checkOptionValues(given: unknown, known: OptionTable): void {
+  check(given, known, undefined);
+}
+
+function check(
+  given: unknown,
+  known: OptionTable,
+  onUnknown: typeof warnUnknown | undefined,
+): void {
+  if (!isObject(given)) throw notOptions(given, known);
+  const options = given as Given;
   for (const name of Object.keys(options)) {
-    const value = options[name];
-    if (value === undefined) continue;
-    if (Object.hasOwn(known, name)) checkKind(name, value, known[name]);
-    else checkSpelling(name, options, known);
+    if (Object.hasOwn(known, name)) {
+      const wanted = mismatch(options[name], known[name]);
+      if (wanted !== undefined) throw wrongValue(name, options[name], wanted);
+    } else onUnknown?.(name, options, known);
   }
 }
 
-/** Null is taken as it always was: for the default, nearly everywhere. */
-function checkKind(name: string, value: unknown, known: unknown): void {
-  const kind = kindOf(known);
-  if (kind !== undefined && value !== null && !kind.is(value))
-    throw wrongValue(name, value, kind.wanted);
+/** The error for an argument that is not an options object. */
+export function notOptions(given: unknown, known: OptionTable): QuorateError {
+  const some = Object.keys(known).slice(0, shownMax).join(', ');
+  const text = `options are an object such as { ${some} }, not ${shown(given)}`;
+  return new QuorateError('invalid-config', text);
 }
 
-function kindOf(known: unknown): Kind | undefined {
-  if (typeof known === 'string') return kinds[known];
-  if (typeof known === 'number') return kinds.number;
-  if (!Array.isArray(known)) return undefined;
-  const wanted = `one of ${known.join(', ')}`;
-  return { wanted, is: (value) => known.includes(value) };
+/** What the value should have been, if it is of the wrong kind. `null` selects the default. */
+export function mismatch(value: unknown, kind: unknown): string | undefined {
+  if (kind === true || value === undefined || value === null) return undefined;
+  if (Array.isArray(kind)) return kind.includes(value) ? undefined : `one of ${kind.join(', ')}`;
+  const name = typeof kind === 'number' ? 'number' : kind;
+  const rule = typeof name === 'string' ? kinds[name] : undefined;
+  return rule === undefined || rule.is(value) ? undefined : rule.wanted;
 }
 
 /**
@@ -119,16 +155,63 @@ function shown(value: unknown): string {
   return isFunction(value) ? 'a function' : String(value);
 }
 
-function checkSpelling(
-  name: string,
-  options: Readonly<Record<string, unknown>>,
-  known: Readonly<Record<string, unknown>>,
-): void {
-  const absent = Object.keys(known).filter((each) => options[each] === undefined);
-  const meant = meantBy(name, absent);
-  if (meant === undefined) return;
-  const text = `there is no option \`${name}\`: did you mean \`${meant}\`?`;
-  throw new QuorateError('invalid-config', text, { details: { setting: name } });
+interface UnknownName {
+  readonly warning: string;
+  /** The released options that it could be a misspelling of. */
+  readonly resembles: readonly string[];
+}
+
+/** Edit distances are too slow to compute on every call. */
+const unknownNames = new WeakMap<OptionTable, Map<string, UnknownName>>();
+
+function describeUnknown(name: string, known: OptionTable): UnknownName {
+  let cache = unknownNames.get(known);
+  if (cache === undefined) {
+    cache = new Map();
+    unknownNames.set(known, cache);
+  }
+  let found = cache.get(name);
+  if (found === undefined) {
+    found = {
+      warning: `unknown option \`${name}\` is ignored: ${hint(name, Object.keys(known))}`,
+      resembles: releasedNames(known).filter((each) => meantBy(name, [each]) !== undefined),
+    };
+    if (cache.size < warningsMax) cache.set(name, found);
+  }
+  return found;
+}
+
+function hint(name: string, names: readonly string[]): string {
+  const meant = meantBy(name, names);
+  return meant === undefined ? `the options are ${names.join(', ')}` : `did you mean \`${meant}\`?`;
+}
+
+/** Warns once that `options[name]` has no effect. The value is not logged: it may be a secret. */
+export function warnUnknown(name: string, options: Given, known: OptionTable): void {
+  warnOnce(describeUnknown(name, known).warning, loggerOf(options, known));
+}
+
+/** The `logger` option, if the call has one. */
+export function loggerOf({ logger }: Given, known: OptionTable): WarningLogger | undefined {
+  return 'logger' in known && kinds.logger!.is(logger) ? (logger as WarningLogger) : undefined;
+}
+
+function rejectMisspelling(name: string, options: Given, known: OptionTable): void {
+  if (options[name] === undefined) return;
+  const absent = describeUnknown(name, known).resembles.filter(
+    (each) => options[each] === undefined,
+  );
+  if (absent.length > 0) throw noSuchOption(name, absent);
+  warnUnknown(name, options, known);
+}
+
+function rejectUnknown(name: string, _: Given, known: OptionTable): never {
+  throw noSuchOption(name, Object.keys(known));
+}
+
+function noSuchOption(name: string, names: readonly string[]): QuorateError {
+  const text = `there is no option \`${name}\`: ${hint(name, names)}`;
+  return new QuorateError('invalid-config', text, { details: { setting: name } });
 }
 
 /** The name that is near, if one is. Units are left out as easily as letters: `ttl` for `ttlMs`. */

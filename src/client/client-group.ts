@@ -1,6 +1,8 @@
 /** A group as clients see it: there is no local state, and the members answer every request. */
+
 import { QuorateError } from '../base/errors.ts';
-import { checkBytes, checkOptions } from '../base/known-options.ts';
+import { checkBytes } from '../base/known-options.ts';
+import { readOptions } from '../base/lenient-options.ts';
 import { decodeOutcome } from '../engine/group/answers.ts';
 import type { SessionMark } from '../engine/group/envelope.ts';
 import type { Machine, Outcome } from '../engine/group/machine.ts';
@@ -8,7 +10,11 @@ import { callsFor, encodeCommand, encodeQuery } from '../machine/call-wire.ts';
 import type { CommandCalls, QueryCalls } from '../machine/calls.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
 import { decodeOutcome as decodeTypedOutcome } from '../machine/outcome-wire.ts';
-import { type ProposeOptions, proposeOptionNames } from '../member/groups/group.ts';
+import {
+  type ProposeOptions,
+  proposeOptionNames,
+  strictProposeOptions,
+} from '../member/groups/group.ts';
 import { sessionOf } from '../member/groups/session-of.ts';
 import { type QueryOptions, queryOptionNames } from '../member/groups/typed-group.ts';
 import { type RequestOptions, requestOptionNames } from '../member/requests.ts';
@@ -56,7 +62,7 @@ export class ClientGroup {
    */
   propose(command: Uint8Array, options: ClientProposeOptions = {}): Promise<unknown> {
     checkBytes('a command', command);
-    checkOptions(options, proposeOptionNames);
+    options = readOptions(options, proposeOptionNames, strictProposeOptions);
     const given = sessionOf(options);
     const bytes = command.slice();
     return this.#host.requests.run(options, async (request) => {
@@ -91,7 +97,7 @@ export class ClientGroup {
    */
   query(question: Uint8Array, options: QueryOptions = {}): Promise<unknown> {
     checkBytes('a question', question);
-    checkOptions(options, queryOptionNames);
+    options = readOptions(options, queryOptionNames);
     const call = {
       group: this.name,
       bytes: question.slice(),
@@ -108,7 +114,7 @@ export class ClientGroup {
    */
   async callLeader(payload: Uint8Array, options: RequestOptions = {}): Promise<Uint8Array> {
     checkBytes('a question', payload);
-    checkOptions(options, requestOptionNames);
+    options = readOptions(options, requestOptionNames);
     const call = { group: this.name, bytes: payload.slice() };
     return this.#host.requests.run(options, (request) => request.ask('leader', call));
   }

@@ -1,7 +1,8 @@
 /** Uses a cluster from a process that is not one of its members. */
 
 import { QuorateError } from '../base/errors.ts';
-import { checkOptions, type NamesOf } from '../base/known-options.ts';
+import type { NamesOf } from '../base/known-options.ts';
+import { readOptions } from '../base/lenient-options.ts';
 import type { Machine } from '../engine/group/machine.ts';
 import { parseAddress } from '../engine/peers/address.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
@@ -93,7 +94,7 @@ export class Client implements ClientGroupHost {
    * @throws QuorateError as `Member.backup`; `timeout`, `closing`, `over-quota`, `wrong-secret`
    */
   async backup(options: BackupAsked & RequestOptions = {}): Promise<ClientBackup> {
-    checkOptions(options, { ...backupOptionNames, groups: 'list' });
+    options = readOptions(options, { ...backupOptionNames, groups: 'list' }, ['groups']);
     return ClientBackup.begin(this.requests, options);
   }
 
@@ -118,7 +119,7 @@ export function connectOn<Machines extends ClientMachines>(
   ports: ClientPorts,
   options: ConnectOptions<Machines>,
 ): ConnectedClient<Machines> {
-  checkOptions(options, connectOptionNames);
+  options = readOptions(options, connectOptionNames);
   const machines = Object.entries(options.machines ?? {});
   for (const [name] of machines) {
     if (!(name in Client.prototype) && name !== 'requests') continue;

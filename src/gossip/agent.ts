@@ -6,7 +6,7 @@
 
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
-import { checkOptions } from '../base/known-options.ts';
+import { readOptions } from '../base/lenient-options.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Random } from '../ports/random.ts';
@@ -131,7 +131,7 @@ export class Agent implements Gossip {
   }
 
   async join(addresses: readonly string[], options: JoinOptions = {}): Promise<JoinResult> {
-    checkOptions(options, joinOptionNames);
+    options = readOptions(options, joinOptionNames);
     options.signal?.throwIfAborted();
     this.#running();
     const { streams, address: own } = this.#options;
@@ -184,7 +184,7 @@ export class Agent implements Gossip {
     payload: Uint8Array | string = '',
     options: { coalesce?: boolean } = {},
   ): void {
-    checkOptions(options, { coalesce: true });
+    options = readOptions(options, { coalesce: true });
     const { coalesce = false } = options;
     this.#command({ type: 'user-event', name, payload: bytesOf(payload), coalesce });
   }
@@ -209,7 +209,7 @@ export class Agent implements Gossip {
   }
 
   async forceLeave(name: string, options: { prune?: boolean } = {}): Promise<void> {
-    checkOptions(options, { prune: true });
+    options = readOptions(options, { prune: true });
     if (this.members.get(name) === undefined) {
       throw new QuorateError('gossip-unknown', `no member "${name}" is known`);
     }
@@ -226,7 +226,7 @@ export class Agent implements Gossip {
   }
 
   async pullValues(options: { signal?: AbortSignal } = {}): Promise<string | undefined> {
-    checkOptions(options, { signal: 'signal' });
+    options = readOptions(options, { signal: 'signal' });
     return this.#values.pull(options.signal);
   }
 

@@ -1,5 +1,7 @@
 /** What is said with single calls of an agent, looked at before anything is sent. */
-import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
+
+import { type NamesOf, wrongValue } from '../base/known-options.ts';
+import { readOptions } from '../base/lenient-options.ts';
 import type { QueryFilter } from '../swim/api.ts';
 import type { EventsOptions, JoinOptions, QueryOptions } from './api.ts';
 
@@ -12,11 +14,13 @@ const queryOptionNames: NamesOf<QueryOptions> = {
 const filterNames: NamesOf<QueryFilter> = { names: 'list', tags: 'object' };
 
 /** @throws QuorateError `invalid-config` */
-export function checkQuery(name: string, options: QueryOptions): void {
+export function readQueryOptions(name: string, options: QueryOptions): QueryOptions {
   if (typeof name !== 'string') throw wrongValue('the name of a query', name, 'text');
-  checkOptions(options, queryOptionNames);
-  const { filter = {} } = options;
-  checkOptions(filter, filterNames);
-  const { tags = new Map() } = filter;
-  if (!(Symbol.iterator in tags)) throw wrongValue('filter.tags', tags, 'a Map');
+  options = readOptions(options, queryOptionNames);
+  if (!options.filter) return options;
+  // Ignoring malformed names would send the query to every member.
+  const filter = readOptions(options.filter, filterNames, ['names']);
+  const tags = filter.tags ?? new Map();
+  if (!(Symbol.iterator in Object(tags))) throw wrongValue('filter.tags', tags, 'a Map');
+  return { ...options, filter };
 }

@@ -68,7 +68,6 @@ export function resolveConfig(config: GossipConfig, hostName: string): ResolvedC
     config.rpc === undefined
       ? undefined
       : parseAddress(config.rpc, { host: '127.0.0.1', port: rpcPort }, 'rpc');
-  if (config.rpcAuthKey === '') throw invalid('rpcAuthKey is empty, and would protect nothing');
   const settings = validateSettings({ ...preset.settings, ...config.settings });
   const encrypted = config.key !== undefined || config.keyringPath !== undefined;
   return {
@@ -144,6 +143,9 @@ function checkSecurity(
   if (rpc !== undefined && !isLoopback(rpc.host)) {
     const missing = config.rpcAuthKey === undefined ? ' and no auth key' : '';
     faults.push(`the agent RPC on ${rpc.host} has no encryption${missing}`);
+  }
+  if (rpc !== undefined && config.rpcAuthKey === '') {
+    faults.push('rpcAuthKey is empty, so any RPC client can authenticate');
   }
   if (config.strictSecurity === true && faults.length > 0) {
     throw new QuorateError('insecure-listener', faults.join('; '), { details: { faults } });

@@ -4,7 +4,7 @@
  * agent is still being opened and nobody can listen yet: so those that nobody has heard are kept for
  * the first who asks for them.
  */
-import { checkOptions } from '../base/known-options.ts';
+import { readOptions } from '../base/lenient-options.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { EventsOptions } from './api.ts';
 import { eventsOptionNames } from './call-options.ts';
@@ -44,7 +44,7 @@ export class EventHub {
 
   /** The events from now on, and those unheard; of one name only, if one is given. */
   events(options: EventsOptions): AsyncQueue<UserEvent> {
-    checkOptions(options, eventsOptionNames);
+    options = readOptions(options, eventsOptionNames);
     const { name, signal } = options;
     let cancel: Cancel = () => {};
     const queue = new AsyncQueue<UserEvent>({

@@ -2,7 +2,7 @@
  * The members of a running agent as a live view: nothing is copied and kept, every look asks the
  * core.
  */
-import { checkOptions } from '../base/known-options.ts';
+import { readOptions } from '../base/lenient-options.ts';
 import type { GossipMachine, Member } from '../swim/api.ts';
 import type { Members } from './api.ts';
 import type { MemberEvent } from './events.ts';
@@ -40,7 +40,7 @@ export class MembersView implements Members {
   }
 
   changes(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<MemberEvent> {
-    checkOptions(options, { signal: 'signal' });
+    options = readOptions(options, { signal: 'signal' });
     const { signal } = options;
     this.#core();
     const queue = new AsyncQueue<MemberEvent>({

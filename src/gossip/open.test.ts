@@ -218,9 +218,12 @@ describe('encryption', () => {
       code: 'invalid-config',
       message: expect.stringContaining(keyringPath),
     });
-    for (const wrong of [{ key: '' }, { rpc: '127.0.0.1:0', rpcAuthKey: '' }]) {
-      await expect(open('a', wrong)).rejects.toMatchObject({ code: 'invalid-config' });
-    }
+    await expect(open('a', { key: '' })).rejects.toMatchObject({ code: 'invalid-config' });
+    const emptyAuthKey = { rpc: '127.0.0.1:0', rpcAuthKey: '' };
+    await expect(open('a', { ...emptyAuthKey, strictSecurity: true })).rejects.toMatchObject({
+      code: 'insecure-listener',
+    });
+    await (await open('a', emptyAuthKey)).close();
     // A key begins the file, so that the next start needs no other.
     const key = createGossipKey();
     await (await open('a', { keyringPath, key })).close();

@@ -6,7 +6,7 @@ import { QuorateError } from '../base/errors.ts';
 import { checkBytes, checkListener } from '../base/known-options.ts';
 import type { GossipCommand, GossipEffect } from '../swim/api.ts';
 import type { QueryAnswer, QueryHandler, QueryOptions } from './api.ts';
-import { checkQuery } from './call-options.ts';
+import { readQueryOptions } from './call-options.ts';
 import type { ReceivedQuery } from './events.ts';
 import type { PendingCommands } from './pending-commands.ts';
 import { AsyncQueue } from './queue.ts';
@@ -36,8 +36,7 @@ export class Queries {
 
   /** Asks all members. Throws what the core throws for a query that is wrong in itself. */
   ask(name: string, payload: Uint8Array | string, options: QueryOptions): AsyncQueue<QueryAnswer> {
-    checkQuery(name, options);
-    const { signal, ...rest } = options;
+    const { signal, ...rest } = readQueryOptions(name, options);
     const { requests, command } = this.#options;
     // Unknown while the query is being given: an answer can only come after that.
     let asked: number | undefined;

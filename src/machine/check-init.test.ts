@@ -30,20 +30,8 @@ test.each([
     says: '`commands` of a machine is an object',
   },
   {
-    what: 'a command that is no function',
-    init: { state, commands: { clear: 'all' } },
-    setting: 'commands',
-    says: 'clear in `commands` is no function',
-  },
-  {
-    what: 'a query that is no function',
-    init: { state, commands, queries: { size: null } },
-    setting: 'queries',
-    says: 'size in `queries` is no function',
-  },
-  {
     what: 'a migration that is none',
-    init: { state, commands, migrate: true },
+    init: { state, commands, version: 2, from: machine({ state, commands }), migrate: true },
     setting: 'migrate',
     says: 'is a function',
   },

@@ -1,6 +1,9 @@
 /** What `machine()` is given, looked at for those who have no compiler that does it. */
+
 import { QuorateError } from '../base/errors.ts';
-import { checkOptions } from '../base/known-options.ts';
+import { meantBy } from '../base/known-options.ts';
+import { readOptions } from '../base/lenient-options.ts';
+import { warnOnce } from '../base/warnings.ts';
 
 type Table = Readonly<Record<string, unknown>>;
 
@@ -16,31 +19,38 @@ const known = Object.fromEntries(
 /** @throws QuorateError `invalid-config`, which names what is missing or wrong */
 export function checkInit(init: unknown): void {
   if (!isTable(init)) throw invalid('state', 'a machine is an object with `state` and `commands`');
-  checkOptions(init, known);
+  readOptions(init, known);
   for (const setting of tables) {
     const value = init[setting];
-    if (value === undefined && !required.includes(setting)) continue;
-    if (value === undefined)
-      throw invalid(setting, `a machine needs \`${setting}\`${strays(init)}`);
+    if (!value && value !== null && !required.includes(setting)) continue;
+    if (value === undefined) throw missing(setting, init);
     if (!isTable(value)) throw invalid(setting, `\`${setting}\` of a machine is an object`);
   }
   for (const setting of ['commands', 'queries']) {
     for (const [name, run] of Object.entries((init[setting] ?? {}) as Table)) {
       // One that is undefined is left out: the types allow that, too.
       if (run === undefined || typeof run === 'function') continue;
-      throw invalid(setting, `${name} in \`${setting}\` is no function`);
+      warnOnce(`${name} in \`${setting}\` is not a function, so calling it will fail`);
     }
   }
   const { migrate } = init;
-  if (migrate !== undefined && typeof migrate !== 'function') {
-    throw invalid('migrate', '`migrate` of a machine is a function');
+  if (migrate !== undefined && migrate !== null && typeof migrate !== 'function') {
+    const text = '`migrate` of a machine is a function';
+    // Without `from` it is never called.
+    if (init.from !== undefined) throw invalid('migrate', text);
+    warnOnce(text);
   }
 }
 
-/** Names that mean nothing, one of which may be meant for what is missing. */
-function strays(init: Table): string {
+/** Lists the unknown names, since one of them may have been meant. */
+function missing(setting: string, init: Table): QuorateError {
   const names = Object.keys(init).filter((name) => !Object.hasOwn(known, name));
-  return names.length === 0 ? '' : `; it has no use for \`${names.join('`, `')}\``;
+  const typo = names.find((name) => meantBy(name, [setting]) !== undefined);
+  if (typo !== undefined) {
+    return invalid(typo, `there is no option \`${typo}\`: did you mean \`${setting}\`?`);
+  }
+  const unused = names.length === 0 ? '' : `; it has no use for \`${names.join('`, `')}\``;
+  return invalid(setting, `a machine needs \`${setting}\`${unused}`);
 }
 
 function isTable(value: unknown): value is Table {

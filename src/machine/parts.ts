@@ -1,5 +1,7 @@
 /** What a state may be made of: `map()`, `orderedMap()`, `set()`, `list()` and `cell()`. */
-import { checkOptions, type NamesOf } from '../base/known-options.ts';
+
+import type { NamesOf } from '../base/known-options.ts';
+import { readOptions } from '../base/lenient-options.ts';
 import { StateCell, StateList, StateMap, StateOrderedMap, StateSet } from './collections.ts';
 import { freezeValue, thawValue } from './frozen-value.ts';
 import type { Key } from './key.ts';
@@ -35,7 +37,7 @@ export class Part<Collection> {
     options: PartOptions,
     over: (table: Table) => Collection,
   ) {
-    checkOptions(options, partOptionNames);
+    options = readOptions(options, partOptionNames);
     this.kind = kind;
     this.entriesMax = options.entriesMax ?? entriesMaxDefault;
     this.on = options.on ?? 'memory';

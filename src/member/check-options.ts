@@ -2,15 +2,23 @@
  * What an application says to open a member, looked at before anything begins: with a wrong option, or
  * wrong peers, it would wait or do something else, and never say why.
  */
+
 import { QuorateError } from '../base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
+import { readOptions } from '../base/lenient-options.ts';
+import { warnOnce } from '../base/warnings.ts';
 import { logSettings } from '../engine/log/settings.ts';
 import { isWildcard, parseAddress } from '../engine/peers/address.ts';
 import { engineDefaults } from '../engine/settings.ts';
-import { type MemberOptions, memberOptionNames, type PeerOption } from './options.ts';
+import {
+  type MemberOptions,
+  type MemberSettings,
+  memberOptionNames,
+  type PeerOption,
+} from './options.ts';
 
 /**
- * Refuses what is misspelt, and members that cannot be.
+ * The strict check, for `openStore`, which has validated its options since it was released.
  * @param known the names of options, where there are more than a member's
  * @throws QuorateError `invalid-config`
  */
@@ -31,6 +39,64 @@ export function checkMemberOptions(
   for (const [name, value] of Object.entries({ ...peers, ...replica, ...settings, tickMs })) {
     if (Number(value) < 0) throw wrongValue(name, value, '0 or more');
   }
+}
+
+/**
+ * The options of `openMember`, accepting everything that worked in 0.1.
+ * @param isExisting whether the directory holds a member, which needs neither `peers` nor `join`
+ * @throws QuorateError `invalid-config`
+ */
+export function readMemberOptions<Options extends Partial<MemberOptions>>(
+  given: Options,
+  isExisting = false,
+): Options {
+  const read = readOptions(given, memberOptionNames, ['discovery', 'logger', 'tickMs']);
+  const options: Options = Object.setPrototypeOf(
+    {
+      ...read,
+      // These are often written as `condition && value`.
+      peers: read.peers ?? undefined,
+      join: read.join || undefined,
+      tls: read.tls || undefined,
+      settings: readSettings(read.settings ?? {}),
+    },
+    Object.getPrototypeOf(read),
+  );
+  const tickMs = options.tickMs ?? options.settings?.tickMs ?? 0;
+  if (tickMs < 0) throw wrongValue('tickMs', tickMs, '0 or more');
+  try {
+    checkPeers(options.name, options.peers);
+    checkJoin(options.join);
+  } catch (error) {
+    if (!isExisting || !(error instanceof QuorateError) || !Array.isArray(options.peers ?? []))
+      throw error;
+    const text = `\`peers\` or \`join\` would be rejected for a new data directory: ${error.message}`;
+    warnOnce(text, options.logger ?? undefined);
+  }
+  return options;
+}
+
+function readSettings(given: MemberSettings): MemberSettings {
+  const strict = ['tickMs', 'electionTicks', 'heartbeatTicks'];
+  const settings = { ...readOptions(given, { ...engineDefaults, log: true }, strict) };
+  const { log, replica, peers } = settings;
+  if (log) settings.log = readOptions(log, logSettings());
+  if (replica) settings.replica = readOptions(replica, { ...engineDefaults.replica });
+  if (peers) settings.peers = readOptions(peers, { ...engineDefaults.peers });
+  for (const [name, value] of Object.entries({ ...peers, ...replica, ...settings })) {
+    if (typeof value !== 'number' || !(value < 0)) continue;
+    const error = wrongValue(name, value, '0 or more');
+    if (strict.includes(name)) throw error;
+    warnOnce(error.message);
+  }
+  return settings;
+}
+
+/** `close` took no argument in 0.1, so as a callback it may receive a signal name, error or event. */
+export function readGraceMs(given: { readonly graceMs?: number }): number | undefined {
+  if (Object.prototype.toString.call(given) !== '[object Object]') return undefined;
+  const { graceMs } = readOptions(given, { graceMs: 'number' });
+  return typeof graceMs === 'number' && !Number.isNaN(graceMs) ? graceMs : undefined;
 }
 
 /**

@@ -7,7 +7,8 @@
 
 import type { Registry } from 'prom-client';
 import { QuorateError } from '../base/errors.ts';
-import { checkBytes, checkListener, checkOptions } from '../base/known-options.ts';
+import { checkBytes, checkListener } from '../base/known-options.ts';
+import { readOptions } from '../base/lenient-options.ts';
 import { encodeSystemCommand, type SystemCommand } from '../engine/cluster/system-machine.ts';
 import type { Engine } from '../engine/engine.ts';
 import { deletedError } from '../engine/errors.ts';
@@ -32,6 +33,7 @@ import {
   type RestoreHost,
   restoreGroupOptionNames,
 } from './backup/restored-group.ts';
+import { readGraceMs } from './check-options.ts';
 import { awaitedMembers } from './cluster/awaited-members.ts';
 import { DeadMemberWatch } from './cluster/discovery.ts';
 import { resultOf } from './cluster/leader-calls.ts';
@@ -59,7 +61,7 @@ import { memberRegistry } from './monitoring/metrics.ts';
 import { type RaftEvent, type RaftEventOptions, RaftEvents } from './monitoring/raft-events.ts';
 import type { MemberOptions } from './options.ts';
 import { RequestWatch, slowRequestDefaults } from './request-watch.ts';
-import { type RequestOptions, Requests, requestOptionNames } from './requests.ts';
+import { type RequestOptions, Requests, requestOptionNames, requestOptionsOf } from './requests.ts';
 import { startupOptions, type Tuning } from './startup-options.ts';
 
 const DEFAULT_TIMEOUT_MS = 5000;
@@ -269,7 +271,7 @@ export class Member implements TypedGroupHost {
     stated: AnyDefinition | Machine,
     options: RequestOptions = {},
   ): Promise<Group> {
-    checkOptions(options, requestOptionNames);
+    options = readOptions(options, requestOptionNames);
     const enter: EnterGroup = (group, machine) => this.#openGroup(group, machine, options);
     return this.#groups.open(name, stated, enter);
   }
@@ -285,7 +287,7 @@ export class Member implements TypedGroupHost {
    * @throws QuorateError `unknown-group`, `invalid-name`, `timeout`, `aborted`
    */
   async deleteGroup(name: string, options: RequestOptions = {}): Promise<void> {
-    checkOptions(options, requestOptionNames);
+    options = readOptions(options, requestOptionNames);
     checkGroupName(name);
     const known = this.engine.system.groupNamed(name);
     if (known === undefined) throw new QuorateError('unknown-group', `there is no group ${name}`);
@@ -301,7 +303,7 @@ export class Member implements TypedGroupHost {
    * @throws QuorateError `unknown-group`, `closing`; the rest, while it is taken, as `Group.backup`
    */
   backup(options: BackupOptions & { readonly groups?: readonly string[] } = {}): Backup {
-    checkOptions(options, { ...backupOptionNames, groups: 'list' });
+    options = readOptions(options, { ...backupOptionNames, groups: 'list' }, ['groups']);
     return backupOf(this.engine, options, { backups: this.backups, groups: this.#groups });
   }
 
@@ -334,13 +336,13 @@ export class Member implements TypedGroupHost {
     source: BackupSource,
     options: RestoreGroupOptions = {},
   ): Promise<Group> {
-    checkOptions(options, restoreGroupOptionNames);
+    options = readOptions(options, restoreGroupOptionNames);
     checkGroupName(name);
     checkMachine(machine);
     const { disk, crypto } = this.#ports;
     const host: RestoreHost = {
       ...{ engine: this.engine, disk, crypto },
-      propose: (command) => this.#proposeSystem(command, options),
+      propose: (command) => this.#proposeSystem(command, requestOptionsOf(options)),
     };
     await placeGroup(host, { name, machine, source, group: options.group });
     const enter: EnterGroup = (group, stated) => this.#openGroup(group, stated, options);
@@ -400,7 +402,7 @@ export class Member implements TypedGroupHost {
    */
   onRaft(listener: (event: RaftEvent) => void, options: RaftEventOptions = {}): () => void {
     checkListener(listener);
-    checkOptions(options, { messages: true });
+    options = readOptions(options, { messages: true });
     this.#checkOpen();
     return this.#events.listen(listener, options);
   }
@@ -415,7 +417,7 @@ export class Member implements TypedGroupHost {
     options: RequestOptions = {},
   ): Promise<Uint8Array> {
     checkBytes('a question', payload);
-    checkOptions(options, requestOptionNames);
+    options = readOptions(options, requestOptionNames);
     const deadlineMs = this.nowMs() + (options.timeoutMs ?? this.defaultTimeoutMs);
     return this.requests.ask<Uint8Array>(
       options,
@@ -435,6 +437,7 @@ export class Member implements TypedGroupHost {
    * @throws QuorateError `unknown-member`, `unsafe-change`, `timeout`, `aborted`
    */
   async removeMember(id: MemberId, options: RequestOptions = {}): Promise<void> {
+    options = readOptions(options, requestOptionNames);
     const untilMs = this.nowMs() + (options.timeoutMs ?? this.defaultTimeoutMs);
     await this.#proposeSystem({ type: 'remove-member', id }, options);
     // Who removes itself ends when it has left.
@@ -475,8 +478,7 @@ export class Member implements TypedGroupHost {
    * @param options.graceMs how long jobs may take to end. Default 5,000.
    */
   close(options: { readonly graceMs?: number } = {}): Promise<void> {
-    checkOptions(options, { graceMs: 'number' });
-    this.#handOver ??= this.#close(options.graceMs ?? GRACE_MS);
+    this.#handOver ??= this.#close(readGraceMs(options) ?? GRACE_MS);
     return this.#handOver;
   }
 
@@ -489,7 +491,7 @@ export class Member implements TypedGroupHost {
   }
 
   async #proposeSystem(command: SystemCommand, options: RequestOptions): Promise<unknown> {
-    checkOptions(options, requestOptionNames);
+    options = readOptions(options, requestOptionNames);
     const deadlineMs = this.nowMs() + (options.timeoutMs ?? this.defaultTimeoutMs);
     const bytes = encodeSystemCommand(command);
     const request = {

@@ -22,6 +22,11 @@ export const requestOptionNames: NamesOf<RequestOptions> = {
   signal: 'signal',
 };
 
+/** The request options among a call's options, for passing on to a call that takes no others. */
+export function requestOptionsOf({ timeoutMs, signal }: RequestOptions): RequestOptions {
+  return { timeoutMs, signal } as RequestOptions;
+}
+
 interface Waiting {
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: Error) => void;

@@ -3,7 +3,9 @@
  * that do what the user's workload says, and everything that replication promises checked. A machine
  * that answers differently on two replicas is caught, with the command that shows it.
  */
-import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
+
+import { type NamesOf, wrongValue } from '../base/known-options.ts';
+import { readOptions } from '../base/lenient-options.ts';
 import type { Machine } from '../engine/group/machine.ts';
 import type { InputOf, OutputOf } from '../machine/calls.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
@@ -72,10 +74,12 @@ const simulateOptionNames: NamesOf<SimulateOptions<unknown>> = {
 };
 
 /** @throws QuorateError `invalid-config`, before anything is run */
-export function checkSimulation(
-  options: Pick<SimulateOptions<never>, 'members' | 'faults'> & { readonly workload?: unknown },
-): void {
-  checkOptions(options, simulateOptionNames);
+export function readSimulationOptions<
+  Options extends Pick<SimulateOptions<never>, 'members' | 'faults'> & {
+    readonly workload?: unknown;
+  },
+>(options: Options): Options {
+  options = readOptions(options, simulateOptionNames, ['workload', 'check', 'members', 'seeds']);
   const { workload, members = 1, faults = [] } = options;
   if (typeof workload !== 'function') throw wrongValue('workload', workload, 'a function');
   if (members < 1) throw wrongValue('members', members, '1 or more');
@@ -83,6 +87,7 @@ export function checkSimulation(
   if (unknown !== undefined) {
     throw wrongValue('a kind of faults', unknown, `one of ${faultKinds.join(', ')}`);
   }
+  return options;
 }
 
 /** Calls a query of one member's own state, at once. */

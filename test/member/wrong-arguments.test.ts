@@ -2,6 +2,7 @@
  * What a program without a compiler gets wrong with a member, its groups, their clients, a gossip agent
  * and a server: refused by name at the call, and nothing that runs is harmed.
  */
+
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, readAccess } from '../../src/client.ts';
@@ -32,6 +33,7 @@ import {
 } from '../../src/server.ts';
 import { simulate } from '../../src/sim.ts';
 import { connectStore, memoryStore } from '../../src/store.ts';
+import { captureWarnings } from './warnings.ts';
 
 const counters = machine({
   state: { n: map<string, number>() },
@@ -75,15 +77,6 @@ const calls: readonly (readonly [
   call: (wrong: never) => unknown,
   given: unknown,
 ])[] = [
-  ['mean `timeoutMs`', (o) => group.transferLeadership(0, o), { timeout: 5 }],
-  ['mean `timeoutMs`', (o) => group.callLeader(bytes, o), { timeout: 5 }],
-  ['mean `timeoutMs`', (o) => group.applied(0, o), { timeout: 5 }],
-  ['mean `timeoutMs`', (o) => member.ask(1, bytes, o), { timeout: 5 }],
-  ['mean `timeoutMs`', (o) => member.removeMember(77, o), { timeout: 5 }],
-  ['mean `timeoutMs`', (o) => member.deleteGroup('none', o), { timeout: 5 }],
-  ['mean `consistency`', (o) => group.export(o), { consistancy: 'local' }],
-  ['one of linearizable, local', (o) => group.queries.get(undefined, o), { consistency: 'locl' }],
-  ['timeoutMs is "5"', (o) => group.commands.inc(undefined, o), { timeoutMs: '5' }],
   ['an AbortSignal', (o) => group.commands.inc(undefined, o), { signal: 5 }],
   ["a session's client is", (o) => group.commands.inc(undefined, o), { session: {} }],
   ['a command is undefined', (command) => raw.propose(command), undefined],
@@ -103,43 +96,27 @@ const calls: readonly (readonly [
   ],
   ['the backup is undefined', (source) => exportBackup(source).next(), undefined],
   ['the path is undefined', backupFile, undefined],
-  ['mean `groups`', (o) => client.backup(o), { group: ['counters'] }],
-  ['mean `timeoutMs`', (o) => client.group('raw').callLeader(bytes, o), { timeout: 5 }],
   ['a command is "a"', (command) => client.group('raw').propose(command), 'a'],
   ['no endpoint is named', connect, {}],
-  ['mean `secretFile`', readAccess, { secretfile: 'a' }],
-  ['mean `timeoutMs`', (o) => gossip.query('a', '', o), { timeout: 5 }],
-  ['mean `names`', (filter) => gossip.query('a', '', { filter }), { name: ['a'] }],
   ['filter.tags is an object', (filter) => gossip.query('a', '', { filter }), { tags: { a: 'b' } }],
-  ['mean `coalesce`', (o) => gossip.event('a', '', o), { coalese: true }],
   ['a payload that is no text is 5', (payload) => gossip.event('a', payload), 5],
-  ['mean `signal`', (o) => gossip.events(o), { signl: 5 }],
-  ['mean `signal`', (o) => gossip.members.changes(o), { signl: 5 }],
-  ['mean `signal`', (o) => gossip.map('a').changes(o), { signl: 5 }],
-  ['mean `signal`', (o) => gossip.pullValues(o), { signl: 5 }],
-  ['mean `ignoreOldEvents`', (o) => gossip.join([], o), { ignoreOldEvent: false }],
   ['addresses is "a"', (addresses) => gossip.join(addresses), 'a'],
-  ['mean `prune`', (o) => gossip.forceLeave('none', o), { prun: true }],
   ['retryJoin needs `addresses`', (retryJoin) => openGossip({ retryJoin }), {}],
   ['mean `timeoutMs`', (o) => store.jobs(o), { timeout: 5 }],
   ['mean `timeoutMs`', (o) => store.counter('a').add(1, o), { timeout: 5 }],
   ['not undefined', connectStore, undefined],
   ['member is an object', (o) => consoleListener(o), { member: {} }],
   [
-    'mean `listenClient`',
+    'there is no `listenClient`',
     (s: object) => openServer({ ...settings, listenClient: undefined, ...s } as never),
     { listenClients: [] },
   ],
   ['there is no `dataDir`', openServer, {}],
-  ['quotaBytes is "5"', (s: object) => openServer({ ...settings, ...s }), { quotaBytes: '5' }],
   [
     'an endpoint, as `readServerSettings` makes',
     (s: object) => openServer({ ...settings, ...s }),
     { listenPeer: ['http://127.0.0.1:0'] },
   ],
-  ['mean `withoutAuth`', (o) => restoreSnapshot('none', settings, o), { withoutauth: true }],
-  ['mean `skipHashCheck`', (o) => readSnapshotStatus('none', o), { skipHashChek: true }],
-  ['mean `user`', (o) => saveSnapshot('none', o), { url: 'http://127.0.0.1:1', users: {} }],
   ['workload is undefined', (o) => simulate(counters, o), {}],
   [
     'a kind of faults is "crsh"',
@@ -151,6 +128,107 @@ const calls: readonly (readonly [
 it.each(calls)('%# %s', async (refusal, call, given) => {
   const error = { code: 'invalid-config', message: expect.stringContaining(refusal) };
   await expect((async () => call(given as never))()).rejects.toMatchObject(error);
+});
+
+/** 0.1 accepted these, so they only warn. */
+const tolerated: typeof calls = [
+  [
+    'mean `timeoutMs`',
+    (o) => group.transferLeadership(0, o),
+    { timeout: 5, signal: AbortSignal.abort() },
+  ],
+  [
+    'mean `timeoutMs`',
+    (o) => group.callLeader(bytes, o),
+    { timeout: 5, signal: AbortSignal.abort() },
+  ],
+  ['mean `timeoutMs`', (o) => group.applied(0, o), { timeout: 5, signal: AbortSignal.abort() }],
+  ['mean `timeoutMs`', (o) => member.ask(1, bytes, o), { timeout: 5, signal: AbortSignal.abort() }],
+  [
+    'mean `timeoutMs`',
+    (o) => member.removeMember(77, o),
+    { timeout: 5, signal: AbortSignal.abort() },
+  ],
+  [
+    'mean `timeoutMs`',
+    (o) => member.deleteGroup('none', o),
+    { timeout: 5, signal: AbortSignal.abort() },
+  ],
+  ['mean `consistency`', (o) => group.export(o), { consistancy: 'local' }],
+  ['one of linearizable, local', (o) => group.queries.get(undefined, o), { consistency: 'locl' }],
+  ['mean `groups`', (o) => client.backup(o), { group: ['counters'] }],
+  [
+    'mean `timeoutMs`',
+    (o) => client.group('raw').callLeader(bytes, o),
+    { timeout: 5, signal: AbortSignal.abort() },
+  ],
+  ['mean `secretFile`', readAccess, { secretfile: 'a' }],
+  [
+    'mean `timeoutMs`',
+    (o) => gossip.query('a', '', o),
+    { timeout: 5, signal: AbortSignal.abort() },
+  ],
+  ['mean `names`', (filter) => gossip.query('a', '', { filter }), { name: ['a'] }],
+  ['mean `coalesce`', (o) => gossip.event('a', '', o), { coalese: true }],
+  ['mean `signal`', (o) => gossip.events(o), { signl: 5 }],
+  ['mean `signal`', (o) => gossip.members.changes(o), { signl: 5 }],
+  ['mean `signal`', (o) => gossip.map('a').changes(o), { signl: 5 }],
+  ['mean `signal`', (o) => gossip.pullValues(o), { signl: 5 }],
+  ['mean `ignoreOldEvents`', (o) => gossip.join([], o), { ignoreOldEvent: false }],
+  ['mean `prune`', (o) => gossip.forceLeave('none', o), { prun: true }],
+  ['mean `withoutAuth`', (o) => restoreSnapshot('none', settings, o), { withoutauth: true }],
+  ['mean `skipHashCheck`', (o) => readSnapshotStatus('none', o), { skipHashChek: true }],
+  ['mean `user`', (o) => saveSnapshot('none', o), { url: '', users: {}, keyPath: 'none' }],
+  ['mean `clusterToken`', openOther, { clustertoken: 'a' }],
+  ['mean `spreadLeadersMs`', openOther, { settings: { spreadLeaderMs: 1 } }],
+  ['mean `segmentBytes`', openOther, { settings: { log: { segmentByte: 1 } } }],
+  ['`admins` is ignored', openOther, { admins: [], settings: null, tls: false, join: false }],
+  ['service is "billing"', openOther, { service: 'billing' }],
+  ['slowRequestMs is NaN', openOther, { slowRequestMs: Number.NaN }],
+  ['the number passed instead', (index) => group.queries.get(undefined, index), 0],
+  ['mean `entriesMax`', map, { entriesmax: 1 }],
+  ['debug in `commands`', machine, { state: {}, commands: { debug: false }, migrate: null }],
+];
+
+async function openOther(options: object): Promise<void> {
+  await (await openMember({ name: 'd', dataDir: join(directory, 'd'), ...options })).close();
+}
+
+it.each(tolerated)('%# warns: %s', async (warning, call, given) => {
+  const warnings = captureWarnings();
+  // Some fail for another reason, such as a missing file.
+  const [outcome] = await Promise.allSettled([(async () => call(given as never))()]);
+  expect(outcome).not.toMatchObject({ reason: { code: 'invalid-config' } });
+  expect(outcome).not.toMatchObject({ reason: expect.any(TypeError) });
+  expect(warnings).toEqual([expect.stringContaining(warning)]);
+});
+
+it('converts numbers from the environment, and does not warn about valid options', async () => {
+  const warnings = captureWarnings();
+  expect(map(Object.freeze({ entriesMax: '100' }) as never).entriesMax).toBe(100);
+  await group.queries.get(undefined, { consistency: 'linearizable', timeoutMs: '9000' as never });
+  expect(await raw.propose(bytes, { idempotencyKey: 17 as never })).toBe(1);
+  for await (const chunk of member.backup({ groups: ['counters'], at: 1 }))
+    expect(chunk).toBeDefined();
+  expect(warnings).toEqual([]);
+});
+
+it.each(['SIGTERM', 0, null, new Error('fatal')])(
+  'closes as a callback that receives %s',
+  async (argument) => {
+    const other = await openMember({ name: 'd', dataDir: join(directory, 'd') });
+    await expect(other.close(argument as never)).resolves.toBeUndefined();
+  },
+);
+
+it('rejects an unusable `join` only for a new directory', async () => {
+  await openOther({});
+  const warnings = captureWarnings();
+  await openOther({ join: [''] });
+  expect(warnings).toEqual([expect.stringContaining('"" is no address')]);
+  await expect(openOther({ join: [''], dataDir: join(directory, 'e') })).rejects.toThrow(
+    'no address',
+  );
 });
 
 it('has harmed nothing', async () => {

@@ -5,8 +5,9 @@
  * concurrent writes the last one, by hybrid clock, wins everywhere. Whoever needs more than that (a
  * counter, a lock, a balance) needs the strongly consistent half of this library.
  */
+
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions } from '../../base/known-options.ts';
+import { readOptions } from '../../base/lenient-options.ts';
 import { AsyncQueue } from '../queue.ts';
 import { decodeValue, encodeValue } from './codec.ts';
 import { type Entry, keyBytesMax, nameBytesMax } from './entry.ts';
@@ -163,7 +164,7 @@ export class SharedValues {
     collection: string,
     options: ChangesOptions = {},
   ): AsyncIterableIterator<ValueChange<T>> {
-    checkOptions(options, { signal: 'signal' });
+    options = readOptions(options, { signal: 'signal' });
     const readers = this.#readers.get(collection) ?? new Set();
     this.#readers.set(collection, readers);
     const read = (entry: Entry): void => {

@@ -1,6 +1,8 @@
 /** One replicated machine, as the application on this member sees it. */
+
 import { QuorateError } from '../../base/errors.ts';
-import { checkBytes, checkListener, checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { checkBytes, checkListener, type NamesOf } from '../../base/known-options.ts';
+import { readOptions } from '../../base/lenient-options.ts';
 import type { Engine } from '../../engine/engine.ts';
 import type { Event } from '../../engine/event.ts';
 import type { SessionMark } from '../../engine/group/envelope.ts';
@@ -17,7 +19,12 @@ import {
   backupOptionNames,
 } from '../backup/backups.ts';
 import type { RequestFacts, RequestKind } from '../request-watch.ts';
-import { type RequestOptions, type Requests, requestOptionNames } from '../requests.ts';
+import {
+  type RequestOptions,
+  type Requests,
+  requestOptionNames,
+  requestOptionsOf,
+} from '../requests.ts';
 import type { Jobs } from './jobs.ts';
 import type { Leadership } from './leadership.ts';
 import { runLeading } from './leading.ts';
@@ -52,6 +59,9 @@ export const proposeOptionNames: NamesOf<ProposeOptions> = {
   idempotencyKey: true,
   makesRoom: true,
 };
+
+/** Ignoring a malformed session would apply a retried command twice. */
+export const strictProposeOptions = ['session'];
 
 /** What a job runs with while this member leads; see {@link Group.lead}. */
 export interface Leading {
@@ -131,7 +141,7 @@ export class Group<State extends Machine = Machine> {
   propose(command: Uint8Array, options: ProposeOptions = {}): Promise<unknown> {
     const { id: group } = this;
     checkBytes('a command', command);
-    checkOptions(options, proposeOptionNames);
+    options = readOptions(options, proposeOptionNames, strictProposeOptions);
     const { requiredTerm = 0, makesRoom } = options;
     const session = sessionOf(options);
     const facts = this.#facts('propose');
@@ -160,7 +170,7 @@ export class Group<State extends Machine = Machine> {
    * @throws QuorateError `timeout`, `aborted`, `closing`, `over-quota`
    */
   readIndex(options: RequestOptions = {}): Promise<number> {
-    checkOptions(options, requestOptionNames);
+    options = readOptions(options, requestOptionNames);
     const { id: group } = this;
     const facts = this.#facts('read');
     const deadlineMs = this.#deadlineMs(options, facts);
@@ -190,7 +200,9 @@ export class Group<State extends Machine = Machine> {
    * snapshot its state is in pieces: then this is a promise of when it is whole.
    */
   whole(options: RequestOptions = {}): Promise<unknown> | undefined {
-    return this.#host.engine.isInstalling(this.id) ? this.applied(0, options) : undefined;
+    return this.#host.engine.isInstalling(this.id)
+      ? this.applied(0, requestOptionsOf(options))
+      : undefined;
   }
 
   /** Who leads now, as far as this member knows. */
@@ -243,7 +255,7 @@ export class Group<State extends Machine = Machine> {
     run: (term: number, signal: AbortSignal) => Value | Promise<Value>,
     options: { readonly signal?: AbortSignal },
   ): Promise<Value> {
-    checkOptions(options, { signal: 'signal' });
+    options = readOptions(options, { signal: 'signal' });
     const group = this;
     const host = this.#host;
     const leadHost = {
@@ -264,7 +276,7 @@ export class Group<State extends Machine = Machine> {
   /** Asks the leader, outside the log: its {@link onLeaderCall} handler answers. */
   callLeader(payload: Uint8Array, options: RequestOptions = {}): Promise<Uint8Array> {
     checkBytes('a question', payload);
-    checkOptions(options, requestOptionNames);
+    options = readOptions(options, requestOptionNames);
     const { id: group } = this;
     const facts = this.#facts('call-leader');
     const deadlineMs = this.#deadlineMs(options, facts);
@@ -285,7 +297,7 @@ export class Group<State extends Machine = Machine> {
    * @throws QuorateError `not-a-voter`, `no-leader`, `timeout`
    */
   transferLeadership(target: MemberId = 0, options: RequestOptions = {}): Promise<MemberId> {
-    checkOptions(options, requestOptionNames);
+    options = readOptions(options, requestOptionNames);
     const { id: group } = this;
     const facts = this.#facts('transfer-leadership');
     const deadlineMs = this.#deadlineMs(options, facts);
@@ -305,7 +317,7 @@ export class Group<State extends Machine = Machine> {
    * @throws QuorateError `timeout`, `aborted`, `closing`, `over-quota`, `replica-diverged`
    */
   applied(index: number, options: RequestOptions = {}): Promise<number> {
-    checkOptions(options, requestOptionNames);
+    options = readOptions(options, requestOptionNames);
     const { id: group } = this;
     const deadlineMs = this.#host.nowMs() + (options.timeoutMs ?? this.#host.defaultTimeoutMs);
     return this.#host.requests.ask(
@@ -326,7 +338,7 @@ export class Group<State extends Machine = Machine> {
    * @throws QuorateError as {@link readIndex}; `replica-diverged`, `group-deleted`
    */
   async backup(options: BackupOptions = {}): Promise<Backup> {
-    checkOptions(options, backupOptionNames);
+    options = readOptions(options, backupOptionNames);
     const { backups } = this.#host;
     return new Backup(backups, { first: await backups.walk(this.taking(options)) });
   }
@@ -335,9 +347,9 @@ export class Group<State extends Machine = Machine> {
   taking(options: BackupOptions): BackupTaking {
     const { consistency = 'linearizable', at = 0 } = options;
     const ready = async (): Promise<void> => {
-      if (consistency === 'linearizable') await this.readIndex(options);
+      if (consistency === 'linearizable') await this.readIndex(requestOptionsOf(options));
       await this.whole(options);
-      await this.applied(at, options);
+      await this.applied(at, requestOptionsOf(options));
     };
     return { group: this.id, name: this.name, ready };
   }

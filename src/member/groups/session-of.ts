@@ -16,7 +16,11 @@ export function sessionOf({
 }): SessionMark | undefined {
   if (session === undefined && idempotencyKey === undefined) return undefined;
   const mark = session ?? { client: idempotencyKey!, sequence: 1 };
-  const { client, sequence } = mark;
+  const { sequence } = mark;
+  // 0.1 accepted numeric ids, and logged them as text.
+  const client = ['number', 'bigint'].includes(typeof mark.client)
+    ? String(mark.client)
+    : mark.client;
   if (typeof client !== 'string') throw wrongValue("a session's client", client, 'text');
   if (session !== undefined && idempotencyKey !== undefined) {
     throw new QuorateError('invalid-config', 'a session and an idempotency key at once');
@@ -30,5 +34,5 @@ export function sessionOf({
       details: { sequence },
     });
   }
-  return mark;
+  return client === mark.client ? mark : { ...mark, client };
 }

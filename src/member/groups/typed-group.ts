@@ -4,7 +4,8 @@
  */
 
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import type { NamesOf } from '../../base/known-options.ts';
+import { readOptions } from '../../base/lenient-options.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { callsFor } from '../../machine/call-wire.ts';
 import type { CommandCalls, QueryCalls } from '../../machine/calls.ts';
@@ -14,7 +15,7 @@ import { asyncCommands, outsideReads } from '../../machine/outside-reads.ts';
 import type { TypedMachine } from '../../machine/typed-machine.ts';
 import { type BackupOptions, backupOptionNames } from '../backup/backups.ts';
 import { GroupExport } from '../backup/group-export.ts';
-import { type RequestOptions, requestOptionNames } from '../requests.ts';
+import { type RequestOptions, requestOptionNames, requestOptionsOf } from '../requests.ts';
 import { Group, type GroupHost, type Leading, type ProposeOptions } from './group.ts';
 import { type RaisingHost, VersionRaising } from './version-raising.ts';
 
@@ -125,7 +126,7 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
    * @throws QuorateError `changes-compacted`: read the state, and go on from there
    */
   async *changes(options: ChangesOptions = {}): AsyncGenerator<Changes, void> {
-    checkOptions(options, changesOptionNames);
+    options = readOptions(options, changesOptionNames);
     const { history } = this.machine;
     const { signal } = options;
     let after = options.after ?? this.machine.lastIndex;
@@ -159,7 +160,7 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
    * @throws QuorateError as {@link Group.backup}
    */
   async export(options: BackupOptions = {}): Promise<GroupExport> {
-    checkOptions(options, backupOptionNames);
+    options = readOptions(options, backupOptionNames);
     const { backups } = this.#typedHost;
     return new GroupExport(backups, await backups.walk(this.taking(options)));
   }
@@ -220,9 +221,9 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
   }
 
   async #query(name: string, input: unknown, options: QueryOptions = {}): Promise<unknown> {
-    checkOptions(options, queryOptionNames);
+    options = readOptions(options, queryOptionNames);
     if (options.consistency === 'local') this.status();
-    else await this.readIndex(options);
+    else await this.readIndex(requestOptionsOf(options));
     for (let whole = this.whole(options); whole !== undefined; whole = this.whole(options)) {
       await whole;
     }

@@ -1,5 +1,7 @@
 /** Settings that an application has written or changed itself, for those who have no compiler. */
-import { checkOptions, meantBy, type NamesOf, wrongValue } from '../../base/known-options.ts';
+
+import { type NamesOf, wrongValue } from '../../base/known-options.ts';
+import { readOptions } from '../../base/lenient-options.ts';
 import { invalid } from '../../etcd/invalid.ts';
 import type { ServerSettings } from './settings.ts';
 
@@ -33,8 +35,11 @@ const needed = {
 const endpointLists = ['listenClient', 'listenClientHttp', 'listenPeer', 'listenMetrics'] as const;
 
 /** @throws QuorateError `invalid-config`, which names the setting */
-export function checkSettings(settings: ServerSettings, use: keyof typeof needed): void {
-  checkOptions(settings, settingNames);
+export function readSettingsObject(
+  settings: ServerSettings,
+  use: keyof typeof needed,
+): ServerSettings {
+  settings = readOptions(settings, settingNames);
   const missing = needed[use].find((name) => settings[name] === undefined);
   if (missing !== undefined) {
     throw invalid(`there is no \`${missing}\`: \`readServerSettings\` gives all settings`);
@@ -44,14 +49,5 @@ export function checkSettings(settings: ServerSettings, use: keyof typeof needed
     if (wrong === undefined) continue;
     throw wrongValue(`\`${name}\``, wrong, 'an endpoint, as `readServerSettings` makes of URLs');
   }
-}
-
-/** What is close to a setting that is given too: it may be there for others, or be a mistake. */
-export function doubtfulSettings(settings: ServerSettings): string[] {
-  const known = Object.keys(settingNames);
-  return Object.keys(settings).flatMap((name) => {
-    const meant = known.includes(name) ? undefined : meantBy(name, known);
-    if (meant === undefined) return [];
-    return `there is no setting \`${name}\`, which has no effect: did you mean \`${meant}\`?`;
-  });
+  return settings;
 }
