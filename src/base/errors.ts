@@ -232,6 +232,10 @@ export const errorCodes = {
     retryable: false,
     meaning: 'Keys that begin with `quorate/` are reserved for the store itself.',
   },
+  'unsupported-platform': {
+    retryable: false,
+    meaning: 'Native code that this feature needs cannot be loaded on this system.',
+  },
   'disk-failed': { retryable: false, meaning: 'The disk reported an error on reading or writing.' },
   'disk-sync-failed': {
     retryable: false,

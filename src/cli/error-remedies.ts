@@ -165,6 +165,8 @@ export const errorRemedies: Readonly<
   'lock-lost': 'Stop the work that the lock protects. Take the lock again to go on.',
   'outcome-unknown': 'Read the state to see whether the write took effect.',
   'reserved-key': 'Choose another key.',
+  'unsupported-platform':
+    'Install dependencies on the target platform, including optional ones. Linux needs glibc 2.34 or newer, or musl.',
   'disk-failed': mendDisk,
   'disk-sync-failed': mendDisk,
   'disk-full': 'Make room on the volume. A member that has stopped is started again.',

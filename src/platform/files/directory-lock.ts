@@ -28,6 +28,7 @@ import type { Done } from '../../ports/callbacks.ts';
 import type { DirectoryLock } from '../../ports/disk.ts';
 import type { SystemProfile } from '../process/system-profile.ts';
 import { diskError, type Place, systemCode } from '../system-errors.ts';
+import { rename } from './durable-files.ts';
 
 const openFile = promisify(fs.open);
 
@@ -109,7 +110,7 @@ async function letGo(base: string, { server, number }: Held): Promise<void> {
   const temporary = join(base, `lock.${randomBytes(8).toString('hex')}.tmp`);
   try {
     await fs.promises.writeFile(temporary, '', { mode: 0o600 });
-    await fs.promises.rename(temporary, join(base, `lock.${number}`));
+    await rename(temporary, join(base, `lock.${number}`));
   } catch {
     // A full disk, or a directory that was removed: the socket stays, and holds nothing.
     await fs.promises.unlink(temporary).catch(() => {});

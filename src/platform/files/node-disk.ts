@@ -4,7 +4,6 @@
  */
 import fs from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../base/errors.ts';
 import type { Answer, Done } from '../../ports/callbacks.ts';
 import type {
@@ -17,8 +16,9 @@ import type {
 } from '../../ports/disk.ts';
 import { checkRename, parentPath, pathParts } from '../../ports/disk-path.ts';
 import { type SystemProfile, systemProfile } from '../process/system-profile.ts';
-import { diskError, type Place, syncError, systemCode } from '../system-errors.ts';
+import { diskError, type Place, syncError } from '../system-errors.ts';
 import { lockDirectory } from './directory-lock.ts';
+import { rename, syncDirectory } from './durable-files.ts';
 import { makeDirectory } from './make-directory.ts';
 import { NodeFile } from './node-file.ts';
 
@@ -28,9 +28,6 @@ const flagsOf: Readonly<Record<OpenMode, number>> = {
   write: O_RDWR,
   create: O_RDWR | O_CREAT | O_EXCL,
 };
-
-/** How long a refused rename waits before it tries again. */
-const renamePauseMs = 50;
 
 /** See {@link Disk}. */
 export class NodeDisk implements Disk {
@@ -196,7 +193,7 @@ export class NodeDisk implements Disk {
       } finally {
         await handle.close();
       }
-      await this.#move(temporary, at);
+      await rename(temporary, at, this.#profile);
     } catch (error) {
       await fs.promises.unlink(temporary).catch(() => {});
       throw error;
@@ -217,32 +214,17 @@ export class NodeDisk implements Disk {
         });
       }
     }
-    await this.#move(at, target);
-  }
-
-  async #move(from: string, to: string): Promise<void> {
-    const { renameRetryMsMax, inUseErrors } = this.#profile;
-    for (let waitedMs = 0; ; waitedMs += renamePauseMs) {
-      try {
-        return await fs.promises.rename(from, to);
-      } catch (error) {
-        if (waitedMs >= renameRetryMsMax || !inUseErrors.includes(systemCode(error))) throw error;
-        await sleep(renamePauseMs);
-      }
-    }
+    await rename(at, target, this.#profile);
   }
 
   async #syncDirectory(at: string, path: string): Promise<void> {
-    if (!this.#profile.syncsDirectories) {
-      // Still tell when it is not there, as elsewhere.
-      await fs.promises.access(at);
-      return;
-    }
-    const handle = await fs.promises.open(at, O_RDONLY);
     try {
-      await synced({ path: parentPath(path), at }, handle.sync());
-    } finally {
-      await handle.close();
+      await syncDirectory(at, this.#profile);
+    } catch (error) {
+      // A directory that cannot be opened has lost nothing.
+      const { syscall } = error as NodeJS.ErrnoException;
+      if (syscall === 'open' || syscall === 'access') throw error;
+      throw syncError(error, { path: parentPath(path), at });
     }
   }
 

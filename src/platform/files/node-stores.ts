@@ -7,6 +7,7 @@ import { pathParts } from '../../ports/disk-path.ts';
 import type { OrderedStore, Stores } from '../../ports/store.ts';
 import { openStore } from '../lmdb/store.ts';
 import { diskError } from '../system-errors.ts';
+import { removeTree, rename } from './durable-files.ts';
 
 export class NodeStores implements Stores {
   readonly #root: string;
@@ -27,13 +28,11 @@ export class NodeStores implements Stores {
     const directory = this.#directory(name);
     if (directory instanceof QuorateError) setImmediate(done, directory);
     else {
-      fs.rm(directory, { recursive: true, force: true }, (error) => {
-        done(
-          error === null
-            ? null
-            : diskError(error, { doing: 'removing', path: name, at: directory }),
-        );
-      });
+      removeTree(directory).then(
+        () => setImmediate(done, null),
+        (error) =>
+          setImmediate(done, diskError(error, { doing: 'removing', path: name, at: directory })),
+      );
     }
   }
 
@@ -44,7 +43,7 @@ export class NodeStores implements Stores {
     else {
       fs.promises
         .mkdir(path.dirname(target), { recursive: true, mode: 0o700 })
-        .then(() => fs.promises.rename(directory, target))
+        .then(() => rename(directory, target))
         .then(
           () => setImmediate(done, null),
           (error) =>

@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
 import { diskError } from '../system-errors.ts';
+import { removeTree, renameDurably } from './durable-files.ts';
 
 /** An open file. Reading is synchronous: nothing else goes on. */
 export class SnapshotFile {
@@ -61,11 +62,10 @@ export async function makeDirectoryWhole<T>(
     partial = fs.mkdtempSync(`${wanted}.part-`);
     fs.chmodSync(partial, 0o700);
     const filled = await fill(partial);
-    fs.renameSync(partial, wanted);
-    syncDirectory(path.dirname(wanted));
+    await renameDurably(partial, wanted);
     return filled;
   } catch (error) {
-    if (partial !== undefined) fs.rmSync(partial, { recursive: true, force: true });
+    if (partial !== undefined) await removeTree(partial);
     // What is no error of the system's, such as a failed assertion, stays what it is.
     const isSystem = error instanceof Error && 'syscall' in error;
     throw isSystem ? diskError(error, { doing: 'making', path: directory }) : error;
@@ -91,22 +91,12 @@ export async function writeFileWhole<T>(
     const filled = await fill((bytes) => fs.promises.writeFile(open, bytes));
     await handle.sync();
     await handle.close();
-    await fs.promises.rename(partial, wanted);
-    syncDirectory(path.dirname(wanted));
+    await renameDurably(partial, wanted);
     return filled;
   } catch (error) {
     await handle?.close().catch(() => {});
     if (handle !== undefined) await fs.promises.rm(partial, { force: true });
     const isSystem = error instanceof Error && 'syscall' in error;
     throw isSystem ? diskError(error, { doing: 'writing', path: file }) : error;
-  }
-}
-
-function syncDirectory(directory: string): void {
-  const descriptor = fs.openSync(directory, 'r');
-  try {
-    fs.fsyncSync(descriptor);
-  } finally {
-    fs.closeSync(descriptor);
   }
 }

@@ -9,8 +9,10 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { Done } from '../../ports/callbacks.ts';
 import type { OrderedStore, StoreWrite } from '../../ports/store.ts';
 import { NodeStores } from '../files/node-stores.ts';
-import { openDatabase } from './database.ts';
+import { loadLmdb, openDatabase } from './database.ts';
 import { RecordWriter } from './record-writer.ts';
+
+await loadLmdb();
 
 const world = { until: untilReal };
 /** A long batch of so many records has two pieces, and is spread in two steps. */

@@ -1,5 +1,7 @@
 /** LMDB as the store uses it: bytes in, copies of bytes out. What would weaken its syncs is off. */
-import { open, type RootDatabase, type Transaction } from 'lmdb';
+import type { open, RootDatabase, Transaction } from 'lmdb';
+import { assert } from '../../base/assert.ts';
+import { QuorateError } from '../../base/errors.ts';
 import { type StorePair, type StoreRange, storeKeyBytesMax } from '../../ports/store.ts';
 import { ByteShelf } from '../byte-shelf.ts';
 
@@ -8,12 +10,32 @@ export type Database = RootDatabase<Uint8Array, Uint8Array>;
 /** How many snapshots and readers of one store may be open at a time. */
 const readersMax = 1024;
 
+let lmdb: { readonly open: typeof open } | undefined;
+
+/**
+ * Loads LMDB on first use, so that everything that keeps no store on disk works without native code.
+ * @throws QuorateError `unsupported-platform`
+ */
+export async function loadLmdb(): Promise<void> {
+  try {
+    lmdb ??= await import('lmdb');
+  } catch (cause) {
+    throw new QuorateError(
+      'unsupported-platform',
+      `cannot load LMDB's native code on ${process.platform}-${process.arch} (${String(cause).split('\n')[0]}). ` +
+        'Install dependencies on the target platform, without --omit=optional. Linux needs glibc 2.34 or newer, or musl',
+      { cause },
+    );
+  }
+}
+
 /** @param options `noSync`: nothing is durable before somebody syncs the file */
 export function openDatabase(
   directory: string,
   options: { readonly noSync?: boolean } = {},
 ): Database {
-  return open({
+  assert(lmdb !== undefined, 'LMDB is not loaded');
+  return lmdb.open({
     path: directory,
     // A directory's name may have a dot, which would otherwise pass for a file's.
     noSubdir: false,

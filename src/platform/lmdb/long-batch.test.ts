@@ -5,10 +5,12 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
 import type { OrderedStore, StoreWrite } from '../../ports/store.ts';
 import { NodeStores } from '../files/node-stores.ts';
-import { openDatabase } from './database.ts';
+import { loadLmdb, openDatabase } from './database.ts';
 import { writeLongBatch } from './long-batch.ts';
 import { OpenFile } from './open-file.ts';
 import { RecordWriter } from './record-writer.ts';
+
+await loadLmdb();
 
 const world = { until: untilReal };
 const count = 9_000;

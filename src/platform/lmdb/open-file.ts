@@ -42,6 +42,10 @@ export class OpenFile {
     return this.database.close();
   }
 
+  get hasSnapshots(): boolean {
+    return this.#snapshots.size > 0;
+  }
+
   /** Calls `left` when nobody reads an earlier state any more. */
   whenLeft(left: () => void): void {
     if (this.#snapshots.size === 0) left();

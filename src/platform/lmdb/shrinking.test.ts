@@ -7,6 +7,7 @@ import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
 import type { Done } from '../../ports/callbacks.ts';
 import type { OrderedStore, StoreWrite } from '../../ports/store.ts';
 import { NodeStores } from '../files/node-stores.ts';
+import * as profiles from '../process/system-profile.ts';
 
 const world = { until: untilReal };
 const keyOf = (number: number): Uint8Array => Uint8Array.of(1, number >> 8, number);
@@ -162,4 +163,54 @@ test('a crash at any point leaves what was written', async () => {
     expect(fs.existsSync(join(at, 'kv', 'copy'))).toBe(false);
     await close();
   }
+});
+
+/** Applies Windows' rule that an open file cannot be renamed or replaced; `busy` attempts fail anyway. */
+function imitateWindows(busy: number): void {
+  const windows = profiles.systemProfile('win32');
+  vi.spyOn(profiles, 'systemProfile').mockReturnValue({ ...windows, renameRetryMsMax: 100 });
+  const rename = fs.renameSync;
+  let attempts = 0;
+  vi.spyOn(fs, 'renameSync').mockImplementation((from, to) => {
+    const mapped = process.platform === 'linux' ? fs.readFileSync('/proc/self/maps', 'utf8') : '';
+    if (++attempts <= busy || [from, to].some((file) => mapped.includes(String(file)))) {
+      throw Object.assign(new Error('in use'), { code: 'EPERM' });
+    }
+    rename(from, to);
+  });
+}
+
+test('on Windows it waits for snapshots, and reads and writes continue', async () => {
+  imitateWindows(1);
+  const before = store.snapshot();
+  await empty();
+  const fullBytes = fileBytes();
+  let shrunk = false;
+  const ended = act(world, shrink).finally(() => {
+    shrunk = true;
+  });
+  for (let round = 0; round < 20; round++) await write([records[10]!]);
+  expect(keysOf(before)).toHaveLength(count);
+  expect(shrunk).toBe(false);
+  before.close();
+  while (!shrunk) {
+    expect(keysOf(store)).toEqual([...left, 10]);
+    await new Promise(setImmediate);
+  }
+  await ended;
+  expect(fileBytes()).toBeLessThan(fullBytes / 5);
+  await write([records[11]!]);
+  await close();
+  store = await open();
+  expect(keysOf(store)).toEqual([...left, 10, 11]);
+  await close();
+});
+
+test('on Windows the store stays usable if another program keeps its file open', async () => {
+  imitateWindows(Number.POSITIVE_INFINITY);
+  await empty();
+  expect(await failure(world, shrink)).toBe('permission-denied');
+  await write([records[10]!]);
+  expect(keysOf(store)).toEqual([...left, 10]);
+  await close();
 });

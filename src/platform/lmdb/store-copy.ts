@@ -8,7 +8,7 @@ import path from 'node:path';
 import { assert } from '../../base/assert.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { StorePair, StoreSnapshot, StoreWrite } from '../../ports/store.ts';
-import { systemProfile } from '../process/system-profile.ts';
+import { removeTree, renameNow, syncFile } from '../files/durable-files.ts';
 import { openDatabase } from './database.ts';
 import { OpenFile } from './open-file.ts';
 import { RecordWriter } from './record-writer.ts';
@@ -91,7 +91,7 @@ export class StoreCopy {
     } finally {
       await database.close();
     }
-    await syncPath(path.join(this.#directory, this.#fileName));
+    await syncFile(path.join(this.#directory, this.#fileName));
     this.#file = new OpenFile(openDatabase(this.#directory), this.#name);
   }
 
@@ -105,22 +105,30 @@ export class StoreCopy {
     if (missed.failure !== undefined) throw missed.failure;
   }
 
-  /** From now on it is the store's file. Nothing may be answered before {@link syncNames} has kept its name. */
+  /** Replaces the store's file and stays open. Sync the directory before acknowledging any write. */
   takePlace(): OpenFile {
     const file = this.#file!;
     file.database.resetReadTxn();
-    fs.renameSync(
-      path.join(this.#directory, this.#fileName),
-      path.join(this.#store, this.#fileName),
-    );
+    this.rename();
     this.#file = undefined;
     return file;
   }
 
+  /** Moves the copy over the store's file. On Windows both must be closed. */
+  rename(): void {
+    renameNow(path.join(this.#directory, this.#fileName), path.join(this.#store, this.#fileName));
+  }
+
+  async close(): Promise<void> {
+    const file = this.#file;
+    this.#file = undefined;
+    await file?.close();
+  }
+
   /** What is left of it is not needed any more. */
   async discard(): Promise<void> {
-    await this.#file?.close();
-    removeCopy(this.#store);
+    await this.close();
+    await removeTree(this.#directory);
   }
 }
 
@@ -131,20 +139,6 @@ export function removeCopy(store: string): void {
 
 function copyDirectory(store: string): string {
   return path.join(store, 'copy');
-}
-
-/** The names in a directory, where the system does not keep them in order by itself. */
-export async function syncNames(directory: string): Promise<void> {
-  if (systemProfile().syncsDirectories) await syncPath(directory);
-}
-
-async function syncPath(at: string): Promise<void> {
-  const handle = await fs.promises.open(at, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
 }
 
 /** Records in parts that are read, and written, in one go. */

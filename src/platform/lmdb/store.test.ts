@@ -6,9 +6,11 @@ import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { OrderedStore } from '../../ports/store.ts';
 import { NodeStores } from '../files/node-stores.ts';
-import { openDatabase } from './database.ts';
+import { loadLmdb, openDatabase } from './database.ts';
 import { PageFile } from './page-file.ts';
 import { RecordReader } from './record-reader.ts';
+
+await loadLmdb();
 
 const world = { until: untilReal };
 const keyOf = (number: number): Uint8Array => Uint8Array.of(1, number >> 8, number);

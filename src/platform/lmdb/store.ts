@@ -22,13 +22,16 @@ import {
   type StoreWrite,
   storeKeyBytesMax,
 } from '../../ports/store.ts';
+import { syncDirectory } from '../files/durable-files.ts';
+import { systemProfile } from '../process/system-profile.ts';
 import { diskError } from '../system-errors.ts';
 import { checkFile } from './check-file.ts';
-import { openDatabase } from './database.ts';
+import { replaceClosed } from './closed-replacement.ts';
+import { loadLmdb, openDatabase } from './database.ts';
 import { endLongBatch, writeLongBatch } from './long-batch.ts';
 import { endedError, OpenFile } from './open-file.ts';
 import { Scrubbing } from './scrubbing.ts';
-import { MissedWrites, removeCopy, StoreCopy, syncNames } from './store-copy.ts';
+import { MissedWrites, removeCopy, StoreCopy } from './store-copy.ts';
 import { storeError } from './store-error.ts';
 
 const fileName = 'data.mdb';
@@ -49,13 +52,14 @@ export async function openStore(
 ): Promise<OrderedStore | QuorateError> {
   const file = path.join(directory, fileName);
   try {
+    await loadLmdb();
     fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
     for (const each of [fileName, lockName]) mayUse(path.join(directory, each), `${name}/${each}`);
     removeCopy(directory);
     // A process that was killed may not have come to this: what is written from now on rests on names
     // that a loss of power must not take back.
     const above = path.dirname(directory);
-    for (const each of [directory, above, path.dirname(above)]) await syncNames(each);
+    for (const each of [directory, above, path.dirname(above)]) await syncDirectory(each);
     await checkFile(file, name);
     const opened = new OpenFile(openDatabase(directory), name);
     await endLongBatch(opened).catch((error) => opened.close().then(() => Promise.reject(error)));
@@ -295,29 +299,39 @@ class LmdbStore implements OrderedStore {
     this.#release();
     try {
       await copy.fill(snapshot);
+      snapshot.close();
       await copy.catchUp(missed);
-      await this.#stillness();
-      await copy.catchUp(missed);
-      await this.#replace(copy);
+      const pause = (): Promise<void> => this.#stillness().then(() => copy.catchUp(missed));
+      if (systemProfile().renamesOpenFiles) {
+        await pause();
+        await this.#replace(copy);
+      } else {
+        const use = (file: OpenFile): void => this.#use(file);
+        await replaceClosed({ directory, name, check, pause, use, file: () => this.#file }, copy);
+      }
     } finally {
       snapshot.close();
       await copy.discard();
     }
   }
 
+  #use(file: OpenFile): void {
+    file.reader.form = 'all';
+    this.#file = file;
+  }
+
   /** Nothing is being written. */
   async #replace(copy: StoreCopy): Promise<void> {
     const file = copy.takePlace();
-    file.reader.form = 'all';
     const before = this.#file;
-    this.#file = file;
+    this.#use(file);
     this.#replaced.add(before);
     before.whenLeft(() => {
       this.#replaced.delete(before);
       before.close().catch(() => {});
     });
     try {
-      await syncNames(this.#directory);
+      await syncDirectory(this.#directory);
     } catch (error) {
       // After a loss of power the file before might be back, without what is written from now on.
       file.source.damage = storeError(error, `replacing the store ${this.#name}`);

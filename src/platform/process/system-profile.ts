@@ -28,6 +28,8 @@ export interface SystemProfile {
    * a virus scanner or an indexer opens new files for a moment.
    */
   readonly renameRetryMsMax: number;
+  /** Whether a file that LMDB has open can be renamed or replaced. */
+  readonly renamesOpenFiles: boolean;
   /** Errors that mean "in use" here, though elsewhere they speak of permissions. */
   readonly inUseErrors: readonly string[];
 }
@@ -37,6 +39,7 @@ const posix: SystemProfile = {
   durableWriteFlag: null,
   exclusiveOpenFlags: null,
   renameRetryMsMax: 0,
+  renamesOpenFiles: true,
   inUseErrors: ['EBUSY', 'ETXTBSY'],
 };
 
@@ -47,6 +50,7 @@ const windows: SystemProfile = {
   durableWriteFlag: null,
   exclusiveOpenFlags: 0x10000000,
   renameRetryMsMax: 2_000,
+  renamesOpenFiles: false,
   inUseErrors: ['EBUSY', 'EPERM', 'EACCES'],
 };
 

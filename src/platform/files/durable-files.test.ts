@@ -1,0 +1,50 @@
+/** Files are published under Windows' rules for syncing and renaming. */
+import fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import * as profiles from '../process/system-profile.ts';
+import { syncFile } from './durable-files.ts';
+import { makeDirectoryWhole, writeFileWhole } from './snapshot-file.ts';
+
+const denied = Object.assign(new Error('denied'), { code: 'EPERM' });
+let root: string;
+
+beforeEach(() => {
+  root = fs.mkdtempSync(join(tmpdir(), 'quorate-durable-'));
+  const windows = profiles.systemProfile('win32');
+  vi.spyOn(profiles, 'systemProfile').mockReturnValue(windows);
+  const { open } = fs.promises;
+  vi.spyOn(fs.promises, 'open').mockImplementation(async (path, flags, mode) => {
+    const handle = await open(path, flags, mode);
+    if (flags === 'r') handle.sync = () => Promise.reject(denied);
+    return handle;
+  });
+  vi.spyOn(fs.promises, 'rename').mockRejectedValueOnce(denied);
+});
+afterEach(() => {
+  vi.restoreAllMocks();
+  fs.rmSync(root, { recursive: true });
+});
+
+test('a file is written, renamed and synced', async () => {
+  await writeFileWhole(join(root, 'file'), (write) => write(Uint8Array.of(1)));
+  await syncFile(join(root, 'file'));
+  expect(fs.readdirSync(root)).toEqual(['file']);
+});
+
+test('a directory is filled and renamed', async () => {
+  await makeDirectoryWhole(join(root, 'data'), async () => {});
+  expect(fs.readdirSync(root)).toEqual(['data']);
+});
+
+test('no other module renames or calls fsync directly', () => {
+  const platform = fileURLToPath(new URL('..', import.meta.url));
+  const direct = /\bfs\.(promises\.)?(rename|fsync)/;
+  const found = fs
+    .readdirSync(platform, { recursive: true, encoding: 'utf8' })
+    .filter((name) => /(?<!\.test)\.ts$/.test(name))
+    .filter((name) => direct.test(fs.readFileSync(join(platform, name), 'utf8')));
+  expect(found).toEqual([join('files', 'durable-files.ts')]);
+});
