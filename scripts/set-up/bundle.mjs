@@ -2,27 +2,13 @@
  * A program as few files, packages included: loading some five hundred modules one by one is half of
  * what a start costs. The library's doors stay modules of their own.
  */
-import { rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, isAbsolute, join } from 'node:path';
 import { rolldown } from 'rolldown';
 import { licencesOf } from './licences.mjs';
 
 /** Packages that hold native code, or that are found by their place: they stay where npm puts them. */
 const leftOut = /^(?:node:|lmdb$|koffi$|bcryptjs$)/;
-
-/** What is used of prom-client. The rest of it loads more of Node than a server does otherwise. */
-const metrics = ['Counter', 'Gauge', 'Histogram', 'Registry'];
-const onlyMetrics = {
-  name: 'only-metrics',
-  /** @param {string} id */
-  load(id) {
-    if (!/prom-client[\\/]index\.js$/.test(id)) return null;
-    const from = metrics.map(
-      (name) => `{ default as ${name} } from './lib/${name.toLowerCase()}.js'`,
-    );
-    return from.map((each) => `export ${each};`).join('\n');
-  },
-};
 
 /** Descriptions of messages are kept as base64, which Node decodes without V8 compiling a loop for it. */
 const quickDescriptors = {
@@ -46,7 +32,7 @@ export async function bundleProgram(root, program, into) {
     platform: 'node',
     resolve: { alias: { quorate: join(root, 'dist', 'src', 'index.js') } },
     external: leftOut,
-    plugins: [onlyMetrics, quickDescriptors],
+    plugins: [quickDescriptors],
   });
   // Chunks take their names from what they hold: those of the last build may have had others.
   rmSync(into, { recursive: true, force: true });
@@ -60,4 +46,40 @@ export async function bundleProgram(root, program, into) {
   await bundle.close();
   const modules = output.flatMap((part) => (part.type === 'chunk' ? part.moduleIds : []));
   writeFileSync(join(into, 'LICENSES.txt'), licencesOf(modules));
+}
+
+/**
+ * Bundles the entry points as CommonJS, for loaders that cannot `require` an ES module, such as Jest's.
+ * Node and bundlers resolve `require` to the ES modules, so a program has one copy of each class.
+ * @param {string} root
+ * @param {string} into emptied first
+ */
+export async function bundleCommonJs(root, into) {
+  const built = join(root, 'dist', 'src');
+  const entries = readdirSync(built).filter((name) => name.endsWith('.js'));
+  const bundle = await rolldown({
+    input: entries.map((name) => join(built, name)),
+    platform: 'node',
+    external: (id) => !id.startsWith('.') && !isAbsolute(id),
+  });
+  rmSync(into, { recursive: true, force: true });
+  await bundle.write({
+    dir: into,
+    format: 'cjs',
+    exports: 'named',
+    strict: true,
+    keepNames: true,
+    entryFileNames: '[name].cjs',
+    chunkFileNames: 'chunks/[name].cjs',
+    // Jest supports `import()` only behind a Node flag.
+    dynamicImportInCjs: false,
+    comments: { jsdoc: false, annotation: false },
+  });
+  await bundle.close();
+  for (const name of entries) {
+    writeFileSync(
+      join(into, `${basename(name, '.js')}.d.cts`),
+      `export * from '../src/${name}';\n`,
+    );
+  }
 }

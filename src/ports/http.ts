@@ -36,6 +36,8 @@ export interface ExchangeEvents {
   ended(): void;
   /** A message of a WebSocket is whole: what was received since the one before. */
   messageEnded?(): void;
+  /** An incomplete WebSocket message occupies this much memory. Return false to discard all further input. */
+  messageBuffered?(bytes: number): boolean;
   /** What was not sent has left after `write` had said that there was too much. */
   drained?(): void;
   /** It is over; `whole` if the answer has been handed over completely and nobody broke it off. */

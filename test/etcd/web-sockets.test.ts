@@ -94,3 +94,10 @@ test('who would rather speak HTTP/2 is answered as it asked', async () => {
   expect(answer).toMatch(/^HTTP\/1\.1 200 OK/);
   expect(answer).toContain('"count":"1"');
 });
+
+test('a message that grows too large is rejected before it is complete', async () => {
+  const { socket, messages } = await open('/v3/kv/put');
+  socket.send(Buffer.alloc(16 * 2 ** 20), { fin: false });
+  await once(socket, 'close');
+  expect(messages).toMatchObject([{ code: 8, error: 'the body of the request is too large' }]);
+});

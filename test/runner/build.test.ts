@@ -47,12 +47,19 @@ it('builds what is new, leaves what is current, and removes what has lost its so
   );
   write('web/lab/index.html', '<!doctype html><title>another page</title>');
   write('src/raft/log.ts', 'export const first = 1;');
+  write('src/index.ts', 'export const entry = 1;');
   write('src/cli/main.ts', "export { words } from './words.ts';");
   write('src/cli/words.ts', "export const words = 'bundled';");
   expect(buildIsCurrent(root)).toBe(false);
   expect(await runBuild(root)).toBeUndefined();
   expect(buildIsCurrent(root)).toBe(true);
-  const parts = ['src/raft/log.js', 'cli/main.js', 'console/index.html', 'console/lab/index.html'];
+  const parts = [
+    'src/raft/log.js',
+    'cli/main.js',
+    'cjs/index.cjs',
+    'console/index.html',
+    'console/lab/index.html',
+  ];
   expect(parts.filter(built)).toEqual(parts);
   const { words } = await import(pathToFileURL(join(root, 'dist', 'cli', 'main.js')).href);
   expect(words).toBe('bundled');

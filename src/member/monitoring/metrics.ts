@@ -2,7 +2,7 @@
  * A member's metrics for Prometheus. They are read from the member only when somebody scrapes them, so
  * they cost nothing in between. docs/operate.md lists them; names and labels are part of the interface.
  */
-import { Counter, Gauge, Histogram, Registry } from 'prom-client';
+
 import type { LogStatus } from '../../engine/log/member-log.ts';
 import type { PeerStatus } from '../../engine/peers/peer-handler.ts';
 import type { Status } from '../../raft/status.ts';
@@ -12,6 +12,7 @@ import {
   type RequestWatch,
   requestKinds,
 } from '../request-watch.ts';
+import { Counter, Gauge, Histogram, Registry } from './prometheus.ts';
 
 /** One group, as it is on this member. */
 export interface GroupFigures {

@@ -3,11 +3,11 @@
  * event loop it would hold up everything else for a tenth of a second at a time. The thread is there
  * while it is needed.
  */
-import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
 import { QuorateError } from '../../base/errors.ts';
 import type { Bcrypt } from '../../ports/bcrypt.ts';
 import type { Answer } from '../../ports/callbacks.ts';
+import { packageRequire } from '../package-require.ts';
 
 const idleMsMax = 10_000;
 
@@ -35,7 +35,7 @@ export class NodeBcrypt implements Bcrypt {
   }
 
   #start(): Worker {
-    const library = createRequire(import.meta.url).resolve('bcryptjs');
+    const library = packageRequire().resolve('bcryptjs');
     const worker = new Worker(program, { eval: true, workerData: library });
     worker.on('message', (same: boolean) => {
       const answer = this.#waiting.shift();

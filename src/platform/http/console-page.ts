@@ -3,10 +3,10 @@
  * from: its own file, the bundled program, or an application's bundle.
  */
 import { readdir, readFile } from 'node:fs/promises';
-import { createRequire } from 'node:module';
 import { dirname, extname, join } from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
 import type { PageFile } from '../../ports/console-page.ts';
+import { packageRequire } from '../package-require.ts';
 
 const types: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',
@@ -29,7 +29,7 @@ export function readConsolePage(): Promise<ReadonlyMap<string, PageFile>> {
 }
 
 async function read(): Promise<ReadonlyMap<string, PageFile>> {
-  const manifest = createRequire(import.meta.url).resolve('quorate/package.json');
+  const manifest = packageRequire().resolve('quorate/package.json');
   const folder = join(dirname(manifest), 'dist', 'console');
   const names = (await readdir(folder)).filter((name) => extname(name) in types);
   const texts = await Promise.all(names.map((name) => readFile(join(folder, name), 'utf8')));

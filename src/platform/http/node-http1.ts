@@ -11,6 +11,7 @@ import type {
 } from 'node:http';
 import type net from 'node:net';
 import { assert } from '../../base/assert.ts';
+import { QuorateError } from '../../base/errors.ts';
 import type {
   ExchangeEvents,
   HttpExchange,
@@ -24,7 +25,12 @@ import type { Address, PeerCertificate } from '../../ports/streams.ts';
 import { http } from '../node-modules.ts';
 import { plainBytes } from '../plain-bytes.ts';
 import { type HttpPeer, peerOf } from './node-http-peer.ts';
-import { WebSocketExchange, wantsWebSocket } from './node-web-socket.ts';
+import {
+  acceptWebSocket,
+  loadWebSockets,
+  WebSocketExchange,
+  wantsWebSocket,
+} from './node-web-socket.ts';
 
 /** For the header fields of a request, and for its body. */
 const headersTimeoutMs = 10_000;
@@ -63,7 +69,7 @@ export class Http1Connections {
       if (head.length > 0) socket.unshift(head);
       const connection = this.#connections.get(socket);
       if (connection === undefined) socket.destroy();
-      else if (wantsWebSocket(message)) events.exchange(this.#socketExchange(connection, message));
+      else if (wantsWebSocket(message)) this.#upgrade(connection, message, events);
       else this.#withoutUpgrade(message, socket);
     });
     this.#server.on('clientError', (error: Error & { code?: string }, socket) => {
@@ -104,6 +110,25 @@ export class Http1Connections {
     };
   }
 
+  #upgrade(
+    connection: Http1Connection,
+    message: IncomingMessage,
+    events: HttpListenerEvents,
+  ): void {
+    try {
+      loadWebSockets();
+    } catch (cause) {
+      const text = 'cannot accept a WebSocket: install the package ws beside this program';
+      events.refused?.(new QuorateError('file-not-found', text, { cause }), connection.peer.remote);
+      message.socket.write(
+        `HTTP/1.1 500 Internal Server Error\r\nConnection: close\r\n\r\n${text}`,
+      );
+      message.socket.destroySoon();
+      return;
+    }
+    events.exchange(this.#socketExchange(connection, message));
+  }
+
   /** Node leaves the socket alone once a client asks for a WebSocket, which may yet be refused. */
   #socketExchange(connection: Http1Connection, message: IncomingMessage): HttpExchange {
     const { socket } = message;
@@ -114,9 +139,10 @@ export class Http1Connections {
     const exchange = this.#exchange(connection, message, response);
     exchange.openSocket = (protocol) => {
       clearTimeout(connection.timer);
+      const webSocket = acceptWebSocket(message, protocol);
+      if (webSocket === undefined) return exchange;
       response.detachSocket(socket);
-      const key = message.headers['sec-websocket-key'] ?? '';
-      return new WebSocketExchange(exchange, socket, { key, protocol, limits: this.#limits });
+      return new WebSocketExchange(exchange, { socket, webSocket, limits: this.#limits });
     };
     return exchange;
   }

@@ -1,17 +1,19 @@
 /**
  * WebSockets (RFC 6455) as exchanges: messages are the request's body, and each line of the answer goes
- * out as a message of its own.
+ * out as a message of its own. The `ws` package does the framing, and loads on the first upgrade.
  */
-import { createHash } from 'node:crypto';
 import type http from 'node:http';
 import type net from 'node:net';
+import { dirname, join } from 'node:path';
+import type * as ws from 'ws';
 import { assert } from '../../base/assert.ts';
 import type { ExchangeEvents, HttpExchange, HttpLimits, ResetReason } from '../../ports/http.ts';
+import { packageRequire } from '../package-require.ts';
 import { plainBytes } from '../plain-bytes.ts';
-import { closeCodes, FrameReader, frameHead, opcodes } from './web-socket-frames.ts';
 
-/** Of section 1.3: what a server adds to the client's key, to show that it knows what is spoken. */
-const handshakeSuffix = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
+const closeCodes = { normal: 1000, tryAgainLater: 1013 } as const;
+/** The header and mask of a client's ping or pong. */
+const controlHeaderBytes = 6;
 /** For the client to hear that it is over. */
 const closeTimeoutMs = 5_000;
 const lineEnd = 0x0a;
@@ -26,8 +28,43 @@ export function wantsWebSocket({ method, headers }: http.IncomingMessage): boole
   );
 }
 
-/** What the exchange was before. */
-type Asked = Pick<HttpExchange, 'request' | 'remote' | 'secure' | 'certificate'>;
+let library: typeof ws | undefined;
+
+/** Loads by path: Bun resolves the name `ws` to a substitute that only works with its own server. */
+export function loadWebSockets(): typeof ws {
+  if (library !== undefined) return library;
+  const load = packageRequire();
+  library = load(join(dirname(load.resolve('ws/package.json')), 'index.js')) as typeof ws;
+  return library;
+}
+
+/**
+ * Completes the handshake. Returns undefined, with the socket destroyed, if the client has left.
+ * @param protocol one of those that the client offers
+ */
+export function acceptWebSocket(
+  message: http.IncomingMessage,
+  protocol: string | undefined,
+): ws.WebSocket | undefined {
+  const server = new (loadWebSockets().WebSocketServer)({
+    noServer: true,
+    clientTracking: false,
+    autoPong: false,
+    // The subscriber checks size and encoding, and can explain a rejection to the client.
+    maxPayload: 0,
+    skipUTF8Validation: true,
+  });
+  // The offer may include a token with characters that `ws` rejects in a protocol name.
+  const headers = { ...message.headers, 'sec-websocket-protocol': protocol };
+  const request = { method: message.method, headers } as http.IncomingMessage;
+  let accepted: ws.WebSocket | undefined;
+  server.handleUpgrade(request, message.socket, Buffer.alloc(0), (webSocket) => {
+    accepted = webSocket;
+  });
+  return accepted;
+}
+
+type Upgraded = Pick<HttpExchange, 'request' | 'remote' | 'secure' | 'certificate'>;
 
 export class WebSocketExchange implements HttpExchange {
   readonly request: HttpExchange['request'];
@@ -35,28 +72,25 @@ export class WebSocketExchange implements HttpExchange {
   readonly secure: boolean;
   readonly certificate: HttpExchange['certificate'];
   readonly #socket: net.Socket;
+  readonly #webSocket: ws.WebSocket;
   readonly #limits: Required<HttpLimits>;
   #events: ExchangeEvents | undefined;
-  /** Whether a message has begun to leave whose end is to come. */
+  /** Whether a message has been sent in part. */
   #inMessage = false;
   #full = false;
   #ended = false;
 
-  /** Tells the client that it is let in. @param protocol one of those that it offers */
-  constructor(asked: Asked, socket: net.Socket, init: HandshakeFacts) {
-    this.request = asked.request;
-    this.remote = asked.remote;
-    this.secure = asked.secure;
-    this.certificate = asked.certificate;
-    this.#socket = socket;
+  constructor(
+    upgraded: Upgraded,
+    init: { socket: net.Socket; webSocket: ws.WebSocket; limits: Required<HttpLimits> },
+  ) {
+    this.request = upgraded.request;
+    this.remote = upgraded.remote;
+    this.secure = upgraded.secure;
+    this.certificate = upgraded.certificate;
+    this.#socket = init.socket;
+    this.#webSocket = init.webSocket;
     this.#limits = init.limits;
-    const accept = createHash('sha1').update(`${init.key}${handshakeSuffix}`).digest('base64');
-    const protocol =
-      init.protocol === undefined ? '' : `Sec-WebSocket-Protocol: ${init.protocol}\r\n`;
-    socket.write(
-      'HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n' +
-        `Sec-WebSocket-Accept: ${accept}\r\n${protocol}\r\n`,
-    );
   }
 
   get bufferedBytes(): number {
@@ -67,16 +101,18 @@ export class WebSocketExchange implements HttpExchange {
     assert(this.#events === undefined, 'an exchange has one subscriber');
     this.#events = events;
     const socket = this.#socket;
-    const frames = new FrameReader({
-      received: (bytes) => events.received(bytes),
-      messageEnded: () => events.messageEnded?.(),
-      pinged: (bytes) => {
-        // Whoever reads nothing needs no answers, of which there could be many.
-        if (!this.#socket.writableNeedDrain) this.#send(opcodes.pong, bytes);
-      },
-      closed: (code) => this.#close(code),
+    this.#webSocket.on('message', (bytes: Buffer) => {
+      if (this.#ended || socket.destroyed) return;
+      if (bytes.length > 0) events.received(plainBytes(bytes));
+      events.messageEnded?.();
     });
-    socket.on('data', (bytes: Buffer) => frames.read(plainBytes(bytes)));
+    this.#webSocket.on('ping', (bytes) => {
+      // Pongs must not pile up for a client that does not read.
+      if (!socket.writableNeedDrain) this.#webSocket.pong(bytes);
+    });
+    // A protocol violation, for which `ws` has already sent the matching close code.
+    this.#webSocket.on('error', () => this.#close(closeCodes.normal));
+    this.#reportBuffering(events);
     socket.on('end', () => this.#close(closeCodes.normal));
     socket.on('drain', () => {
       if (!this.#full) return;
@@ -88,14 +124,14 @@ export class WebSocketExchange implements HttpExchange {
   }
 
   pause(): void {
-    this.#socket.pause();
+    this.#webSocket.pause();
   }
 
   resume(): void {
-    this.#socket.resume();
+    this.#webSocket.resume();
   }
 
-  /** That was said when the client was let in. */
+  /** The handshake was the response. */
   respond(): void {}
 
   write(bytes: Uint8Array): boolean {
@@ -104,17 +140,19 @@ export class WebSocketExchange implements HttpExchange {
       this.#socket.destroy();
       return false;
     }
+    this.#socket.cork();
+    process.nextTick(() => this.#socket.uncork());
     for (let at = 0; at < bytes.length; ) {
       const end = bytes.indexOf(lineEnd, at);
       const part = bytes.subarray(at, end < 0 ? bytes.length : end);
-      this.#part(part, end >= 0);
+      this.#send(part, end >= 0);
       at += part.length + 1;
     }
     return !this.#full;
   }
 
   end(): void {
-    if (this.#inMessage) this.#part(new Uint8Array(0), true);
+    if (this.#inMessage) this.#send(new Uint8Array(0), true);
     this.#close(closeCodes.normal);
   }
 
@@ -127,35 +165,45 @@ export class WebSocketExchange implements HttpExchange {
     else this.#socket.destroy();
   }
 
-  #part(bytes: Uint8Array, isLast: boolean): void {
-    this.#send(this.#inMessage ? opcodes.continuation : opcodes.text, bytes, isLast);
-    this.#inMessage = !isLast;
+  /** `ws` buffers a message until it is complete. Reports how much it holds, to within one chunk. */
+  #reportBuffering(events: ExchangeEvents): void {
+    let heldBytes = 0;
+    let controlBytes = 0;
+    let completed = false;
+    const control = (payload: Buffer): void => {
+      controlBytes += controlHeaderBytes + payload.length;
+    };
+    this.#webSocket.on('ping', control).on('pong', control);
+    this.#webSocket.on('message', () => {
+      completed = true;
+    });
+    // Runs after `ws` has parsed the chunk. A fragment keeps its whole chunk alive.
+    this.#socket.on('data', ({ length }: Buffer) => {
+      if (completed) heldBytes = 0;
+      else if (length > controlBytes) {
+        heldBytes += length;
+        if (events.messageBuffered?.(heldBytes) === false) this.#socket.removeAllListeners('data');
+      }
+      controlBytes = 0;
+      completed = false;
+    });
   }
 
-  #send(opcode: number, bytes: Uint8Array, isLast = true): void {
-    if (this.#ended) return;
-    const socket = this.#socket;
-    socket.cork();
-    socket.write(frameHead(opcode, bytes.length, isLast));
-    if (bytes.length > 0) socket.write(bytes);
-    process.nextTick(() => socket.uncork());
-    this.#full ||= socket.writableNeedDrain;
+  #send(bytes: Uint8Array, fin: boolean): void {
+    this.#webSocket.send(bytes, { binary: false, fin });
+    this.#inMessage = !fin;
+    this.#full ||= this.#socket.writableNeedDrain;
   }
 
   #close(code: number): void {
     if (this.#ended) return;
-    this.#send(opcodes.close, Uint8Array.of(code >> 8, code & 255));
     this.#ended = true;
     const socket = this.#socket;
-    socket.end();
+    if (socket.destroyed) return;
+    this.#webSocket.close(code);
+    // Discard further input, which `ws` would keep buffering.
+    socket.removeAllListeners('data').resume().end();
     const timer = setTimeout(() => socket.destroy(), closeTimeoutMs);
     socket.once('close', () => clearTimeout(timer));
   }
-}
-
-interface HandshakeFacts {
-  /** What the client has sent to see that it is understood. */
-  readonly key: string;
-  readonly protocol: string | undefined;
-  readonly limits: Required<HttpLimits>;
 }

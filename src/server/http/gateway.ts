@@ -152,6 +152,10 @@ class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
         if (!this.over) this.#body.add(bytes);
       },
       ended: () => this.#take(),
+      messageBuffered: (bytes) => {
+        if (!this.over) this.#body.reserve(bytes);
+        return !this.over;
+      },
       messageEnded: () => this.#take(),
       drained: () => this.#outflow.exchangeDrained(),
       closed: () => {

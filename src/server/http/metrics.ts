@@ -2,11 +2,12 @@
  * `/metrics`: Prometheus's text, under etcd's names where the meaning is the same, so that its
  * dashboards and alerts work.
  */
-import { Counter, Gauge, Registry } from 'prom-client';
+
 import { clusterVersion, etcdVersion } from '../../base/etcd-version.ts';
 import { toldQuota } from '../../etcd/convert/responses.ts';
 import type { EndedCall, GrpcServer } from '../../grpc/server.ts';
 import type { Kv, KvFigures } from '../../kv/api.ts';
+import { Counter, Gauge, Registry } from '../../member/monitoring/prometheus.ts';
 import type { ProcessFigures } from '../../ports/process-figures.ts';
 import { headLines } from './durations.ts';
 import { RpcCounts } from './rpc-counts.ts';

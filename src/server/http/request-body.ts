@@ -27,6 +27,12 @@ export class RequestBody {
     this.#holder = { crowdedOut: () => init.refuse('too many bytes of unfinished requests') };
   }
 
+  /** Accounts for bytes that the transport buffers before it delivers them. */
+  reserve(length: number): void {
+    if (length > this.#bytesMax) this.#refuse('the body of the request is too large');
+    else this.#room.hold(this.#holder, length);
+  }
+
   add(bytes: Uint8Array): void {
     const length = this.#length + bytes.length;
     if (length > this.#bytesMax) return this.#refuse('the body of the request is too large');

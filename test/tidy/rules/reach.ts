@@ -37,6 +37,8 @@ export function noDeadFiles(
       /^(bench|systems\/[^/]+)\/[^/]+\.ts$/.test(path) ||
       // Applications, which are started where they were copied to.
       path.startsWith('examples/') ||
+      // Declarations, which only the compiler reads.
+      /^types\/[^/]+\.d\.ts$/.test(path) ||
       // How the pages are bundled.
       /^web\/([^/]+\/)?vite\.config\.ts$/.test(path) ||
       // Measured processes are started by their path.
