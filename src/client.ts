@@ -17,6 +17,7 @@ import { NodeTextFiles } from './platform/files/node-text-files.ts';
 import { jsonLogger } from './platform/logging/json-logger.ts';
 import { NodeStreams } from './platform/net/node-streams.ts';
 import { NodeClock } from './platform/node-clock.ts';
+import { checkEnforceable } from './platform/tls/tls-options.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type {
@@ -114,6 +115,7 @@ export async function readAccess(
 export function connect<Machines extends ClientMachines = Record<never, never>>(
   options: ConnectOptions<Machines>,
 ): ConnectedClient<Machines> {
+  if (options.tls?.credentials) checkEnforceable(options.tls.credentials);
   const ports = {
     clock: new NodeClock(),
     random: nodeRandom(),

@@ -2,6 +2,8 @@
  * What has happened on a member lately: changes of leader and of members, and what its log warned of
  * (stalls, slow requests, peers that cannot be reached). It only listens, and keeps the latest few.
  */
+
+import { isError } from '../base/type-checks.ts';
 import type { Kv } from '../kv/api.ts';
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
@@ -97,7 +99,7 @@ function plain(facts: LogFacts): TimelineEvent['facts'] {
 }
 
 function textOf(value: unknown): string {
-  if (value instanceof Error) return value.message;
+  if (isError(value)) return value.message;
   if (typeof value !== 'object' || value === null) return String(value);
   try {
     return JSON.stringify(value);

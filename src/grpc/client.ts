@@ -4,6 +4,7 @@
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import type { QuorateError } from '../base/errors.ts';
+import { isError } from '../base/type-checks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Compression } from '../ports/compression.ts';
 import type { HttpCall, HttpConnection, HttpHeaders } from '../ports/http.ts';
@@ -199,7 +200,7 @@ class OutgoingCall<Request, Response> implements ClientStream<Request> {
     try {
       response = this.#method.response.decode(bytes);
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = isError(error) ? error.message : String(error);
       return this.#giveUp(statusOf('internal', `the answer is malformed: ${reason}`));
     }
     if (!this.#over) this.#receiver.received(response);

@@ -4,6 +4,7 @@
  * packed, and unpacked again for every reader.
  */
 import { QuorateError } from '../base/errors.ts';
+import { isPlainObject } from '../base/type-checks.ts';
 import { decodeValue } from './value-reader.ts';
 import { encodeValue, valueDepthMax } from './value-writer.ts';
 
@@ -62,8 +63,7 @@ function frozenCopy(value: unknown, depth: number): unknown {
     }
     return Object.freeze(copy);
   }
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== Object.prototype && prototype !== null) return unfrozen;
+  if (!isPlainObject(value)) return unfrozen;
   if (Object.hasOwn(value, '__proto__')) return unfrozen;
   const copy: Record<string, unknown> = {};
   for (const name of Object.keys(value)) {

@@ -7,6 +7,7 @@
  * bytes. `value-reader.ts` is the other half; the tags are the wire's numbers and only ever grow.
  */
 import { QuorateError } from '../base/errors.ts';
+import { isDate, isMap, isPlainObject, isSet } from '../base/type-checks.ts';
 
 /** What a value may nest: deeper ones, and circles, are refused. */
 export const valueDepthMax = 64;
@@ -206,8 +207,7 @@ export class ValueWriter {
     if (depth >= valueDepthMax) {
       throw unsupported(`a value nests deeper than ${valueDepthMax}, or in a circle`);
     }
-    const prototype: unknown = Object.getPrototypeOf(value);
-    if (prototype === Object.prototype || prototype === null) {
+    if (isPlainObject(value)) {
       return this.#properties(value as Record<string, unknown>, depth + 1);
     }
     if (Array.isArray(value)) {
@@ -218,13 +218,13 @@ export class ValueWriter {
     if (value instanceof Uint8Array) {
       return this.byte(tags.bytes).number(value.length).raw(value);
     }
-    if (value instanceof Date) return this.byte(tags.date).#float(value.getTime());
-    if (value instanceof Map) {
+    if (isDate(value)) return this.byte(tags.date).#float(value.getTime());
+    if (isMap(value)) {
       this.byte(tags.map).number(value.size);
       for (const [key, item] of value) this.value(key, depth + 1).value(item, depth + 1);
       return this;
     }
-    if (value instanceof Set) {
+    if (isSet(value)) {
       this.byte(tags.set).number(value.size);
       for (const item of value) this.value(item, depth + 1);
       return this;

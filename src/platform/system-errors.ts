@@ -3,13 +3,14 @@
  * the error itself is the cause.
  */
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
+import { isError } from '../base/type-checks.ts';
 
 /** An error with the system's name, as Node's functions give it. */
 export type SystemError = Error & { readonly code?: string };
 
 /** The system's name of an error, or the empty string. */
 export function systemCode(error: unknown): string {
-  if (!(error instanceof Error)) return '';
+  if (!isError(error)) return '';
   const { code } = error as SystemError;
   return typeof code === 'string' ? code : '';
 }
@@ -91,7 +92,7 @@ export function socketError(
 ): QuorateError {
   if (error instanceof QuorateError) return error;
   const system = systemCode(error);
-  const reason = error instanceof Error && error.message !== '' ? error.message : system;
+  const reason = isError(error) && error.message !== '' ? error.message : system;
   return new QuorateError(socketCodes[system] ?? facts.otherwise, `${facts.doing}: ${reason}`, {
     cause: error,
     details: { system },

@@ -1,8 +1,9 @@
 /** A project as `npm init` leaves it, into which packages are installed as users install them. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { npmCommand } from '../../scripts/set-up/install.mjs';
 
 export class NewProject {
@@ -12,6 +13,23 @@ export class NewProject {
   npm(...args: string[]): string {
     const { command, args: first, shell } = npmCommand(process.env, process.platform);
     return this.run(command, [...first, ...args], { shell });
+  }
+
+  /** Packs this checkout and installs it; `args` are further packages or flags of npm. */
+  installPackage(...args: string[]): void {
+    const root = fileURLToPath(new URL('../..', import.meta.url));
+    this.npm('pack', root, '--silent');
+    const tarball = readdirSync(this.folder).find((name) => name.endsWith('.tgz'));
+    writeFileSync(join(this.folder, 'package.json'), '{ "private": true }');
+    this.npm('install', '--no-audit', '--no-fund', '--ignore-scripts', `./${tarball}`, ...args);
+  }
+
+  /** Unpacks a package for any platform without installing it, and returns its directory. */
+  unpack(spec: string): string {
+    const into = mkdtempSync(join(this.folder, 'package-'));
+    this.npm('pack', spec, '--silent', '--pack-destination', into);
+    this.run('tar', ['-xzf', readdirSync(into)[0]!, '--strip-components=1'], { cwd: into });
+    return into;
   }
 
   /** A program that an installed package brings. */

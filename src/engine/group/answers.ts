@@ -7,6 +7,7 @@
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { type ErrorCode, errorCodes, QuorateError } from '../../base/errors.ts';
+import { isPlainObject } from '../../base/type-checks.ts';
 import type { Machine, Outcome } from './machine.ts';
 
 // The wire's numbers: only ever append.
@@ -106,8 +107,7 @@ function writeObject(writer: ByteWriter, value: object | null, depth: number): v
     writer.byte(tags.array).number(value.length);
     for (const item of value) writeValue(writer, item, depth + 1);
   } else {
-    const prototype: unknown = Object.getPrototypeOf(value);
-    if (prototype !== Object.prototype && prototype !== null) throw noForm('an object of a class');
+    if (!isPlainObject(value)) throw noForm('an object of a class');
     const fields = Object.entries(value);
     writer.byte(tags.object).number(fields.length);
     for (const [name, field] of fields) writeValue(writer.bytes(utf8(name)), field, depth + 1);

@@ -2,6 +2,7 @@
  * Requests of Serf's agent RPC that take their time: joining, leaving, keys.
  */
 import { QuorateError } from '../../base/errors.ts';
+import { isError } from '../../base/type-checks.ts';
 import type { KeyOperation } from '../../swim/api.ts';
 import type { RpcAgent } from './agent.ts';
 import type { KeysOutcome, RpcBody } from './reply.ts';
@@ -103,5 +104,5 @@ function failureOf(outcome: KeysOutcome): string {
 
 /** What an error says, for the other end of a wire. */
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  return isError(error) ? error.message : String(error);
 }

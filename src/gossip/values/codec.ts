@@ -12,6 +12,7 @@
 
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { isDate, isMap, isPlainObject, isSet } from '../../base/type-checks.ts';
 
 /** How deep values may be nested. */
 export const depthMax = 64;
@@ -106,23 +107,22 @@ function writeObject(writer: ByteWriter, value: object | null, depth: number): v
     writer.byte(kinds.null);
   } else if (value instanceof Uint8Array) {
     writer.byte(kinds.bytes).bytes(value);
-  } else if (value instanceof Date) {
+  } else if (isDate(value)) {
     writer.byte(kinds.date).float(value.getTime());
   } else if (Array.isArray(value)) {
     writer.byte(kinds.array).number(value.length);
     for (const item of value) write(writer, item, depth + 1);
-  } else if (value instanceof Map) {
+  } else if (isMap(value)) {
     writer.byte(kinds.map).number(value.size);
     for (const [key, item] of value) {
       write(writer, key, depth + 1);
       write(writer, item, depth + 1);
     }
-  } else if (value instanceof Set) {
+  } else if (isSet(value)) {
     writer.byte(kinds.set).number(value.size);
     for (const item of value) write(writer, item, depth + 1);
   } else {
-    const prototype = Object.getPrototypeOf(value);
-    if (prototype !== Object.prototype && prototype !== null) {
+    if (!isPlainObject(value)) {
       const name = value.constructor?.name ?? 'object';
       throw new QuorateError('malformed-message', `an instance of ${name} cannot be shared`);
     }

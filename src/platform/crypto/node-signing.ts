@@ -1,6 +1,7 @@
 /** Signatures on Node's own cryptography. */
 import crypto from 'node:crypto';
 import { QuorateError } from '../../base/errors.ts';
+import { isError } from '../../base/type-checks.ts';
 import {
   type Signer,
   type SignerInput,
@@ -54,7 +55,7 @@ export class NodeSigning implements Signing {
           crypto.verify(hash, bytes, { key: theirs, ...options }, signature),
       };
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = isError(error) ? error.message : String(error);
       throw new QuorateError('invalid-config', `keys of tokens: ${reason}`, { cause: error });
     }
   }

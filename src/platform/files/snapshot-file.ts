@@ -2,6 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
+import { isError } from '../../base/type-checks.ts';
 import { diskError } from '../system-errors.ts';
 import { removeTree, renameDurably } from './durable-files.ts';
 
@@ -67,7 +68,7 @@ export async function makeDirectoryWhole<T>(
   } catch (error) {
     if (partial !== undefined) await removeTree(partial);
     // What is no error of the system's, such as a failed assertion, stays what it is.
-    const isSystem = error instanceof Error && 'syscall' in error;
+    const isSystem = isError(error) && 'syscall' in error;
     throw isSystem ? diskError(error, { doing: 'making', path: directory }) : error;
   }
 }
@@ -96,7 +97,7 @@ export async function writeFileWhole<T>(
   } catch (error) {
     await handle?.close().catch(() => {});
     if (handle !== undefined) await fs.promises.rm(partial, { force: true });
-    const isSystem = error instanceof Error && 'syscall' in error;
+    const isSystem = isError(error) && 'syscall' in error;
     throw isSystem ? diskError(error, { doing: 'writing', path: file }) : error;
   }
 }

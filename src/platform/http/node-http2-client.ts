@@ -146,11 +146,18 @@ class ClientCall implements HttpCall {
   constructor(stream: http2.ClientHttp2Stream, events: AnswerEvents) {
     this.#stream = stream;
     let full = false;
+    // Deno can emit the body before the headers.
+    let early: Buffer[] | undefined = [];
     stream.on('response', ({ ':status': status = 0, ...headers }) => {
       events.responded(Number(status), headers as HttpHeaders);
+      for (const bytes of early ?? []) events.received(plainBytes(bytes));
+      early = undefined;
     });
     stream.on('trailers', (headers) => events.trailers(headers as HttpHeaders));
-    stream.on('data', (bytes: Buffer) => events.received(plainBytes(bytes)));
+    stream.on('data', (bytes: Buffer) => {
+      if (early === undefined) events.received(plainBytes(bytes));
+      else early.push(bytes);
+    });
     stream.on('drain', () => {
       full = false;
       events.drained?.();

@@ -2,6 +2,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
+import { isError } from '../../base/type-checks.ts';
 import { diskError } from '../system-errors.ts';
 
 /** Those, by number, that have a name of their own here. */
@@ -15,7 +16,7 @@ const inputOutputError = 5;
 /** @param file of the store, where the error may come from a full disk. */
 export function storeError(error: unknown, doing: string, file?: string): QuorateError {
   if (error instanceof QuorateError) return error;
-  const system = error instanceof Error ? error.message : String(error);
+  const system = isError(error) ? error.message : String(error);
   const number = (error as { code?: unknown }).code;
   // Node's own errors have names.
   if (typeof number === 'string') return diskError(error, { doing, path: file ?? '' });

@@ -3,6 +3,7 @@
  * logging must never take a member down.
  */
 
+import { isError } from '../../base/type-checks.ts';
 import { type LineLevel, type LogLevel, levelledLogger } from '../../ports/levelled-logger.ts';
 import type { LogFacts, Logger } from '../../ports/logger.ts';
 import { writeToStandardError } from './standard-error.ts';
@@ -46,7 +47,7 @@ export function jsonLine(facts: LogFacts): string {
 function factOf(_name: string, value: unknown): unknown {
   if (typeof value === 'bigint') return String(value);
   if (value instanceof Uint8Array) return `${value.length} bytes`;
-  if (!(value instanceof Error)) return value;
+  if (!isError(value)) return value;
   const { name, message, stack, cause } = value;
   const more: object = value;
   return { ...more, type: name, message, stack, ...(cause === undefined ? {} : { cause }) };

@@ -2,6 +2,8 @@
  * The log of `quorate serve`, which programs read that know etcd's: one JSON object a line, with
  * zap's names, as etcd's loggers have them since 3.4.
  */
+
+import { isError } from '../../base/type-checks.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { jsonLine, type LineLoggerOptions, lineLogger } from './line-logger.ts';
 
@@ -21,8 +23,8 @@ export function zapLogger(options: LineLoggerOptions = {}): Logger {
 }
 
 function textOf(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  return error.cause instanceof Error ? `${error.message}: ${error.cause.message}` : error.message;
+  if (!isError(error)) return String(error);
+  return isError(error.cause) ? `${error.message}: ${error.cause.message}` : error.message;
 }
 
 /**

@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import dgram from 'node:dgram';
+import { expect, test, vi } from 'vitest';
 import { ask, untilReal } from '../../../test/ports/harness.ts';
 import { packetsSuite } from '../../../test/ports/packets-suite.ts';
 import type { PacketSocket } from '../../ports/packets.ts';
@@ -31,4 +32,18 @@ test('a socket for both kinds of IP speaks with those of IPv4, under their own a
   await untilReal(() => froms.length === 2);
   expect(froms).toEqual([both, four]);
   for (const socket of sockets) socket.close();
+});
+
+test('an unreachable peer does not close the socket, but other errors do', async () => {
+  const created = vi.spyOn(dgram, 'createSocket');
+  const events = { received: () => {}, failed: vi.fn() };
+  await ask<PacketSocket>({ until: untilReal }, (answer) => {
+    new NodePackets().bind({ host: '127.0.0.1', port: 0 }, events, answer);
+  });
+  const socket = created.mock.results[0]!.value as dgram.Socket;
+  created.mockRestore();
+  for (const code of ['ECONNREFUSED', 'EHOSTUNREACH', 'EBADF']) {
+    socket.emit('error', Object.assign(new Error(code), { code }));
+  }
+  expect(events.failed.mock.calls).toMatchObject([[{ details: { system: 'EBADF' } }]]);
 });

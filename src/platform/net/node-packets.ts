@@ -12,7 +12,7 @@ import {
 } from '../../ports/packets.ts';
 import type { Address } from '../../ports/streams.ts';
 import { plainBytes } from '../plain-bytes.ts';
-import { socketError } from '../system-errors.ts';
+import { socketError, systemCode } from '../system-errors.ts';
 
 /** See {@link Packets}. */
 export class NodePackets implements Packets {
@@ -42,6 +42,26 @@ export class NodePackets implements Packets {
 /** How a socket for both kinds of IP writes an address of IPv4. */
 const mappedPrefix = '::ffff:';
 
+/** What ICMP can report about a datagram that was sent earlier. */
+const deliveryErrors: ReadonlySet<string> = new Set([
+  'ECONNREFUSED',
+  'ECONNRESET',
+  'EHOSTUNREACH',
+  'EHOSTDOWN',
+  'ENETUNREACH',
+  'ENETRESET',
+  'ENONET',
+  'ENOPROTOOPT',
+  'EMSGSIZE',
+  'EACCES',
+  'EPROTO',
+]);
+
+/** Bun reports these on the socket, which still works. To the caller they are packet loss, as on Node. */
+function isDeliveryError(error: Error): boolean {
+  return deliveryErrors.has(systemCode(error));
+}
+
 class NodePacketSocket implements PacketSocket {
   readonly address: Address;
   readonly #socket: dgram.Socket;
@@ -61,7 +81,7 @@ class NodePacketSocket implements PacketSocket {
       events.received(plainBytes(bytes), { host, port: from.port });
     });
     socket.on('error', (error) => {
-      if (this.#closed) return;
+      if (this.#closed || isDeliveryError(error)) return;
       this.close();
       events.failed?.(socketError(error, { doing: 'receiving', otherwise: 'socket-failed' }));
     });

@@ -2,6 +2,7 @@
 import { constants } from 'node:crypto';
 import type { PeerCertificate, SecureContextOptions } from 'node:tls';
 import { QuorateError } from '../../base/errors.ts';
+import { isError } from '../../base/type-checks.ts';
 import type { AllowedNames, Credentials, ListenerTls, TlsProtocol } from '../../ports/streams.ts';
 import { tls } from '../node-modules.ts';
 import { systemCode } from '../system-errors.ts';
@@ -17,6 +18,7 @@ import { opensslSuites } from './cipher-suites.ts';
  */
 export function contextOptions(credentials: Credentials): SecureContextOptions {
   const { certificate, key, authorities, revocationLists, protocol = {} } = credentials;
+  checkEnforceable(credentials);
   if (authorities?.every(isCertificate) === false) {
     throw new Error('no certificate can be read from the authorities');
   }
@@ -47,6 +49,20 @@ export function listenerOptions(
     );
   }
   return contextOptions(credentials);
+}
+
+/** Deno accepts these options and ignores them, which would admit the peers that they exclude. */
+export function checkEnforceable({ revocationLists = [], protocol }: Credentials): void {
+  if (process.versions.deno === undefined) return;
+  const ignored = [
+    ...(revocationLists.length > 0 ? ['certificate revocation lists'] : []),
+    ...(protocol?.cipherSuites?.length ? ['a list of cipher suites'] : []),
+  ];
+  if (ignored.length === 0) return;
+  throw new QuorateError(
+    'tls-failed',
+    `Deno cannot enforce ${ignored.join(' or ')}; run on Node or Bun, or remove the option`,
+  );
 }
 
 function protocolOptions({
@@ -83,7 +99,7 @@ export function disallowed(
  */
 export function tlsError(error: unknown, doing: string, credentials?: Credentials): QuorateError {
   const part = credentials && brokenPart(credentials);
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = isError(error) ? error.message : String(error);
   return new QuorateError('tls-failed', `${doing}: ${reason}`, {
     cause: error,
     details: { system: systemCode(error), ...(part === undefined ? {} : { part }) },

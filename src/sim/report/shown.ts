@@ -1,4 +1,5 @@
 /** Commands, answers and states as text of bounded length. */
+import { isDate, isError, isMap, isSet } from '../../base/type-checks.ts';
 
 /** How much of an answer or command is shown. */
 const shownMax = 120;
@@ -28,7 +29,7 @@ const stackLinesMax = 6;
 
 /** What was thrown, and where. */
 export function shownError(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!isError(error)) return String(error);
   const lines = (error.stack ?? '').split('\n').filter((line) => /^\s+at /.test(line));
   return [String(error), ...lines.slice(0, stackLinesMax)].join('\n');
 }
@@ -45,14 +46,12 @@ export function shownBytes(bytes: Uint8Array): string {
 export function shownValue(value: unknown): string {
   if (typeof value === 'bigint') return `${value}n`;
   if (value === undefined) return 'undefined';
-  if (value instanceof Date)
-    return value.toString() === 'Invalid Date' ? 'no date' : value.toISOString();
+  if (isDate(value)) return value.toString() === 'Invalid Date' ? 'no date' : value.toISOString();
   if (value instanceof Uint8Array) return `${value.length} bytes`;
-  if (value instanceof Map) {
+  if (isMap(value)) {
     return `{${[...value].map(([key, each]) => `${shownValue(key)}: ${shownValue(each)}`).join(', ')}}`;
   }
-  if (value instanceof Set || Array.isArray(value))
-    return `[${[...value].map(shownValue).join(', ')}]`;
+  if (isSet(value) || Array.isArray(value)) return `[${[...value].map(shownValue).join(', ')}]`;
   if (typeof value === 'object' && value !== null) {
     const fields = Object.entries(value).map(([name, each]) => `${name}: ${shownValue(each)}`);
     return fields.length === 0 ? '{}' : `{ ${fields.join(', ')} }`;

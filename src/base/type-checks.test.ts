@@ -1,0 +1,20 @@
+/** Values from another realm, as Jest's tests receive them from Node. */
+import { runInNewContext } from 'node:vm';
+import { expect, test } from 'vitest';
+import { isDate, isError, isMap, isPlainObject, isSet } from './type-checks.ts';
+
+const checks = [isDate, isError, isMap, isPlainObject, isSet];
+
+test.each([
+  ['new Date(0)', [isDate]],
+  ['new TypeError()', [isError]],
+  ['new Map()', [isMap]],
+  ['new Set()', [isSet]],
+  ['({})', [isPlainObject]],
+  ['Object.create(null)', [isPlainObject]],
+  ['Object.create(Object.create(null))', []],
+  ['new (class {})()', []],
+  ['[]', []],
+])('classifies %s', (code, expected) => {
+  expect(checks.filter((check) => check(runInNewContext(code)))).toEqual(expected);
+});

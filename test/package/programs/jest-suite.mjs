@@ -1,0 +1,41 @@
+/** Runs under Jest in a user's project, as an ES module and converted to CommonJS. */
+import { deepEqual, equal } from 'node:assert';
+import { mkdtempSync } from 'node:fs';
+import { machine, openMember, QuorateError } from 'quorate';
+import { memoryStore, openStore, QuorateError as StoreError } from 'quorate/store';
+
+const test = Reflect.get(globalThis, 'test');
+const options = () => ({ name: 'a', dataDir: `${mkdtempSync('data-')}/a`, listen: '127.0.0.1:0' });
+
+test('entry points share their classes', () => equal(QuorateError, StoreError));
+
+test('a store in memory works', async () => {
+  const store = memoryStore();
+  equal(await store.counter('visits').add(1), 1);
+  await store.close();
+});
+
+test('a store on disk opens and reopens', async () => {
+  const same = options();
+  for (const expected of [1, 2]) {
+    const store = await openStore(same);
+    equal(await store.counter('visits').add(1), expected);
+    await store.close();
+  }
+});
+
+test('a command accepts values from outside the sandbox', async () => {
+  const echo = machine({
+    state: {},
+    commands: { echo: (_, /** @type {unknown} */ value) => value },
+    queries: {},
+  });
+  const value = { at: new Date(0), map: new Map([[1, new Set([2])]]), bytes: Uint8Array.of(1) };
+  const member = await openMember(options());
+  try {
+    const group = await member.group('echo', echo);
+    deepEqual(await group.commands.echo(structuredClone(value)), value);
+  } finally {
+    await member.close();
+  }
+});
