@@ -7,7 +7,7 @@
 
 /** To be called before what is to be kept is loaded. */
 export function useCodeCache(): void {
-  const { enableCompileCache } = process.getBuiltinModule('node:module') as Partial<NewerModule>;
+  const { enableCompileCache } = nodeModule();
   const { NODE_COMPILE_CACHE: chosen, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
   if (enableCompileCache === undefined || chosen !== undefined || disabled !== undefined) return;
   const { join } = process.getBuiltinModule('node:path');
@@ -17,8 +17,13 @@ export function useCodeCache(): void {
 
 /** Writes it down now: a program that stays may be killed before it ends in order. */
 export function writeCodeCache(): void {
-  const { flushCompileCache } = process.getBuiltinModule('node:module') as Partial<NewerModule>;
+  const { flushCompileCache } = nodeModule();
   flushCompileCache?.();
+}
+
+/** Releases without `getBuiltinModule` have no compile cache API either. */
+function nodeModule(): Partial<NewerModule> {
+  return (process.getBuiltinModule?.('node:module') ?? {}) as Partial<NewerModule>;
 }
 
 /** What the types of the oldest Node that is supported do not know yet. */

@@ -21,7 +21,15 @@ export class NewProject {
     this.npm('pack', root, '--silent');
     const tarball = readdirSync(this.folder).find((name) => name.endsWith('.tgz'));
     writeFileSync(join(this.folder, 'package.json'), '{ "private": true }');
-    this.npm('install', '--no-audit', '--no-fund', '--ignore-scripts', `./${tarball}`, ...args);
+    this.npm(
+      'install',
+      '--no-audit',
+      '--no-fund',
+      '--ignore-scripts',
+      '--prefer-offline',
+      `./${tarball}`,
+      ...args,
+    );
   }
 
   /** Unpacks a package for any platform without installing it, and returns its directory. */
