@@ -8,7 +8,7 @@ import { inspect, parseArgs } from 'node:util';
 import { root } from './set-up/root.mjs';
 import { SetUpError, setUp } from './set-up.mjs';
 import { suites } from './test-runner/suites.mjs';
-import { verdict } from './test-runner/verdict.mjs';
+import { skipsExpectedOn, verdict } from './test-runner/verdict.mjs';
 
 const usage = `npm test [-- [PATTERN…] [--coverage] [--format] [--tier test|ci|soak] [--minutes N]]
 
@@ -66,7 +66,10 @@ try {
 const { lines, exitCode } = verdict(results, {
   strictSkips: isTrue(process.env.CI),
   selection: options.patterns.length > 0,
-  expectedSkips: JSON.parse(readFileSync(join(root, 'test', 'expected-skips.json'), 'utf8')),
+  expectedSkips: skipsExpectedOn(
+    JSON.parse(readFileSync(join(root, 'test', 'expected-skips.json'), 'utf8')),
+    { platform: process.platform, uid: process.getuid?.() },
+  ),
 });
 console.log(`\n${lines.join('\n')}`);
 process.exitCode = exitCode;

@@ -24,6 +24,9 @@ jobs:
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v4
+        with:
+          # The compatibility tests build the released commits.
+          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: ${{ matrix.node }}
@@ -32,9 +35,12 @@ jobs:
   everything:
     name: .ci/run
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+        with:
+          # The compatibility tests build the released commits.
+          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: '22'

@@ -6,6 +6,7 @@ import { builtPath, programs } from '../programs.mjs';
 import { root } from '../set-up/root.mjs';
 import { LocalMember } from './local-member.mjs';
 import { choosePorts } from './ports.mjs';
+import { shell } from './shell.mjs';
 
 const lookEveryMs = 250;
 /** A first member alone is a cluster at once; the others need not wait for it longer than this. */
@@ -102,12 +103,12 @@ function explain({ members, urls, data, say }) {
     say(`  ${name}  ${urls[i]}  (process ${pid})`);
   say(`
 Write to any, read from each:
-  curl -X PUT -d '{"Key":"hello","Value":"medium"}' ${urls[0]}/`);
-  for (const url of urls) say(`  curl ${url}/hello`);
+  ${shell.send(`${urls[0]}/`, '{"Key":"hello","Value":"medium"}', 'PUT')}`);
+  for (const url of urls) say(`  ${shell.get(`${url}/hello`)}`);
   say(`Who there is, and who leads:
-  curl ${urls[0]}/mgmt/nodes
-End one rudely; the others go on, and it is taken back:
-  kill -9 ${members[0]?.pid}
+  ${shell.get(`${urls[0]}/mgmt/nodes`)}
+Kill a member; the others keep serving, and it is restarted:
+  ${shell.kill(members[0]?.pid)}
 Ctrl-C stops all; the next start finds the data again. More: systems/kv-rest/README.md
 `);
 }

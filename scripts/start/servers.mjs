@@ -6,6 +6,7 @@ import { builtPath, programs } from '../programs.mjs';
 import { root } from '../set-up/root.mjs';
 import { LocalMember } from './local-member.mjs';
 import { choosePorts } from './ports.mjs';
+import { shell } from './shell.mjs';
 
 const lookEveryMs = 250;
 
@@ -107,16 +108,17 @@ function explain({ members, urls, data, say }) {
   say(`
 In a browser: ${urls[0]}/ui/
 With etcdctl:
-  export ETCDCTL_API=3 ETCDCTL_ENDPOINTS=${endpoints}
+  ${shell.setVariable('ETCDCTL_API', '3')}
+  ${shell.setVariable('ETCDCTL_ENDPOINTS', endpoints)}
   etcdctl put hello world
   etcdctl get hello
   etcdctl member list -w table
 With curl, keys and values in base64:
-  curl ${urls[0]}/v3/kv/put -d '{"key":"aGVsbG8=","value":"d29ybGQ="}'
-  curl ${urls[1]}/v3/kv/range -d '{"key":"aGVsbG8="}'
-  curl ${urls[2]}/readyz?verbose
-End one rudely; the others go on, and it is taken back:
-  kill -9 ${members[0]?.pid}
+  ${shell.send(`${urls[0]}/v3/kv/put`, '{"key":"aGVsbG8=","value":"d29ybGQ="}')}
+  ${shell.send(`${urls[1]}/v3/kv/range`, '{"key":"aGVsbG8="}')}
+  ${shell.get(`${urls[2]}/readyz?verbose`)}
+Kill a member; the others keep serving, and it is restarted:
+  ${shell.kill(members[0]?.pid)}
 Ctrl-C stops all; the next start finds the data again.
 `);
 }

@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { builtPath, programs } from '../programs.mjs';
+import { shell } from './shell.mjs';
 
 const names = ['a', 'b', 'c'];
 
@@ -16,9 +17,9 @@ export const counters = {
   },
   explain: ([first, second, third]) => `
 Put on one, count on another, read from the third:
-  curl -d '{"key":1,"value":2}' http://127.0.0.1:${first?.api}/put
-  curl -d '{"key":1,"value":5}' http://127.0.0.1:${second?.api}/inc
-  curl -d '{"key":1}' http://127.0.0.1:${third?.api}/get`,
+  ${shell.send(`http://127.0.0.1:${first?.api}/put`, '{"key":1,"value":2}')}
+  ${shell.send(`http://127.0.0.1:${second?.api}/inc`, '{"key":1,"value":5}')}
+  ${shell.send(`http://127.0.0.1:${third?.api}/get`, '{"key":1}')}`,
 };
 
 /** @type {import('./trio.mjs').System} */
@@ -35,7 +36,7 @@ export const raftKv = {
     return [builtPath(programs.raftKv), '--config', config, '--data', join(data, 'state')];
   },
   explain: ([first, second, third]) => `
-Put through one, get through another, watch the third:
+Put through one, get through another, watch the third (needs a POSIX shell and nc):
   echo '{"id":1,"method":"KV.Put","params":{"key":"a","value":"b"}}' | nc -q 1 localhost ${first?.raft}
   echo '{"id":2,"method":"KV.Get","params":{"key":"a"}}' | nc -q 1 localhost ${second?.raft}
   (echo '{"id":3,"method":"Raft.Events"}'; cat) | nc localhost ${third?.raft}`,

@@ -5,6 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { root } from '../set-up/root.mjs';
 import { LocalMember } from './local-member.mjs';
 import { choosePorts } from './ports.mjs';
+import { shell } from './shell.mjs';
 
 const lookEveryMs = 250;
 
@@ -59,8 +60,8 @@ export async function runTrio(system, folder = join(root, '.cache', system.name)
       console.log(`\nThree members of ${system.name} are ready. Their data: ${data}`);
       for (const { name, pid } of members) console.log(`  ${name}  (process ${pid})`);
       console.log(system.explain(ports));
-      console.log(`End one rudely; the others go on, and it is taken back:
-  kill -9 ${members[0]?.pid}
+      console.log(`Kill a member; the others keep serving, and it is restarted:
+  ${shell.kill(members[0]?.pid)}
 Ctrl-C stops all; the next start finds the data again. More: systems/${system.name}/README.md\n`);
     }
     await pause(lookEveryMs, undefined, { signal: stopped.signal }).catch(() => {});

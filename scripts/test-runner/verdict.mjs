@@ -20,7 +20,12 @@
  * @property {Skip[]} skips
  * @property {string} [crash] why the suite did not come to its end
  *
- * @typedef {{ test: string, why: string }} ExpectedSkip `test` is a part of the test's name
+ * @typedef {object} ExpectedSkip
+ * @property {string} [test] a part of the test's name
+ * @property {string} [reason] a part of the reason that the test gives
+ * @property {'not-root' | 'not-linux' | 'windows'} [when] where it is expected; everywhere by default
+ * @property {string} why
+ *
  * @typedef {object} VerdictRules
  * @property {boolean} strictSkips
  * @property {boolean} selection whether only some tests were asked for
@@ -88,6 +93,28 @@ function skipProblem(skip, rules) {
     return 'Skipped without a reason. Give one: context.skip(condition, reason).';
   }
   if (!rules.strictSkips) return undefined;
-  if (rules.expectedSkips.some((expected) => skip.test.includes(expected.test))) return undefined;
+  if (rules.expectedSkips.some((expected) => matches(skip, expected))) return undefined;
   return `Skipped (${skip.reason}), which nobody expects here; see test/expected-skips.json.`;
+}
+
+/**
+ * @param {Skip} skip
+ * @param {ExpectedSkip} expected
+ */
+function matches(skip, { test = '', reason = '' }) {
+  return test + reason !== '' && skip.test.includes(test) && skip.reason?.includes(reason);
+}
+
+/**
+ * The skips that are expected on one machine.
+ * @param {readonly ExpectedSkip[]} all
+ * @param {{ platform: string, uid: number | undefined }} machine
+ */
+export function skipsExpectedOn(all, { platform, uid }) {
+  const holds = {
+    'not-root': uid !== 0 || platform !== 'linux',
+    'not-linux': platform !== 'linux',
+    windows: platform === 'win32',
+  };
+  return all.filter(({ when }) => when === undefined || holds[when]);
 }

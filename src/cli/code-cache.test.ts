@@ -5,6 +5,7 @@ import module from 'node:module';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, expect, test } from 'vitest';
+import { skipOnWindows } from '../../test/processes/windows.ts';
 
 const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
 const scratch = mkdtempSync(path.join(tmpdir(), 'quorate-code-cache-'));
@@ -29,7 +30,7 @@ test('compiled code is kept where Node can do that', () => {
 });
 
 test('a folder that others can write to is left alone', (context) => {
-  context.skip(process.platform === 'win32', 'folders have no owners there');
+  skipOnWindows(context, 'permission bits');
   const folder = path.join(scratch, 'shared', 'node-compile-cache');
   mkdirSync(folder, { recursive: true });
   chmodSync(folder, 0o777);

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
+import { skipOnWindows } from '../../test/processes/windows.ts';
 import { completedOf, completionFor } from './completion.ts';
 
 const members = completedOf(
@@ -23,11 +24,12 @@ test('what can be completed is what a command says of itself', () => {
   expect(shells.words).toEqual(['bash', 'zsh']);
 });
 
-test.each([
+test.for<[string[], string]>([
   [['m'], 'members'],
   [['members', '--l'], '--learner'],
   [['completion', ''], 'bash zsh'],
-])('bash completes %j', (words, completed) => {
+])('bash completes %j', ([words, completed], context) => {
+  skipOnWindows(context, 'POSIX shell');
   const script = `${completionFor('bash', [members, shells])}
 COMP_WORDS=(quorate "$@")
 COMP_CWORD=$#

@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
+import { skipOnWindows } from '../../test/processes/windows.ts';
 import { version } from '../base/version.ts';
 
 const root = path.resolve(import.meta.dirname, '../..');
@@ -49,7 +50,8 @@ test('programs get JSON', () => {
   expect(error).toMatchObject({ code: 'no-leader', retryable: true });
 });
 
-test('who reads only the beginning is no failure', () => {
+test('who reads only the beginning is no failure', (context) => {
+  skipOnWindows(context, 'POSIX shell');
   const program = path.join(root, 'dist/cli/main.js');
   const args = [
     '-c',

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { devNull } from 'node:os';
 import { afterEach, describe, expect, test } from 'vitest';
 import { AssertionError } from '../base/assert.ts';
 import { trapNondeterminism } from './trap.ts';
@@ -30,7 +31,7 @@ describe('the trap', () => {
     ['crypto.getRandomValues', () => crypto.getRandomValues(new Uint8Array(1))],
     ['crypto.randomUUID', () => crypto.randomUUID()],
     ['an import of node:crypto', () => randomBytes(1)],
-    ['an import of node:fs', () => readFileSync('/dev/null')],
+    ['an import of node:fs', () => readFileSync(devNull)],
   ])('catches %s', (_name, use) => {
     release = trapNondeterminism();
     let caught: unknown;

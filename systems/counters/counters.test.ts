@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../test/processes/ports.ts';
 import { Program } from '../../test/processes/program.ts';
 import { until } from '../../test/processes/waiting.ts';
+import { stoppedExitCode } from '../../test/processes/windows.ts';
 
 const script = 'dist/systems/counters/main.js';
 const names = ['a', 'b', 'c'];
@@ -131,7 +132,7 @@ describe('the script', () => {
     await members[0]!.end('SIGKILL');
     await Promise.all(members.map((member) => member.restart()));
     expect((await post(2, 'get', '{"key":2}')).text).toBe('{"value":1000}');
-    expect(await members[1]!.end('SIGTERM')).toBe(0);
+    expect(await members[1]!.end('SIGTERM')).toBe(stoppedExitCode);
   });
 
   /** Who leads says so in its log. */

@@ -8,6 +8,7 @@ import { Etcd3 } from 'etcd3';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePorts } from '../../test/processes/ports.ts';
 import { until } from '../../test/processes/waiting.ts';
+import { skipOnWindows } from '../../test/processes/windows.ts';
 
 const program = path.resolve(import.meta.dirname, '../../dist/systems/ha-worker/main.js');
 
@@ -165,7 +166,8 @@ describe('the script', () => {
     await until('it is back', async () => (await status(old)) !== undefined);
   });
 
-  test('a worker that was asleep writes nothing stale', async () => {
+  test('a worker that was asleep writes nothing stale', async (context) => {
+    skipOnWindows(context, 'signals');
     const old = await worker();
     const sleeper = copies.get(old)!;
     sleeper.kill('SIGSTOP');

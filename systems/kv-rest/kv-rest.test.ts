@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { KvRestProcess } from '../../test/processes/kv-rest-process.ts';
 import { freePorts } from '../../test/processes/ports.ts';
 import { until } from '../../test/processes/waiting.ts';
+import { stoppedExitCode } from '../../test/processes/windows.ts';
 import { parseFlags } from './flags.ts';
 
 describe('the script', () => {
@@ -63,7 +64,7 @@ describe('the script', () => {
 
   test('the third stops, foo becomes bar, it starts again and answers bar', async () => {
     const [first, , third] = members;
-    expect(await third!.end('SIGTERM')).toBe(0);
+    expect(await third!.end('SIGTERM')).toBe(stoppedExitCode);
     expect((await first!.request('/', 'POST', { Key: 'foo', Value: 'bar' })).status).toBe(204);
     await third!.restart();
     expect(await third!.get('foo')).toBe('bar');

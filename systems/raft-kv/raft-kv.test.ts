@@ -8,6 +8,7 @@ import { LineClient } from '../../test/processes/line-client.ts';
 import { freePorts } from '../../test/processes/ports.ts';
 import { Program } from '../../test/processes/program.ts';
 import { until } from '../../test/processes/waiting.ts';
+import { skipOnWindows } from '../../test/processes/windows.ts';
 
 const script = 'dist/systems/raft-kv/main.js';
 
@@ -160,7 +161,8 @@ describe('the script', () => {
     expect(await (await client(dead)).call('KV.Get', { key: 'after' })).toBe('death');
   });
 
-  test('a member with a stale log asks for votes and is refused', async () => {
+  test('a member with a stale log asks for votes and is refused', async (context) => {
+    skipOnWindows(context, 'signals');
     const refusal = ({ type, granted, to }: Event, name: string) =>
       type === 'vote-given' && granted === false && to === name;
     for (let attempt = 1; ; attempt++) {

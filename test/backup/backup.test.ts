@@ -1,5 +1,5 @@
 /** Backups of running members, and what is restored from them. */
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -15,6 +15,7 @@ import {
 import { silentLogger } from '../../src/ports/logger.ts';
 import { Journal } from '../member/journal.ts';
 import { until } from '../processes/waiting.ts';
+import { expectMode } from '../processes/windows.ts';
 import { keptLedger, laterLedger, ledger, other } from './machines.ts';
 
 const ends: (() => Promise<unknown>)[] = [];
@@ -62,7 +63,7 @@ test('a member is backed up while it works, and restored as a new cluster', asyn
   busy = false;
   await load;
   expect(backup.groups.map(({ name }) => name)).toEqual(['ledger', 'kept']);
-  expect(statSync(file.path).mode & 0o777).toBe(0o600);
+  expectMode(file.path, 0o600);
   await expect(file.write(at.backup())).rejects.toMatchObject({ code: 'file-exists' });
   const info = await file.inspect();
   expect(info).toMatchObject({ member: 'b', sha256: backup.sha256 });
@@ -70,7 +71,7 @@ test('a member is backed up while it works, and restored as a new cluster', asyn
 
   const dataDir = path.join(folder(), 'new');
   const report = await restoreMember({ from: file, name: 'z', dataDir });
-  expect(statSync(dataDir).mode & 0o777).toBe(0o700);
+  expectMode(dataDir, 0o700);
   expect(report.clusterId).not.toBe(info.clusterId);
   const again = restoreMember({ from: file, name: 'z', dataDir });
   await expect(again).rejects.toMatchObject({ code: 'file-exists' });

@@ -3,18 +3,20 @@
  * the command line takes the cluster's backup, from which another one begins.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
 import { connect } from '../../src/client.ts';
 import { counters } from '../machine/named-counters.ts';
 import { freePorts } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
+import { expectMode } from '../processes/windows.ts';
 
 const names = ['a', 'b', 'c'];
-const script = new URL('./counting-member.mjs', import.meta.url).pathname;
+const script = fileURLToPath(new URL('./counting-member.mjs', import.meta.url));
 const cli = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
 const programs: Program[] = [];
 const folder = mkdtempSync(path.join(tmpdir(), 'quorate-killed-'));
@@ -71,7 +73,7 @@ test('a client goes on when leaders are killed, exactly once; and a backup of it
   const file = path.join(folder, 'f.backup');
   const backup = quorate('backup', '-member', endpoints[0]!, '-out', file, '-json');
   expect(backup).toMatchObject({ code: 0 });
-  expect(statSync(file).mode & 0o777).toBe(0o600);
+  expectMode(file, 0o600);
   const locked = quorate('backup', '-data', path.join(folder, 'a'), '-out', `${file}2`);
   expect(locked).toMatchObject({ code: 1, text: /directory-locked/ });
   await client.close();

@@ -1,10 +1,11 @@
 /** Servers that make their certificates themselves, and one that goes on without the others. */
-import { readFileSync, rmSync, statSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import https from 'node:https';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { type Logger, openServer, readServerSettings, type Server } from '../../src/server.ts';
 import { freePorts } from '../processes/ports.ts';
+import { expectMode } from '../processes/windows.ts';
 import { newDirectory } from './etcd-process.ts';
 
 const ends: (() => unknown)[] = [];
@@ -74,7 +75,7 @@ test('certificates for clients and between members, and one member that goes on 
   const other = readFileSync(join(directoryOf(b), 'fixtures/client/cert.pem'), 'utf8');
   await expect(health(servers[0]!, other)).rejects.toThrow('self-signed certificate');
   for (const name of ['client/key.pem', 'peer/key.pem']) {
-    expect(statSync(file(name)).mode & 0o777).toBe(0o600);
+    expectMode(file(name), 0o600);
   }
   await servers[1]!.kv.put({ type: 'put', ...written('k') });
   for (const server of servers) await server.close();

@@ -10,6 +10,7 @@ import {
   saveSnapshot,
 } from '../../src/server.ts';
 import { freePorts } from '../processes/ports.ts';
+import { expectMode } from '../processes/windows.ts';
 import { newDirectory } from './etcd-process.ts';
 import { type OwnServer, startServer } from './own-server.ts';
 
@@ -33,7 +34,7 @@ test('what a server holds is saved, and can be looked into and restored', async 
   const first = await saveSnapshot(file, { url });
   expect(first).toEqual({ sizeBytes: statSync(file).size, version: '3.6.0' });
   expect(first.sizeBytes).toBeGreaterThan(6_000_000);
-  expect(statSync(file).mode & 0o777).toBe(0o600);
+  expectMode(file, 0o600);
   await kv.put(putRequest('k0', 'less'));
   await saveSnapshot(file, { url });
   expect(readSnapshotStatus(file).revision).toBe(8);

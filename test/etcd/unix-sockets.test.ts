@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { saveSnapshot } from '../../src/server.ts';
 import { connectOperator, connectStore } from '../../src/store.ts';
+import { skipOnWindows } from '../processes/windows.ts';
 import { newDirectory } from './etcd-process.ts';
 import { type OwnServer, startServer } from './own-server.ts';
 
@@ -49,7 +50,8 @@ function ask(socketPath: string, path: string, { body, headers = {} }: Asked = {
   });
 }
 
-test('all that clients are served comes by a socket, and it goes with the server', async () => {
+test('all that clients are served comes by a socket, and it goes with the server', async (context) => {
+  skipOnWindows(context, 'Unix sockets');
   const folder = socketFolder();
   const [path, pages] = [join(folder, 'client'), join(folder, 'pages')];
   const url = `unix://${path}`;
@@ -79,7 +81,8 @@ test('all that clients are served comes by a socket, and it goes with the server
   await expect(saveSnapshot(file, { url })).rejects.toMatchObject({ code: 'connection-refused' });
 });
 
-test('programs may name any host, and pages need one that is known', async () => {
+test('programs may name any host, and pages need one that is known', async (context) => {
+  skipOnWindows(context, 'Unix sockets');
   const path = join(socketFolder(), 'client');
   await start(`unix://${path}`);
   const named = (host: string) => ({ headers: { host } });
@@ -90,7 +93,8 @@ test('programs may name any host, and pages need one that is known', async () =>
   }
 });
 
-test('with TLS, under the name of the file', async () => {
+test('with TLS, under the name of the file', async (context) => {
+  skipOnWindows(context, 'Unix sockets');
   const url = `unixs://${join(socketFolder(), 'localhost')}`;
   const files = ['--cert-file', certificate('server'), '--key-file', certificate('server-key')];
   await start(url, files);

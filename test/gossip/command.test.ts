@@ -8,6 +8,7 @@ import { openGossip } from '../../src/gossip.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { freePort } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
+import { skipOnWindows } from '../processes/windows.ts';
 
 const programPath = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
 const running: ChildProcess[] = [];
@@ -51,7 +52,8 @@ class Child {
   }
 }
 
-test('an agent joins, comes back after SIGTERM with what it missed, and leaves at an interrupt', async () => {
+test('an agent joins, comes back after SIGTERM with what it missed, and leaves at an interrupt', async (context) => {
+  skipOnWindows(context, 'signals');
   const folder = await mkdtemp(path.join(tmpdir(), 'quorate-gossip-'));
   const seed = await openGossip({ name: 'seed', bind: '127.0.0.1:0', logger: silentLogger });
   try {

@@ -2,13 +2,14 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
 import { freePorts } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 
 const names = ['a', 'b', 'c'];
-const script = new URL('./versioned-member.mjs', import.meta.url).pathname;
+const script = fileURLToPath(new URL('./versioned-member.mjs', import.meta.url));
 const members: Program[] = [];
 const folder = mkdtempSync(path.join(tmpdir(), 'quorate-upgrade-'));
 

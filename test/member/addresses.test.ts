@@ -1,6 +1,7 @@
 /** Where members listen, and where the others are told to look for them. */
 import { mkdir } from 'node:fs/promises';
 import path from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, test } from 'vitest';
 import { type Member, type MemberOptions, openMember } from '../../src/index.ts';
 import { advertisedAddress } from '../../src/member/cluster/advertised.ts';
@@ -109,7 +110,7 @@ test('workers of node:cluster are members', async () => {
   const ports = await freePorts(3);
   await Promise.all(names.map((name) => mkdir(path.join(dir, name))));
   const peers = names.map((name, i) => `${name}=127.0.0.1:${ports[i]}`).join(',');
-  const script = new URL('./clustered-members.mjs', import.meta.url).pathname;
+  const script = fileURLToPath(new URL('./clustered-members.mjs', import.meta.url));
   const program = new Program('workers', script, [peers, dir]);
   ends.push(() => program.end('SIGTERM'));
   await until('all to count', () =>

@@ -2,10 +2,11 @@
 // With a number as second argument it locks and releases that often instead, and appends a byte to
 // the file `turns` inside each lock, checking that nobody else is inside.
 import fs from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { runnerImport } from 'vite';
 
 const [directory, turns] = process.argv.slice(2);
-const source = new URL('../../src/platform/files/node-disk.ts', import.meta.url).pathname;
+const source = fileURLToPath(new URL('../../src/platform/files/node-disk.ts', import.meta.url));
 const { module } = await runnerImport(source, { configFile: false, logLevel: 'silent' });
 const disk = new module.NodeDisk(directory);
 const lock = () => new Promise((resolve) => disk.lock('', resolve));

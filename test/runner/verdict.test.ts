@@ -3,7 +3,7 @@
  * that misses a crash looks exactly like success.
  */
 import { describe, expect, it } from 'vitest';
-import { type SuiteResult, verdict } from '../../scripts/test-runner/verdict.mjs';
+import { type SuiteResult, skipsExpectedOn, verdict } from '../../scripts/test-runner/verdict.mjs';
 
 const lenient = { strictSkips: false, selection: false, expectedSkips: [] };
 const strict = { ...lenient, strictSkips: true };
@@ -97,4 +97,15 @@ describe('verdict', () => {
       );
     });
   });
+});
+
+it.each([
+  { uid: 1000, reason: 'needs root', exitCode: 0 },
+  { uid: 1000, reason: 'needs etcd', exitCode: 1 },
+  { uid: 0, reason: 'needs root', exitCode: 1 },
+])('a skip that $reason exits with $exitCode for user $uid', ({ uid, reason, exitCode }) => {
+  const all = [{ reason: 'needs root', when: 'not-root', why: 'mounts' }] as const;
+  const expectedSkips = skipsExpectedOn(all, { platform: 'linux', uid });
+  const result = suite('tests', { passed: 1, skips: [{ test: 'mounts', reason }] });
+  expect(verdict([result], { ...strict, expectedSkips }).exitCode).toBe(exitCode);
 });

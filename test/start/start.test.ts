@@ -6,6 +6,7 @@ import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { request } from '../processes/kv-rest-process.ts';
 import { until } from '../processes/waiting.ts';
+import { skipOnWindows } from '../processes/windows.ts';
 
 const root = path.resolve(import.meta.dirname, '../..');
 
@@ -46,6 +47,10 @@ class Started {
 
   async end(signal: NodeJS.Signals = 'SIGINT'): Promise<number | null> {
     if (this.running) this.#process.kill(signal);
+    return this.ended();
+  }
+
+  async ended(): Promise<number | null> {
     await until('the end', () => !this.running);
     return this.#process.exitCode;
   }
@@ -76,7 +81,8 @@ describe('npm start', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  test('answers on any member, goes on when one is killed with -9, and takes it back', async () => {
+  test('answers on any member, goes on when one is killed with -9, and takes it back', async (context) => {
+    skipOnWindows(context, 'signals');
     const started = await start();
     const { addresses, pids } = started;
     expect(addresses).toHaveLength(3);
@@ -104,18 +110,20 @@ describe('npm start', () => {
     for (const pid of pids) expect(isAlive(pid)).toBe(false);
   });
 
-  test('finds the data of the last run again, at the same addresses', async () => {
+  test('finds the data of the last run again, at the same addresses', async (context) => {
+    skipOnWindows(context, 'signals');
     const again = await start();
     expect(again.addresses).toEqual(runs[0]!.addresses);
     expect((await request(`${again.addresses[1]}/hello`)).text).toBe('large');
     const second = new Started(['kv-rest', '--data', folder]);
-    expect(await second.end('SIGCONT')).toBe(1);
+    expect(await second.ended()).toBe(1);
     expect(second.output).toContain('something listens there already');
     expect(await again.end()).toBe(0);
   });
 });
 
-test('npm start alone: three members of a server for clients of etcd', async () => {
+test('npm start alone: three members of a server for clients of etcd', async (context) => {
+  skipOnWindows(context, 'signals');
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-start-'));
   const started = new Started(['--data', folder]);
   try {
@@ -143,9 +151,9 @@ test('npm start alone: three members of a server for clients of etcd', async () 
 
 test('other names: the timeline plays, an unknown one lists what there is', async () => {
   const timeline = new Started(['timeline']);
-  expect(await timeline.end('SIGCONT')).toBe(0);
+  expect(await timeline.ended()).toBe(0);
   expect(timeline.output).toContain('leader');
   const unknown = new Started(['nonsense']);
-  expect(await unknown.end('SIGCONT')).toBe(1);
+  expect(await unknown.ended()).toBe(1);
   expect(unknown.output).toMatch(/no program "nonsense"[\s\S]*kv-rest[\s\S]*timeline/);
 });

@@ -3,13 +3,15 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { act, ask, failure, outcome, untilReal } from '../../../test/ports/harness.ts';
+import { isWindows } from '../../../test/processes/windows.ts';
 import type { DirectoryLock } from '../../ports/disk.ts';
 import { NodeDisk } from './node-disk.ts';
 
 const world = { until: untilReal };
-const holder = new URL('../../../test/ports/lock-holder.mjs', import.meta.url).pathname;
+const holder = fileURLToPath(new URL('../../../test/ports/lock-holder.mjs', import.meta.url));
 
 describe('the lock of a directory', () => {
   let root: string;
@@ -41,7 +43,7 @@ describe('the lock of a directory', () => {
     expect(await firstLine(child)).toBe('locked');
     const disk = new NodeDisk(root);
     expect(await failure(world, (end) => disk.lock('', end))).toBe('directory-locked');
-    child.kill('SIGSTOP');
+    if (!isWindows) child.kill('SIGSTOP');
     expect(await failure(world, (end) => disk.lock('', end))).toBe('directory-locked');
     child.kill('SIGKILL');
     await once(child, 'exit');

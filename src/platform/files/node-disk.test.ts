@@ -53,7 +53,8 @@ describe('a real disk', () => {
   });
 
   // Such as /proc, where Node 20 would go on trying for ever.
-  test.runIf(fs.existsSync('/proc/self'))('says so where no directory can be made', async () => {
+  test('says so where no directory can be made', async (context) => {
+    context.skip(process.platform !== 'linux', 'needs /proc');
     const disk = new NodeDisk('/proc/quorate/a');
     expect(await failure(world, (done) => disk.makeDirectory('', done))).toBe('file-not-found');
   });

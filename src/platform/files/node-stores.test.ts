@@ -40,7 +40,8 @@ test('a file that is no store, or was cut, is named as damaged', async () => {
     expect(await failure(world, (end) => stores.open('kv', end))).toBe('store-damaged');
   }
   // In both of its headers.
-  for (const at of [0, 4096]) good[at + 0x1c] = 9;
+  const pageBytes = good.readUInt32LE(0x30);
+  for (const at of [0, pageBytes]) good[at + 0x1c] = 9;
   fs.writeFileSync(file, good);
   expect(await failure(world, (end) => stores.open('kv', end))).toBe('format-too-new');
   fs.rmSync(root, { recursive: true });

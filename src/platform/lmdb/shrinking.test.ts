@@ -4,6 +4,7 @@ import os from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { act, ask, failure, untilReal } from '../../../test/ports/harness.ts';
+import { expectMode, isWindows } from '../../../test/processes/windows.ts';
 import type { Done } from '../../ports/callbacks.ts';
 import type { OrderedStore, StoreWrite } from '../../ports/store.ts';
 import { NodeStores } from '../files/node-stores.ts';
@@ -52,7 +53,8 @@ async function copying(): Promise<void> {
 }
 
 test('what holds nothing is given back, while others read and write', async () => {
-  const before = store.snapshot();
+  // On Windows an open snapshot delays the replacement; a test below covers that.
+  const before = isWindows ? undefined : store.snapshot();
   await empty();
   const fullBytes = fileBytes();
   expect(fullBytes).toBeGreaterThan(count * 2_000);
@@ -71,8 +73,8 @@ test('what holds nothing is given back, while others read and write', async () =
   await Promise.all([ended, other]);
   expect(fileBytes()).toBeLessThan(fullBytes / 20);
   expect(keysOf(store)).toEqual([...left, last]);
-  expect(keysOf(before)).toHaveLength(count);
-  before.close();
+  if (before !== undefined) expect(keysOf(before)).toHaveLength(count);
+  before?.close();
   // It can be done again, and is the same after a restart.
   await write(records);
   await empty();
@@ -81,7 +83,7 @@ test('what holds nothing is given back, while others read and write', async () =
   await close();
   expect(fileBytes()).toBeLessThan(fullBytes / 20);
   expect(fs.readdirSync(join(root, 'kv')).sort()).toEqual(['data.mdb', 'lock.mdb']);
-  expect(fs.statSync(join(root, 'kv', 'data.mdb')).mode & 0o077).toBe(0);
+  expectMode(join(root, 'kv', 'data.mdb'), 0o600);
   store = await open();
   expect(keysOf(store)).toEqual(left.slice(0, 9));
   await close();
@@ -108,7 +110,7 @@ test('a store that is emptied meanwhile stays empty', async () => {
 test('where it cannot be done, or is broken off, the store is as it was', async () => {
   await empty();
   const renaming = vi.spyOn(fs, 'renameSync').mockImplementationOnce(() => {
-    throw Object.assign(new Error('no'), { code: 'EACCES' });
+    throw Object.assign(new Error('no'), { code: 'EROFS' });
   });
   expect(await failure(world, shrink)).toBe('permission-denied');
   expect(renaming).toHaveBeenCalledOnce();

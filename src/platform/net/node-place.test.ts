@@ -4,6 +4,7 @@ import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { skipOnWindows } from '../../../test/processes/windows.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Listener } from '../../ports/streams.ts';
 import { serverNameOf } from './node-place.ts';
@@ -29,7 +30,8 @@ async function listener(path: string): Promise<Listener> {
 
 const close = (open: Listener): Promise<unknown> => new Promise((resolve) => open.close(resolve));
 
-test('a socket that a killed process has left is replaced; one that is served is not', async () => {
+test('a socket that a killed process has left is replaced; one that is served is not', async (context) => {
+  skipOnWindows(context, 'Unix sockets');
   const [first, path] = [join(folder, 'first'), join(folder, 'socket')];
   const killed = await listener(first);
   // The name that its end does not remove.
@@ -48,7 +50,8 @@ test('a socket that a killed process has left is replaced; one that is served is
   expect(existsSync(path)).toBe(false);
 });
 
-test('other files stay as they are, and a directory that is not there is named', async () => {
+test('other files stay as they are, and a directory that is not there is named', async (context) => {
+  skipOnWindows(context, 'Unix sockets');
   const path = join(folder, 'notes');
   writeFileSync(path, 'mine');
   expect(await listen(path)).toMatchObject({ code: 'address-in-use' });

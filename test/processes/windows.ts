@@ -1,0 +1,22 @@
+/** What tests must expect differently on Windows. */
+import { statSync } from 'node:fs';
+import { expect, type TestContext } from 'vitest';
+
+export const isWindows = process.platform === 'win32';
+
+/** The exit code of a child that handles SIGTERM or SIGINT. On Windows `kill` always terminates it. */
+export const stoppedExitCode = isWindows ? null : 0;
+
+/** test/expected-skips.json allows these skips on Windows only. */
+export function skipOnWindows(
+  context: TestContext,
+  feature: 'signals' | 'POSIX shell' | 'Unix sockets' | 'permission bits',
+): void {
+  context.skip(isWindows, `Windows has no ${feature}`);
+}
+
+/** Checks that a file exists and, where there are permission bits, has these. */
+export function expectMode(path: string, expected: number): void {
+  const { mode } = statSync(path);
+  if (!isWindows) expect(mode & 0o777).toBe(expected);
+}
