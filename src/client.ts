@@ -121,7 +121,7 @@ export function connect<Machines extends ClientMachines = Record<never, never>>(
     random: nodeRandom(),
     streams: new NodeStreams(),
     crypto: new NodeCrypto(),
-    logger: options.logger ?? jsonLogger({ level: 'warn' }),
+    logger: options.logger || jsonLogger({ level: 'warn' }),
   };
   return connectOn(ports, options);
 }

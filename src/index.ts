@@ -4,6 +4,7 @@
 
 import { wrongValue } from './base/known-options.ts';
 import { readOptions } from './base/lenient-options.ts';
+import { FIRST_VIEW_FILE } from './engine/cluster/first-view.ts';
 import { BackupFile } from './member/backup/backup-file.ts';
 import type { BackupSource } from './member/backup/backup-source.ts';
 import {
@@ -20,6 +21,7 @@ import {
 } from './member/backup/restored-directory.ts';
 import { readMemberOptions } from './member/check-options.ts';
 import { type LostMajorityReport, recoverLostMajorityOn } from './member/cluster/lost-majority.ts';
+import { mayBeFromFirstRelease } from './member/first-release.ts';
 import type { Member } from './member/member.ts';
 import { openMemberOn } from './member/open-member.ts';
 import type { MemberOptions } from './member/options.ts';
@@ -30,7 +32,7 @@ import {
 } from './member/test-cluster.ts';
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import { readWhole, writeWhole } from './platform/files/backup-file.ts';
-import { holdsMember } from './platform/files/data-directory.ts';
+import { holdsMember, readSmallFile } from './platform/files/data-directory.ts';
 import { makeDirectoryWhole } from './platform/files/snapshot-file.ts';
 import { temporaryDirectory } from './platform/files/temporary-directory.ts';
 import { nodePorts } from './platform/node-ports.ts';
@@ -147,7 +149,8 @@ export async function openMember(options: MemberOptions): Promise<Member> {
   options = readMemberOptions(options, isExisting);
   const { dataDir, logger } = options;
   const ports = nodePorts(logger === undefined ? { dataDir } : { dataDir, logger });
-  return openMemberOn(ports, options);
+  const isLegacy = (): boolean => mayBeFromFirstRelease(readSmallFile(dataDir, FIRST_VIEW_FILE));
+  return openMemberOn(ports, options, { isLegacy });
 }
 
 /**

@@ -49,13 +49,16 @@ export function readOptions<Options extends object>(
       throw wrongValue(name, value, wanted);
     warnOnce(wrongValue(name, value, wanted).message, loggerOf(options, known));
     // Other values keep the effect they always had, which replaying a log may depend on.
-    if (!droppedKinds.includes(known[name])) result[name] = value;
+    if (!droppedKinds.includes(known[name]) && !deadlines.includes(name)) result[name] = value;
   }
   return result as Options;
 }
 
 /** A wrong value of these kinds could only fail later, so the default is used. */
 const droppedKinds: readonly unknown[] = ['function', 'logger', 'list'];
+
+/** So would a timeout that is not a number, such as `Number(process.env.UNSET)`. */
+const deadlines = ['timeoutMs', 'requestTimeoutMs'];
 
 /** The value in the right type, if its meaning is unambiguous. */
 function converted(value: unknown, kind: unknown): unknown {

@@ -8,7 +8,7 @@ import { parseAddress } from '../engine/peers/address.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
 import type { BackupAsked } from '../member/backup/backup-calls.ts';
 import { backupOptionNames } from '../member/backup/backups.ts';
-import { checkLinkTls, type LinkTls } from '../member/drivers/link-driver.ts';
+import { type LinkTls, linkSecurityProblems } from '../member/drivers/link-driver.ts';
 import type { RequestOptions } from '../member/requests.ts';
 import type { Logger } from '../ports/logger.ts';
 import { ClientBackup } from './client-backup.ts';
@@ -61,14 +61,15 @@ export class Client implements ClientGroupHost {
   readonly #groups = new Map<string, ClientGroup>();
 
   constructor(ports: ClientPorts, options: ConnectOptions) {
-    const { endpoints = [], secret, tls, requestTimeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    const { endpoints = [], secret, requestTimeoutMs = DEFAULT_TIMEOUT_MS } = options;
     if (endpoints.length === 0) throw new QuorateError('invalid-config', 'no endpoint is named');
     for (const endpoint of endpoints) parseAddress(endpoint);
-    if (secret === '') {
-      throw new QuorateError('invalid-config', 'the secret is empty, and would protect nothing');
-    }
+    const tls = options.tls || undefined;
+    const [problem] = linkSecurityProblems({ tls });
+    if (problem !== undefined) throw new QuorateError('invalid-config', problem);
+    // A cluster created by 0.1 may still run with an empty secret, and its clients must match it.
+    for (const warning of linkSecurityProblems({ secret })) ports.logger.warn({}, warning);
     this.#ports = ports;
-    checkLinkTls(tls);
     this.#connection = new Connection({ ports, endpoints, secret, tls });
     this.requests = new ClientRequests(ports, this.#connection, requestTimeoutMs);
   }

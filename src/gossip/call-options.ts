@@ -19,7 +19,9 @@ export function readQueryOptions(name: string, options: QueryOptions): QueryOpti
   options = readOptions(options, queryOptionNames);
   if (!options.filter) return options;
   // Ignoring malformed names would send the query to every member.
-  const filter = readOptions(options.filter, filterNames, ['names']);
+  const { names } = options.filter;
+  const given = typeof names === 'string' ? { ...options.filter, names: [names] } : options.filter;
+  const filter = readOptions(given, filterNames, ['names']);
   const tags = filter.tags ?? new Map();
   if (!(Symbol.iterator in Object(tags))) throw wrongValue('filter.tags', tags, 'a Map');
   return { ...options, filter };

@@ -113,6 +113,8 @@ export class Queries {
 /** A text's bytes in UTF-8; bytes as they are. */
 export function bytesOf(payload: Uint8Array | string): Uint8Array {
   if (typeof payload === 'string') return new TextEncoder().encode(payload);
+  // 0.1 accepted an array of byte values.
+  if (Array.isArray(payload) && payload.every(Number.isInteger)) return Uint8Array.from(payload);
   checkBytes('a payload that is no text', payload);
   return payload;
 }

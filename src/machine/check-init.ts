@@ -9,12 +9,18 @@ type Table = Readonly<Record<string, unknown>>;
 
 const required = ['state', 'commands'];
 const tables = [...required, 'queries', 'inputs'];
-const known = Object.fromEntries(
-  [...tables, 'version', 'from', 'migrate', 'changed', 'changesKeptMax'].map((name) => [
-    name,
-    true,
-  ]),
-);
+const known = {
+  state: true,
+  commands: true,
+  queries: true,
+  inputs: true,
+  version: true,
+  from: true,
+  migrate: true,
+  prefill: [true, false],
+  changed: true,
+  changesKeptMax: true,
+};
 
 /** @throws QuorateError `invalid-config`, which names what is missing or wrong */
 export function checkInit(init: unknown): void {

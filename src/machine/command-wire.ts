@@ -6,8 +6,8 @@
  *     kind byte 3 · version                                      a version becomes active
  *     kind byte 4 · version                                      the same, and plain values go on
  *
- * Kind 3 gave all plain values of the new version their initial value. It is read for ever, for it
- * stands in logs, and written only while a member may not know kind 4.
+ * Kind 3 gives all plain values of the new version their initial value. It is written for a machine
+ * with `prefill: false`, and while a member may not know kind 4.
  */
 import { QuorateError } from '../base/errors.ts';
 import { ValueReader } from './value-reader.ts';

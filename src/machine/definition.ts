@@ -50,6 +50,12 @@ export interface MachineInit<
    * both, the very same ones, and need nothing done. It is deterministic like a command.
    */
   readonly migrate?: (before: StateOf<Before>, state: StateOf<Shape>) => void;
+  /**
+   * Whether plain values start with the previous version's value of the same name before `migrate`
+   * runs. With `false` they start with their initial value, as in Quorate 0.1. Default `true`, with
+   * a warning if `migrate` modifies such a value. Does not affect a migration that has already run.
+   */
+  readonly prefill?: boolean;
   /** Commands that take another input than in the version before, under the same name. */
   readonly changed?: readonly (keyof Commands & string)[];
   /** How many of the last commands `changes()` can still tell. Default 1000. */
@@ -84,6 +90,7 @@ export class MachineDefinition<out Shape extends StateShape, out Commands, out Q
   readonly queries: DefinitionFacts['queries'];
   readonly from: DefinitionFacts | undefined;
   readonly migrate: DefinitionFacts['migrate'];
+  readonly prefill: boolean | undefined;
   readonly changesKeptMax: number;
   readonly onDisk: boolean;
 
@@ -118,6 +125,7 @@ export class MachineDefinition<out Shape extends StateShape, out Commands, out Q
     }
     this.from = from;
     this.migrate = migrate as DefinitionFacts['migrate'];
+    this.prefill = typeof init.prefill === 'boolean' ? init.prefill : undefined;
     this.changesKeptMax = init.changesKeptMax ?? changesKeptMaxDefault;
     this.queries = new Map(Object.entries(queries as Readonly<Record<string, DefinedQuery>>));
     this.commands = new Map(

@@ -7,7 +7,8 @@
  *
  * Members of the first release took clients' commands without a look at their names. Those that
  * nobody had were refused when they were applied, and still are, up to where the feature
- * `commands-known` comes into force.
+ * `commands-known` comes into force. That release also skipped commands that a program had dropped,
+ * so clusters that it created skip them up to the same entry.
  */
 import { QuorateError } from '../base/errors.ts';
 import { inForce } from '../base/features.ts';
@@ -25,6 +26,7 @@ export function versionRefusal(
   { name, version, needs }: CommandHead,
   command: DefinedCommand | undefined,
   { active, context }: { readonly active: number; readonly context: CommandContext },
+  skips: (name: string) => boolean,
 ): QuorateError | undefined {
   if (command !== undefined && needs <= active && command.since <= version) return undefined;
   if (needs > active) {
@@ -32,9 +34,11 @@ export function versionRefusal(
     return new QuorateError('version-not-active', message);
   }
   if (command === undefined) {
-    const isVouchedFor = context.hasSession !== true || inForce(context, 'commands-known');
     // An earlier version may have had it, and been replaced while the command was on its way.
-    if (version < active || !isVouchedFor) return unknown('command', name);
+    if (version < active) return unknown('command', name);
+    if (!inForce(context, 'commands-known') && (skips(name) || context.hasSession === true)) {
+      return unknown('command', name);
+    }
     const message =
       `the log has the command ${name} at entry ${context.index}, and version ${active} of this ` +
       'machine has none of that name: keep it there, and rename or remove it in a new version';

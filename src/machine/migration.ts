@@ -14,12 +14,33 @@ export interface MigrationTarget {
 /** The state that a version begins with, over what the one before has. */
 export type MakeState = (definition: DefinitionFacts, before: MachineState) => MachineState;
 
+interface MigrationHooks {
+  readonly make: MakeState;
+  readonly prefillModified: (version: number, field: string) => void;
+}
+
+/**
+ * The next activation on the way from `active` to `latest`. The log entry, not the definition,
+ * decides whether values are pre-filled, so that editing `prefill` never changes a replay. One entry
+ * therefore covers only versions that agree on it.
+ */
+export function nextTarget(
+  { chain }: DefinitionFacts,
+  active: number,
+  latest: number,
+): Required<MigrationTarget> {
+  const steps = chain.filter(({ version }) => version > active && version <= latest).reverse();
+  const keepsPlain = steps[0]?.prefill ?? true;
+  const other = steps.findIndex(({ prefill = true }) => prefill !== keepsPlain);
+  return { version: other < 0 ? latest : steps[other - 1]!.version, keepsPlain };
+}
+
 /** @throws Refusal that names the version whose migration has thrown, and what it threw */
 export function migrated(
   before: MachineState,
   { chain }: DefinitionFacts,
   { version, keepsPlain = false }: MigrationTarget,
-  make: MakeState,
+  { make, prefillModified }: MigrationHooks,
 ): MachineState {
   const steps = chain.filter(
     (each) => each.version > before.definition.version && each.version <= version,
@@ -33,6 +54,9 @@ export function migrated(
       const { code, message } = refusalFrom(error);
       const text = `the migration to version ${next.version} failed: ${message}`;
       throw new Refusal(code, text, { cause: error });
+    }
+    if (keepsPlain && next.prefill === undefined && next.migrate !== undefined) {
+      for (const field of state.modifiedPlain(old)) prefillModified(next.version, field);
     }
     return state;
   }, before);

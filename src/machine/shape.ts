@@ -57,6 +57,8 @@ export interface DefinitionFacts {
   readonly commands: ReadonlyMap<string, DefinedCommand>;
   readonly queries: ReadonlyMap<string, (state: unknown, input: unknown) => unknown>;
   readonly migrate: ((before: unknown, state: unknown) => void) | undefined;
+  /** Undefined if the machine has not chosen. */
+  readonly prefill: boolean | undefined;
   readonly changesKeptMax: number;
   /** Whether the state lives in a store. */
   readonly onDisk: boolean;

@@ -102,6 +102,19 @@ export class MachineState {
     this.#setPlain();
   }
 
+  /** The values from {@link takeOverPlain} that have been modified since. */
+  modifiedPlain(before: MachineState): string[] {
+    return this.#plainNames.filter((name, i) => {
+      if (!before.#plainNames.includes(name)) return false;
+      try {
+        return !sameBytes(this.#plain[i]!, encodeValue(this.forCommands[name]));
+      } catch {
+        // A later migration step may still drop it. If not, `keepPlain` reports the error.
+        return true;
+      }
+    });
+  }
+
   /** A command has run: its plain values count from now on. @throws as {@link encodeValue} */
   keepPlain(): readonly Change[] {
     if (this.#plainNames.length === 0) return unchanged;

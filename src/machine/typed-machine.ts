@@ -8,8 +8,10 @@
  * run before one of them raises the version is courtesy, so that none has to stop; see
  * `TypedGroup`, which does both.
  */
+
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
+import type { WarningLogger } from '../base/warnings.ts';
 import type {
   CommandContext,
   Machine,
@@ -40,6 +42,7 @@ import { Refusal } from './refusal.ts';
 import type { DefinitionFacts, StateShape } from './shape.ts';
 import { MachineState } from './state.ts';
 import { StoredState } from './stored-state.ts';
+import { UpgradeWarnings } from './upgrade-warnings.ts';
 import { addHash, entryHash, textHash } from './value-hash.ts';
 import { decodeValue } from './value-reader.ts';
 import { VersionRecord } from './version-record.ts';
@@ -50,6 +53,10 @@ export interface TypedMachineOptions {
   readonly name?: string;
   /** Where the state lives, for a definition that is `onDisk`: an open store, for it alone. */
   readonly store?: OrderedStore;
+  /** Receives warnings about migrations and skipped commands. Default: process warnings. */
+  readonly logger?: WarningLogger;
+  /** @internal Whether 0.1 may have written the start of the log. */
+  readonly isLegacy?: () => boolean;
 }
 
 type TypedCommand = TypedEntry & { readonly type: 'command' };
@@ -75,13 +82,18 @@ export class TypedMachine<
   readonly #seed: number;
   readonly #journal = new Journal();
   readonly #versions = new VersionRecord();
+  readonly #warnings: UpgradeWarnings;
   #state: MachineState;
   #lastIndex = 0;
   /** For the engine, where the state lives in a store. */
   readonly kept?: StoredState;
 
   /** Use {@link MachineDefinition.create}. */
-  constructor(definition: DefinitionFacts, { name = '', store }: TypedMachineOptions) {
+  constructor(
+    definition: DefinitionFacts,
+    { name = '', store, logger, isLegacy }: TypedMachineOptions,
+  ) {
+    this.#warnings = new UpgradeWarnings(name, logger, isLegacy);
     this.definition = definition;
     this.history = new ChangeHistory(definition.changesKeptMax);
     this.#seed = textHash(name);
@@ -122,7 +134,7 @@ export class TypedMachine<
   tryVersion(target: MigrationTarget): Error | undefined {
     this.#journal.begin();
     try {
-      migrated(this.#state, this.definition, target, this.#make).keepPlain();
+      this.#migrated(target).keepPlain();
       this.#versions.failure = undefined;
     } catch (error) {
       this.#versions.failure = error as Error;
@@ -296,6 +308,11 @@ export class TypedMachine<
     return new MachineState(definition, parts, before);
   };
 
+  #migrated(target: MigrationTarget): MachineState {
+    const hooks = { make: this.#make, prefillModified: this.#warnings.prefillModified };
+    return migrated(this.#state, this.definition, target, hooks);
+  }
+
   /** Returns whether that was the end. */
   #restoreFrame(frame: SnapshotFrame): boolean {
     switch (frame.type) {
@@ -326,7 +343,12 @@ export class TypedMachine<
     if (versions.active === 0) this.#begin(entry.needs);
     const state = this.#state;
     const command = state.definition.commands.get(entry.name);
-    const refusal = versionRefusal(entry, command, { active: versions.active, context });
+    const refusal = versionRefusal(
+      entry,
+      command,
+      { active: versions.active, context },
+      this.#warnings.skipsCommand,
+    );
     if (refusal !== undefined) return { ok: false, error: refusal };
     const scope = new CommandScope(this.#seed, context);
     this.#journal.begin();
@@ -384,7 +406,7 @@ export class TypedMachine<
     const before = this.#state;
     this.#journal.begin();
     try {
-      this.#state = migrated(before, this.definition, target, this.#make);
+      this.#state = this.#migrated(target);
       this.#keep('migrate', context, undefined);
     } catch (error) {
       this.#state = before;

@@ -137,7 +137,7 @@ export class Member implements TypedGroupHost {
     this.#disk = new DiskDriver(ports.disk);
     const { logger } = this;
     this.#leaderLog = new LeaderLog(logger);
-    this.#groups = new MemberGroups(this, ports, logger);
+    this.#groups = new MemberGroups(this, ports, logger, tuning.isLegacy);
     const { slowRequestMs = slowRequestDefaults.slowRequestMs } = options;
     const nowMs = (): number => ports.clock.monotonicMs();
     this.backups = new Backups(this, options.name, ports);

@@ -9,7 +9,7 @@ import type { DirectoryLock } from '../ports/disk.ts';
 import type { Ports } from '../ports/ports.ts';
 import type { Address } from '../ports/streams.ts';
 import { advertisedAddress } from './cluster/advertised.ts';
-import { checkLinkTls, LinkDriver } from './drivers/link-driver.ts';
+import { LinkDriver, linkSecurityProblems } from './drivers/link-driver.ts';
 import { Member } from './member.ts';
 import type { MemberOptions } from './options.ts';
 import type { Tuning } from './startup-options.ts';
@@ -31,10 +31,14 @@ export async function openMemberOn(
       'a member needs a `name`, its own and always the same',
     );
   }
-  if (options.secret === '') {
-    throw new QuorateError('invalid-config', 'the secret is empty, and would protect nothing');
+  for (const problem of linkSecurityProblems(options)) {
+    // Peers must agree on these, so a running cluster cannot fix them one member at a time.
+    if (tuning.isLegacy?.() !== true) throw new QuorateError('invalid-config', problem);
+    (options.logger ?? ports.logger).warn(
+      {},
+      `${problem}: fix it and restart all members together`,
+    );
   }
-  checkLinkTls(options.tls);
   const lock = await new Promise<DirectoryLock>((resolve, reject) => {
     ports.disk.makeDirectory('', (error) => {
       if (error !== null) return reject(error);
@@ -90,7 +94,7 @@ async function openLocked(
 
 /** Whoever could pretend to have lost a disk could drive the members out, one after the other. */
 function checkReplacing({ replaceLostDisk, secret, tls }: MemberOptions, advertise: string): void {
-  const isProven = secret !== undefined || tls !== undefined;
+  const isProven = (secret !== undefined && secret !== '') || tls?.credentials !== undefined;
   if (replaceLostDisk !== true || isProven || isLoopback(parseAddress(advertise).host)) return;
   const text = `replaceLostDisk at ${advertise}, which others reach, takes a "secret" or "tls"`;
   throw new QuorateError('insecure-listener', text);

@@ -14,6 +14,8 @@ export interface Tuning {
    * so it is with those that serve etcd's clients.
    */
   readonly isOperated?: boolean;
+  /** Whether 0.1 may have created this cluster. Called only before something would be rejected. */
+  readonly isLegacy?: () => boolean;
 }
 
 export function startupOptions(

@@ -339,7 +339,8 @@ function checkExposure(settings: ServerSettings, logger: Logger): void {
   if (settings.clientTls !== undefined && !listened.some(({ secure }) => secure)) {
     const urls = listened.map(({ url }) => url).join(',');
     const message = `there is a certificate for clients, but no URL with https that would use it: ${urls}`;
-    throw new QuorateError('insecure-listener', message);
+    if (settings.strictSecurity) throw new QuorateError('insecure-listener', message);
+    logger.warn({ urls }, `${message}; clients connect without TLS`);
   }
   const exposed = [...forClients, ...settings.listenPeer].filter(
     ({ address, secure }) => !secure && !isLoopback(address.host),

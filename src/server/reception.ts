@@ -85,7 +85,9 @@ export class Reception {
   }
 
   #listen(what: Pick<ListeningOptions, 'endpoints' | 'handle'>): Promise<Listening> {
-    const { clientTls: tls, streamsMax, pingIntervalMsMin } = this.#settings;
+    const { clientTls, streamsMax, pingIntervalMsMin } = this.#settings;
+    // Like etcd, do not read certificates that no listener uses.
+    const tls = what.endpoints.some(({ secure }) => secure) ? clientTls : undefined;
     const { keepAliveIntervalMs, keepAliveTimeoutMs } = this.#settings;
     const limits = { streamsMax, pingIntervalMsMin, keepAliveIntervalMs, keepAliveTimeoutMs };
     return Listening.open(this.#host, { ...what, tls, limits });

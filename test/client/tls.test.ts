@@ -1,7 +1,7 @@
 /** Clients of a cluster whose members speak TLS: certificates of both sides, or no word. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { type ConnectOptions, connect, readAccess } from '../../src/client.ts';
 import { type Logger, openMember, type TestCluster, testCluster } from '../../src/index.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
@@ -75,7 +75,9 @@ test('a client with a certificate of theirs works, also with one from files', as
   const secretFile = path.join(directory.path, 'secret');
   writeFileSync(secretFile, '\ufeff\r\n');
   const access = await readAccess({ secretFile });
-  expect(() => clientOf(solo, access)).toThrow('the secret is empty');
+  const warn = vi.fn();
+  clientOf(solo, { ...access, logger: { ...silent, warn } });
+  expect(warn).toHaveBeenCalledWith({}, expect.stringContaining('the secret is empty'));
 });
 
 test('members of a wrong authority are refused by name, and those without TLS turn it away', async () => {

@@ -1,44 +1,57 @@
-/**
- * A built checkout of the first release, made from the repository's own history: kept in `.cache/`,
- * where a later run finds it.
- */
-import { spawnSync } from 'node:child_process';
+/** Built checkouts of the releases, made from the repository's history and cached in `.cache/`. */
+import { execFile, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
 import type { TestContext } from 'vitest';
 
-const root = path.resolve(import.meta.dirname, '../..');
-const commit = 'b2e5ee1';
+/** The released commits, oldest first. */
+export const releases = ['b2e5ee1', '350120c'] as const;
+export type Release = (typeof releases)[number];
 
-/** Its folder. Skips the test where the clone is too shallow to have it. */
-export async function releasedCheckout(context: TestContext): Promise<string> {
-  const kept = path.join(root, '.cache/released', commit);
-  if (existsSync(kept)) return kept;
+const root = path.resolve(import.meta.dirname, '../..');
+const run = promisify(execFile);
+const buildScript = `
+  const { runBuild } = await import('./scripts/set-up/build.mjs');
+  const failure = await runBuild(process.cwd());
+  if (failure !== undefined) throw new Error(failure);`;
+
+/**
+ * Returns the checkout's directory, or skips the test in a shallow clone. Safe to call in parallel:
+ * each caller builds in a private directory, and the first atomic rename wins.
+ */
+export async function releasedCheckout(
+  context: Pick<TestContext, 'skip'>,
+  commit: Release = 'b2e5ee1',
+): Promise<string> {
+  const cached = path.join(root, '.cache/released', commit);
+  if (existsSync(cached)) return cached;
   const known = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: root });
   context.skip(known.status !== 0, `the history here does not have ${commit}`);
-  mkdirSync(path.dirname(kept), { recursive: true });
-  const folder = mkdtempSync(path.join(path.dirname(kept), 'build-'));
+  mkdirSync(path.dirname(cached), { recursive: true });
+  const folder = mkdtempSync(path.join(path.dirname(cached), 'build-'));
   try {
-    const archive = path.join(folder, 'checkout.tar');
-    run('git', ['archive', '-o', archive, commit], root);
-    run('tar', ['-xf', archive], folder);
-    rmSync(archive);
-    symlinkSync(path.join(root, 'node_modules'), path.join(folder, 'node_modules'), 'dir');
-    const { runBuild } = (await import(
-      pathToFileURL(path.join(folder, 'scripts/set-up/build.mjs')).href
-    )) as { runBuild: (root: string) => Promise<string | undefined> };
-    const failure = await runBuild(folder);
-    if (failure !== undefined) throw new Error(failure);
-    // Whoever was quicker has made the same.
-    if (!existsSync(kept)) renameSync(folder, kept);
+    await build(commit, folder);
+    renameSync(folder, cached);
+  } catch (error) {
+    // The rename fails if another caller finished first.
+    if (!existsSync(cached)) throw error;
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
-  return kept;
+  return cached;
 }
 
-function run(command: string, args: readonly string[], cwd: string): void {
-  const { status, stderr, error } = spawnSync(command, args, { cwd, encoding: 'utf8' });
-  if (status !== 0) throw new Error(`${command} ${args.join(' ')}: ${error ?? stderr}`);
+async function build(commit: Release, folder: string): Promise<void> {
+  const archive = path.join(folder, 'checkout.tar');
+  await run('git', ['archive', '-o', archive, commit], { cwd: root });
+  await run('tar', ['-xf', path.basename(archive)], { cwd: folder });
+  rmSync(archive);
+  symlinkSync(path.join(root, 'node_modules'), path.join(folder, 'node_modules'), 'junction');
+  await runNode(['--input-type=module', '--eval', buildScript], folder);
+}
+
+/** Rejects with the program's error output if it fails. */
+export async function runNode(args: readonly string[], cwd = root): Promise<void> {
+  await run(process.execPath, args, { cwd });
 }

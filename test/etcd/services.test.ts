@@ -277,8 +277,8 @@ test('an address beyond this machine without TLS is refused by strict security',
   await expect(openServer(settings)).rejects.toMatchObject({ code: 'insecure-listener' });
 });
 
-test('certificates that no listener would use are refused, not ignored', async () => {
-  const files = ['--cert-file=none', '--key-file=none'];
+test('certificates that no listener would use are rejected by strict security', async () => {
+  const files = ['--cert-file=none', '--key-file=none', '--strict-security'];
   const settings = await readServerSettings([...files, '--listen-client-urls=http://127.0.0.1:0']);
   await expect(openServer(settings)).rejects.toMatchObject({
     code: 'insecure-listener',

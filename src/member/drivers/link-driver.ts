@@ -35,14 +35,20 @@ export interface LinkTls {
   readonly dialedName: 'host' | 'member';
 }
 
-/**
- * Whoever writes JavaScript is told of a wrong form by nobody else, and would link without encryption.
- * @throws QuorateError `invalid-config`
- */
-export function checkLinkTls(tls: LinkTls | undefined): void {
-  const credentials: Credentials | undefined = tls?.credentials;
-  if (tls === undefined || credentials !== undefined) return;
-  throw new QuorateError('invalid-config', '`tls` has no `credentials`, and would protect nothing');
+/** Options that look like protection but provide none. */
+export function linkSecurityProblems({
+  secret,
+  tls,
+}: {
+  readonly secret?: string | undefined;
+  readonly tls?: LinkTls | undefined;
+}): string[] {
+  const problems: string[] = [];
+  if (secret === '') problems.push('the secret is empty, and would protect nothing');
+  if (tls !== undefined && tls?.credentials === undefined) {
+    problems.push('`tls` has no `credentials`, and would protect nothing');
+  }
+  return problems;
 }
 
 export interface LinkDriverSettings {

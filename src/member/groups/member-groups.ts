@@ -37,6 +37,7 @@ const nameBytesMax = 256;
 export class MemberGroups {
   readonly #host: TypedGroupHost;
   readonly #logger: Logger;
+  readonly #isLegacy: () => boolean;
   readonly #stores: GroupStores;
   readonly #groups = new Map<number, Group>();
   /** What is being removed, by the groups' ids. */
@@ -45,8 +46,14 @@ export class MemberGroups {
   /** How many groups had been removed when it was last looked what is left of them. */
   #removedSeen: number | undefined;
 
-  constructor(host: TypedGroupHost, ports: Pick<Ports, 'stores' | 'disk'>, logger: Logger) {
+  constructor(
+    host: TypedGroupHost,
+    ports: Pick<Ports, 'stores' | 'disk'>,
+    logger: Logger,
+    isLegacy = (): boolean => false,
+  ) {
     this.#host = host;
+    this.#isLegacy = isLegacy;
     this.#logger = logger;
     const isAlone = (): boolean => host.engine.system.state.members.length < 2;
     this.#stores = new GroupStores(ports.stores, ports.disk, { isAlone, logger });
@@ -105,14 +112,15 @@ export class MemberGroups {
 
   async #openTyped(name: string, definition: AnyDefinition, enter: EnterGroup): Promise<Group> {
     const host = this.#host;
+    const options = { name, logger: this.#logger, isLegacy: this.#isLegacy };
     if (!definition.onDisk) {
-      const machine = definition.create({ name }) as MachineOf<AnyDefinition>;
+      const machine = definition.create(options) as MachineOf<AnyDefinition>;
       return new TypedGroup({ id: await enter(name, machine), name, machine, host });
     }
     for (let isFresh = false; ; isFresh = true) {
       const store = await this.#stores.open(name);
       try {
-        const machine = definition.create({ name, store }) as MachineOf<AnyDefinition>;
+        const machine = definition.create({ ...options, store }) as MachineOf<AnyDefinition>;
         return new TypedGroup({ id: await enter(name, machine), name, machine, host });
       } catch (error) {
         const isLeftover = error instanceof QuorateError && error.code === 'group-deleted';

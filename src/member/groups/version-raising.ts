@@ -6,9 +6,11 @@
  * The leader tries a migration before it proposes it. One that fails thus never comes into the log,
  * where it would be replayed, with another outcome, by the program in which it is mended.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { encodeEntry, type TypedEntry } from '../../machine/command-wire.ts';
+import { nextTarget } from '../../machine/migration.ts';
 import { partsOf } from '../../machine/part-facts.ts';
 import type { TypedMachine } from '../../machine/typed-machine.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
@@ -74,12 +76,14 @@ export class VersionRaising {
     this.#tellSettled();
     if (active === 0) return;
     const common = this.#versionOfAll();
-    const keepsPlain = engine.knows('plain-values-kept');
+    if (common <= active) return;
+    const target = nextTarget(machine.definition, active, common);
+    const keepsPlain = target.keepsPlain && engine.knows('plain-values-kept');
     // The first release would begin anew with plain values: the last of its members is waited for.
     const { state } = machine.state.definition;
     const hasPlain = partsOf(state).some(({ kind }) => kind === 'value');
-    if (common <= active || (hasPlain && !keepsPlain)) return;
-    const entry = { type: 'activate', version: common, keepsPlain } as const;
+    if (hasPlain && keepsPlain !== target.keepsPlain) return;
+    const entry = { type: 'activate', version: target.version, keepsPlain } as const;
     if (leadership.isLeader) this.#propose(entry);
     else this.#wonder(entry);
   }

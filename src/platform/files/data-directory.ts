@@ -11,3 +11,9 @@ export function isEtcdDirectory(path: string): boolean {
 export async function holdsMember(path: string): Promise<boolean> {
   return fs.existsSync(join(path, 'identity'));
 }
+
+/** A small file of a data directory, if it exists. */
+export function readSmallFile(directory: string, name: string): Uint8Array | undefined {
+  const path = join(directory, name);
+  return fs.existsSync(path) ? fs.readFileSync(path) : undefined;
+}

@@ -1,6 +1,5 @@
 /** `--feature-gates` of etcd: none has an effect here, but a name that etcd does not know is a mistake. */
 
-import { invalid } from '../../etcd/invalid.ts';
 import type { Flags } from './flag-texts.ts';
 
 /** Those of etcd 3.6 and 3.7. */
@@ -18,16 +17,19 @@ const known: ReadonlySet<string> = new Set([
   'TxnModeWriteWithSharedBuffer',
 ]);
 
-/** Throws `invalid-config`. */
-export function checkFeatureGates(flags: Flags): void {
-  for (const gate of flags.list('feature-gates')) {
-    const [name = '', ...values] = gate.split('=').map((part) => part.trim());
-    const refuse = (why: string): Error => invalid(`--feature-gates: ${why}`);
-    if (!known.has(name)) throw refuse(`unrecognized feature gate: ${name}`);
-    const value = values.join('=');
-    if (values.length === 0) throw refuse(`missing bool value for ${name}`);
-    if (!/^(1|t|T|TRUE|true|True|0|f|F|FALSE|false|False)$/.test(value)) {
-      throw refuse(`invalid value of ${name}=${value}`);
-    }
-  }
+/** etcd rejects these, but 0.1 started with them. */
+export function featureGateWarnings(flags: Flags): string[] {
+  return flags.list('feature-gates').flatMap((gate) => {
+    const problem = problemOf(gate);
+    return problem === undefined ? [] : [`--feature-gates: ${problem}`];
+  });
+}
+
+function problemOf(gate: string): string | undefined {
+  const [name = '', ...values] = gate.split('=').map((part) => part.trim());
+  if (!known.has(name)) return `unrecognized feature gate: ${name}`;
+  if (values.length === 0) return `missing bool value for ${name}`;
+  const value = values.join('=');
+  const isBoolean = /^(1|t|T|TRUE|true|True|0|f|F|FALSE|false|False)$/.test(value);
+  return isBoolean ? undefined : `invalid value of ${name}=${value}`;
 }

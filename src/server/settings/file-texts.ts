@@ -81,7 +81,8 @@ function flagIn(section: Readonly<Record<string, FlagName>>, name: string): Flag
 }
 
 async function parsed(content: string, path: string, warnings: string[]): Promise<unknown> {
-  if (content.includes('\uFFFD')) {
+  // Text in another encoding does no harm in a comment.
+  if (content.replace(/(^|\s)#.*/g, '').includes('\uFFFD')) {
     throw invalid(`${path} is neither UTF-8 nor UTF-16: save it as one of them`);
   }
   // Loaded for those who have such a file: what it takes to read one would slow every start.

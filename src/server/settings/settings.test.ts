@@ -171,6 +171,7 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     expect(await name('# a comment\r\nname: a\r\n')).toBe('a');
     expect(await name('name: a\n---\nname: b\n')).toBe('a');
     expect(await name('name: a\nname: b\n')).toBe('b');
+    expect(await name('name: a # Zo\uFFFD')).toBe('a');
     await expect(name('name: Zo\uFFFD')).rejects.toThrow('neither UTF-8 nor UTF-16');
     await expect(name('\tname: a')).rejects.toThrow('Tabs are not allowed');
   });
@@ -261,26 +262,39 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     [['--listen-metrics-urls=https://localhost:1'], 'must be provided for metrics secure url'],
     [['--discovery-endpoints=http://localhost:1'], 'there are no discovery services'],
     [['--v2-deprecation=not-yet'], 'invalid value "not-yet" for flag -v2-deprecation'],
-    [['--feature-gates=AllAlpha=true,Nope=true'], 'unrecognized feature gate: Nope'],
-    [['--feature-gates=LeaseCheckpoint'], 'missing bool value for LeaseCheckpoint'],
-    [['--feature-gates=LeaseCheckpoint=on'], 'invalid value of LeaseCheckpoint=on'],
     [['--tls-min-version=TLS1.1'], 'unexpected TLS version'],
     [['--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2'], 'is greater than max version'],
     [['--cert-file=c', '--key-file=k', '--client-cert-allowed-hostname=h'], 'need trusted-ca-file'],
     [['--peer-cert-file=c', '--peer-key-file=k', '--peer-client-cert-file=d'], 'when they dial'],
-    // What would protect nothing.
-    [['--client-cert-auth'], 'client-cert-auth needs cert-file and key-file'],
-    [['--trusted-ca-file=a'], 'trusted-ca-file needs cert-file and key-file'],
-    [['--auto-tls', '--client-cert-auth'], 'client-cert-auth needs cert-file and key-file'],
-    [['--peer-crl-file=r'], 'peer-crl-file needs peer-cert-file and peer-key-file'],
-    [['--cert-file=c', '--key-file=k', '--client-cert-auth'], 'client-cert-auth needs trusted-ca'],
-    [['--peer-cert-file=c', '--peer-key-file=k'], 'peer-cert-file needs peer-trusted-ca-file'],
     [
       ['--experimental-warning-unary-request-duration=1s', '--warning-unary-request-duration=1s'],
       'cannot set --experimental-warning-unary-request-duration and --warning-unary-request',
     ],
   ])('%j is refused', async (args, message) => {
     await expect(read(args)).rejects.toThrow(message);
+  });
+
+  test.each([
+    [['--client-cert-auth'], 'client-cert-auth needs cert-file and key-file'],
+    [['--trusted-ca-file=a'], 'trusted-ca-file needs cert-file and key-file'],
+    [['--auto-tls', '--client-cert-auth'], 'client-cert-auth needs cert-file and key-file'],
+    [['--peer-crl-file=r'], 'peer-crl-file needs peer-cert-file and peer-key-file'],
+    [['--cert-file=c', '--key-file=k', '--client-cert-auth'], 'client-cert-auth needs trusted-ca'],
+    [['--peer-cert-file=c', '--peer-key-file=k'], 'peer-cert-file needs peer-trusted-ca-file'],
+  ])('%j warns with http, and is rejected with https or strict security', async (args, message) => {
+    expect((await read(args)).warnings).toContainEqual(expect.stringContaining(message));
+    const side = message.startsWith('peer') ? 'peer' : 'client';
+    for (const flag of ['--strict-security', `--listen-${side}-urls=https://localhost:1`]) {
+      await expect(read([...args, flag])).rejects.toThrow(message);
+    }
+  });
+
+  test.each([
+    [['--feature-gates=AllAlpha=true,Nope=true'], 'unrecognized feature gate: Nope'],
+    [['--feature-gates=LeaseCheckpoint'], 'missing bool value for LeaseCheckpoint'],
+    [['--feature-gates=LeaseCheckpoint=on'], 'invalid value of LeaseCheckpoint=on'],
+  ])('%j warns', async (args, message) => {
+    expect((await read(args)).warnings).toContainEqual(expect.stringContaining(message));
   });
 
   test('flags that etcd once called experimental have both names', async () => {

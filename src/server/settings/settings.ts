@@ -8,11 +8,11 @@ import { invalid } from '../../etcd/invalid.ts';
 import { type Endpoint, parseClientUrls, parseUrls } from '../../etcd/urls.ts';
 import type { TlsProtocol } from '../../ports/streams.ts';
 import { type ClusterSettings, clusterSettings } from './cluster-settings.ts';
-import { checkFeatureGates } from './feature-gates.ts';
+import { featureGateWarnings } from './feature-gates.ts';
 import type { FlagName } from './flag-table.ts';
 import { Flags } from './flag-texts.ts';
 import { type FlagSources, givenFlags } from './given-flags.ts';
-import { clientTls, peerTls, type TlsFiles, tlsProtocol } from './tls-settings.ts';
+import { clientTls, ineffectiveTls, peerTls, type TlsFiles, tlsProtocol } from './tls-settings.ts';
 
 export type { TlsFiles } from './tls-settings.ts';
 
@@ -102,7 +102,7 @@ export async function readSettings(sources: SettingsSources): Promise<ServerSett
   const isThere = (await sources.holdsMember?.(dataDir)) === true;
   flags.refuse(isThere);
   checkDeprecation(flags.text('v2-deprecation'));
-  checkFeatureGates(flags);
+  const warnings = [...given.warnings, ...featureGateWarnings(flags)];
   const listenPeer = parseUrls(flags.list('listen-peer-urls'), 'listen-peer-urls');
   if (listenPeer.length === 0) throw invalid('listen-peer-urls: at least one is needed');
   const heartbeatIntervalMs = flags.whole('heartbeat-interval', { least: 1 });
@@ -146,8 +146,8 @@ export async function readSettings(sources: SettingsSources): Promise<ServerSett
     slowRequestMs: flags.duration('warning-unary-request-duration'),
     listenMetrics: clientEndpoints(flags, 'listen-metrics-urls'),
     tlsProtocol: tlsProtocol(flags),
-    clientTls: clientTls(flags),
-    peerTls: peerTls(flags),
+    clientTls: clientTls(flags, ineffectiveTls(flags, clientListeners, warnings)),
+    peerTls: peerTls(flags, ineffectiveTls(flags, ['listen-peer-urls'], warnings)),
     hostNames: flags.list('host-whitelist'),
     origins: flags.list('cors'),
     gateway: flags.switch('enable-grpc-gateway'),
@@ -155,11 +155,17 @@ export async function readSettings(sources: SettingsSources): Promise<ServerSett
     strictSecurity: flags.switch('strict-security'),
     logLevel: logLevel(flags.text('log-level')),
     given: flags.given(),
-    warnings: [...given.warnings, ...flags.withoutEffect(), ...doubts(flags)],
+    warnings: [...warnings, ...flags.withoutEffect(), ...doubts(flags)],
   };
   checkTogether(settings);
   return settings;
 }
+
+const clientListeners = [
+  'listen-client-urls',
+  'listen-client-http-urls',
+  'listen-metrics-urls',
+] as const;
 
 function clientEndpoints(flags: Flags, name: FlagName): readonly Endpoint[] {
   return parseClientUrls(flags.list(name), name);

@@ -1,6 +1,7 @@
 /** What is set about TLS, on the side of the clients and between members. */
 
 import { invalid } from '../../etcd/invalid.ts';
+import { parseClientUrls } from '../../etcd/urls.ts';
 import type { AllowedNames, TlsProtocol, TlsVersion } from '../../ports/streams.ts';
 import type { FlagName } from './flag-table.ts';
 import type { Flags } from './flag-texts.ts';
@@ -29,9 +30,12 @@ interface TlsFlags {
   readonly hostNames: FlagName;
 }
 
+/** Receives a flag that lacks another one to be effective, and either throws or warns. */
+export type OnIneffective = (problem: string) => void;
+
 /** Throws `invalid-config`. */
-export function clientTls(flags: Flags): TlsFiles | undefined {
-  return tlsFiles(flags, {
+export function clientTls(flags: Flags, ineffective: OnIneffective): TlsFiles | undefined {
+  return tlsFiles(flags, ineffective, {
     certificate: 'cert-file',
     key: 'key-file',
     authority: 'trusted-ca-file',
@@ -42,7 +46,7 @@ export function clientTls(flags: Flags): TlsFiles | undefined {
 }
 
 /** Throws `invalid-config`. */
-export function peerTls(flags: Flags): TlsFiles | undefined {
+export function peerTls(flags: Flags, ineffective: OnIneffective): TlsFiles | undefined {
   // A member has one certificate, for both directions.
   for (const side of ['cert', 'key'] as const) {
     const [own, dialing] = [`peer-${side}-file`, `peer-client-${side}-file`] as const;
@@ -52,7 +56,7 @@ export function peerTls(flags: Flags): TlsFiles | undefined {
       );
     }
   }
-  const files = tlsFiles(flags, {
+  const files = tlsFiles(flags, ineffective, {
     certificate: 'peer-cert-file',
     key: 'peer-key-file',
     authority: 'peer-trusted-ca-file',
@@ -62,12 +66,29 @@ export function peerTls(flags: Flags): TlsFiles | undefined {
     hostNames: 'peer-cert-allowed-hostname',
   });
   if (files === undefined || files.authorityPath !== undefined) return files;
-  throw invalid(
-    'peer-cert-file needs peer-trusted-ca-file: members ask each other for certificates',
-  );
+  ineffective('peer-cert-file needs peer-trusted-ca-file: members ask each other for certificates');
+  return undefined;
 }
 
-function tlsFiles(flags: Flags, names: TlsFlags): TlsFiles | undefined {
+/**
+ * Like etcd, starts with incomplete TLS flags if none of the listeners that they apply to uses TLS.
+ * With a TLS listener they would promise a check that does not happen, so they are rejected.
+ */
+export function ineffectiveTls(
+  flags: Flags,
+  listeners: readonly FlagName[],
+  warnings: string[],
+): OnIneffective {
+  const usesTls = listeners.some((name) =>
+    parseClientUrls(flags.list(name), name).some(({ secure }) => secure),
+  );
+  return (problem) => {
+    if (usesTls || flags.switch('strict-security')) throw invalid(problem);
+    warnings.push(`${problem}; this TLS flag is ignored, because ${listeners[0]} has no https URL`);
+  };
+}
+
+function tlsFiles(flags: Flags, ineffective: OnIneffective, names: TlsFlags): TlsFiles | undefined {
   const [certificatePath, keyPath, authorityPath, revocationListPath] = [
     flags.text(names.certificate),
     flags.text(names.key),
@@ -75,7 +96,7 @@ function tlsFiles(flags: Flags, names: TlsFlags): TlsFiles | undefined {
     flags.text(names.revocation),
   ];
   if (certificatePath === '' && keyPath === '') {
-    refuseDemands(flags, names);
+    checkDemands(flags, names, ineffective);
     return undefined;
   }
   if (certificatePath === '' || keyPath === '') {
@@ -86,7 +107,7 @@ function tlsFiles(flags: Flags, names: TlsFlags): TlsFiles | undefined {
   const isRequired = flags.switch(names.required);
   if (isRequired && authorityPath === '') {
     // Any public authority would do otherwise, and everybody has a certificate of one.
-    throw invalid(`${names.required} needs ${names.authority}`);
+    ineffective(`${names.required} needs ${names.authority}`);
   }
   if (revocationListPath !== '' && authorityPath === '') {
     throw invalid(`${names.revocation} needs ${names.authority}`);
@@ -109,13 +130,13 @@ function tlsFiles(flags: Flags, names: TlsFlags): TlsFiles | undefined {
 }
 
 /** Without a certificate of our own, nothing that is demanded of the other side would be looked at. */
-function refuseDemands(flags: Flags, names: TlsFlags): void {
+function checkDemands(flags: Flags, names: TlsFlags, ineffective: OnIneffective): void {
   const { certificate, key, required, ...demands } = names;
   const demanded = Object.values(demands).find((name) => flags.text(name) !== '');
   // Members that make their certificates themselves always require one of each other.
   const isMet = required === 'peer-client-cert-auth' && flags.switch('peer-auto-tls');
   const unmet = flags.switch(required) && !isMet ? required : demanded;
-  if (unmet !== undefined) throw invalid(`${unmet} needs ${certificate} and ${key}`);
+  if (unmet !== undefined) ineffective(`${unmet} needs ${certificate} and ${key}`);
 }
 
 function allowedNames(flags: Flags, names: TlsFlags): AllowedNames | undefined {
