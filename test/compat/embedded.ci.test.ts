@@ -1,10 +1,10 @@
-/** Members of the first release open whole: machines in memory and on disk, sessions, backups. */
+/** Members of a release open whole: machines in memory and on disk, sessions, backups. */
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import * as doors from '../../src/index.ts';
 import { freePorts } from '../processes/ports.ts';
-import { facts, unpacked } from './opened.ts';
+import { type Fixture, fixtures } from './opened.ts';
 import { Sum, smallFiles, stated, values } from './stated.mjs';
 
 const machines = stated(doors);
@@ -40,8 +40,11 @@ async function open(options: doors.MemberOptions): Promise<doors.Member> {
   return member;
 }
 
-/** Everything that the first release has left is there, and counts. */
-async function expectWhole({ memory, disk, tickets, sum }: Opened): Promise<void> {
+/** Everything that a release has left is there, and counts. */
+async function expectWhole(
+  { release, facts }: Fixture,
+  { memory, disk, tickets, sum }: Opened,
+): Promise<void> {
   for (const [name, group] of Object.entries({ memory, disk })) {
     expect(await group.queries.all()).toEqual(inventory);
     // A repetition is answered as the first was, and nothing happens.
@@ -56,42 +59,46 @@ async function expectWhole({ memory, disk, tickets, sum }: Opened): Promise<void
   expect(await tickets.queries.sold()).toBe(7);
   expect(await tickets.queries.doubled()).toBe(14);
   // It was 0 before version 2 became active: an upgrade in the log is replayed as it was.
-  expect(await tickets.queries.seats()).toBe(100);
+  expect(await tickets.queries.seats()).toBe(release === '0.1' ? 100 : 0);
   expect(tickets.machine.hash()).toBe(facts.embedded.groups.tickets!.hash);
   const session = { client: 'adder', sequence: 3 };
   expect(await sum.propose(Uint8Array.of(3), { session })).toBe(6);
   expect(await sum.read(({ total }) => total)).toBe(6);
 }
 
-test('a cluster whose members have moved, with all of its groups', async () => {
-  const folder = unpacked('embedded');
-  const names = ['a', 'b', 'c'];
-  const ports = await freePorts(names.length);
-  const peers = names.map((name, i) => ({ name, address: `127.0.0.1:${ports[i]}` }));
-  const members = await Promise.all(
-    names.map((name) => open({ name, dataDir: path.join(folder, name), peers, ...smallFiles })),
-  );
-  const opened = await Promise.all(members.map(openGroups));
-  for (const groups of opened) await expectWhole(groups);
-  expect(members.map(({ id }) => id)).toEqual([1, 2, 3]);
-  expect(await opened[1]!.memory.commands.put(['new', 1])).toBe(6);
-  expect((await opened[2]!.memory.queries.all()).things.get('new')).toBe(1);
-});
+describe.each(fixtures)('$release', (fixture) => {
+  const { unpacked } = fixture;
 
-test.each(['member', 'directory'])('the backup of a %s becomes a new cluster', async (kind) => {
-  const from = doors.backupFile(path.join(unpacked('backups'), `${kind}.backup`));
-  const dataDir = path.join(unpacked('gossip'), 'restored');
-  await doors.restoreMember({ from, name: 'new', dataDir });
-  await expectWhole(await openGroups(await open({ name: 'new', dataDir })));
-});
+  test('a cluster whose members have moved, with all of its groups', async () => {
+    const folder = unpacked('embedded');
+    const names = ['a', 'b', 'c'];
+    const ports = await freePorts(names.length);
+    const peers = names.map((name, i) => ({ name, address: `127.0.0.1:${ports[i]}` }));
+    const members = await Promise.all(
+      names.map((name) => open({ name, dataDir: path.join(folder, name), peers, ...smallFiles })),
+    );
+    const opened = await Promise.all(members.map(openGroups));
+    for (const groups of opened) await expectWhole(fixture, groups);
+    expect(members.map(({ id }) => id)).toEqual([1, 2, 3]);
+    expect(await opened[1]!.memory.commands.put(['new', 1])).toBe(6);
+    expect((await opened[2]!.memory.queries.all()).things.get('new')).toBe(1);
+  });
 
-test('the backup of a group becomes a group, and lines of JSON', async () => {
-  const folder = unpacked('backups');
-  const from = doors.backupFile(path.join(folder, 'group.backup'));
-  const member = await open({ name: 'new', dataDir: path.join(folder, 'new') });
-  const group = await member.restoreGroup('later', machines.memory, from);
-  expect(await group.queries.all()).toEqual(inventory);
-  const lines: string[] = [];
-  for await (const line of doors.exportBackup(from)) lines.push(`${line}\n`);
-  expect(lines.join('')).toBe(readFileSync(path.join(folder, 'memory.jsonl'), 'utf8'));
+  test.each(['member', 'directory'])('the backup of a %s becomes a new cluster', async (kind) => {
+    const from = doors.backupFile(path.join(unpacked('backups'), `${kind}.backup`));
+    const dataDir = path.join(unpacked('gossip'), 'restored');
+    await doors.restoreMember({ from, name: 'new', dataDir });
+    await expectWhole(fixture, await openGroups(await open({ name: 'new', dataDir })));
+  });
+
+  test('the backup of a group becomes a group, and lines of JSON', async () => {
+    const folder = unpacked('backups');
+    const from = doors.backupFile(path.join(folder, 'group.backup'));
+    const member = await open({ name: 'new', dataDir: path.join(folder, 'new') });
+    const group = await member.restoreGroup('later', machines.memory, from);
+    expect(await group.queries.all()).toEqual(inventory);
+    const lines: string[] = [];
+    for await (const line of doors.exportBackup(from)) lines.push(`${line}\n`);
+    expect(lines.join('')).toBe(readFileSync(path.join(folder, 'memory.jsonl'), 'utf8'));
+  });
 });

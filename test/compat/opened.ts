@@ -5,8 +5,6 @@ import path from 'node:path';
 import { onTestFinished } from 'vitest';
 import { unpack } from './packed.mjs';
 
-const written = path.join(import.meta.dirname, 'written/0.1');
-
 export interface Facts {
   /** Of the embedded groups, by name, as the release left them. */
   readonly embedded: {
@@ -20,12 +18,23 @@ export interface Facts {
   };
 }
 
-export const facts = JSON.parse(readFileSync(path.join(written, 'facts.json'), 'utf8')) as Facts;
-
-/** The folder with a copy of what was written under that name. */
-export function unpacked(name: 'embedded' | 'backups' | 'server' | 'gossip'): string {
-  const folder = mkdtempSync(path.join(tmpdir(), 'quorate-compat-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  unpack(path.join(written, `${name}.packed`), folder);
-  return folder;
+export interface Fixture {
+  readonly release: string;
+  readonly facts: Facts;
+  /** A temporary copy of what the release wrote under that name. */
+  unpacked(name: 'embedded' | 'backups' | 'server' | 'gossip'): string;
 }
+
+export const fixtures = ['0.1', '350120c'].map((release): Fixture => {
+  const written = path.join(import.meta.dirname, 'written', release);
+  return {
+    release,
+    facts: JSON.parse(readFileSync(path.join(written, 'facts.json'), 'utf8')) as Facts,
+    unpacked(name) {
+      const folder = mkdtempSync(path.join(tmpdir(), 'quorate-compat-'));
+      onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+      unpack(path.join(written, `${name}.packed`), folder);
+      return folder;
+    },
+  };
+});

@@ -1,11 +1,10 @@
-/** A server of the first release opens whole: revisions, leases, users, whatever it was kept in. */
+/** A server of each release opens whole: revisions, leases, users, whatever it was kept in. */
 import path from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { openServer, readServerSettings, restoreSnapshot } from '../../src/server.ts';
 import { freePorts } from '../processes/ports.ts';
-import { facts, unpacked } from './opened.ts';
+import { fixtures } from './opened.ts';
 
-const { revision, hash, clusterId, memberId } = facts.server;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 type Post = (route: string, body: object) => Promise<Record<string, unknown>>;
@@ -46,7 +45,7 @@ const kv = (key: string, value: string, [create, mod, version]: readonly number[
 });
 
 /** Everything but the ids, which a snapshot does not have. */
-async function expectWhole(as: Awaited<ReturnType<typeof serve>>): Promise<void> {
+async function expectWhole(revision: string, as: Awaited<ReturnType<typeof serve>>): Promise<void> {
   const root = await as('root', 'top');
   expect(await root('/v3/kv/range', { key: 'AA==', range_end: 'AA==' })).toMatchObject({
     header: { revision },
@@ -78,7 +77,9 @@ async function expectWhole(as: Awaited<ReturnType<typeof serve>>): Promise<void>
   });
 }
 
-describe('what a server of the first release has left', () => {
+describe.each(fixtures)('what a server of $release has left', ({ facts, unpacked }) => {
+  const { revision, hash, clusterId, memberId } = facts.server;
+
   test('in its log', async () => {
     const as = await serve(path.join(unpacked('server'), 'data'));
     const root = await as('root', 'top');
@@ -86,17 +87,17 @@ describe('what a server of the first release has left', () => {
       header: { cluster_id: clusterId, member_id: memberId },
     });
     expect(await root('/v3/maintenance/hashkv', { revision })).toMatchObject({ hash });
-    await expectWhole(as);
+    await expectWhole(revision, as);
   });
 
   test('in its store', async () => {
-    await expectWhole(await serve(path.join(unpacked('server'), 'restored')));
+    await expectWhole(revision, await serve(path.join(unpacked('server'), 'restored')));
   });
 
   test("in a snapshot of etcd's form", async () => {
     const folder = unpacked('server');
     const settings = await settingsFor(path.join(folder, 'anew'));
     await restoreSnapshot(path.join(folder, 'etcd.snapshot'), settings);
-    await expectWhole(await serve(settings.dataDir));
+    await expectWhole(revision, await serve(settings.dataDir));
   });
 });

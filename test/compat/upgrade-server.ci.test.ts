@@ -1,8 +1,10 @@
 /**
- * Servers of the first release are upgraded one after the other, under load: revisions, leases, users
- * and roles are afterwards what they were before, and a watch misses nothing.
+ * Servers of each release are upgraded one after the other, under load: revisions, leases, users
+ * and roles are afterwards what they were before, and a watch misses nothing. From 350120c on,
+ * this includes a rollback midway with 40 MB of data.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+
+import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -10,9 +12,9 @@ import { freePorts } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { Load } from './load.ts';
-import { releasedCheckout } from './released.ts';
+import { releasedCheckout, releases } from './released.ts';
+import { rollout } from './rollout.ts';
 
-const current = path.resolve(import.meta.dirname, '../..');
 const names = ['a', 'b', 'c'];
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 const root = { name: 'root', password: 'top' };
@@ -22,6 +24,7 @@ type Answer = Record<string, unknown>;
 /** Asks as root once there is one; a server that is away or has no leader is asked again. */
 class Asking {
   readonly #urls: readonly string[];
+  readonly #tokens = new Map<string, string>();
   #at = 0;
   authorized: boolean;
 
@@ -50,8 +53,14 @@ class Asking {
         signal: signal ?? AbortSignal.timeout(10_000),
       });
     if (!this.authorized) return send(route, body);
-    const { token } = (await (await send('auth/authenticate', root)).json()) as { token: string };
-    return send(route, body, { authorization: token });
+    // Logging in is slow, so a token is reused until a request with it fails.
+    const login = async () =>
+      ((await (await send('auth/authenticate', root)).json()) as { token: string }).token;
+    const token = this.#tokens.get(url) ?? (await login());
+    this.#tokens.delete(url);
+    const response = await send(route, body, { authorization: token });
+    if (response.ok && route !== 'watch') this.#tokens.set(url, token);
+    return response;
   }
 }
 
@@ -79,8 +88,14 @@ async function watch(asking: Asking, seen: number[], signal: AbortSignal): Promi
   }
 }
 
-test('servers of the first release are upgraded one by one', async (context) => {
-  const released = await releasedCheckout(context);
+function storeBytes(dataDir: string): number {
+  const store = path.join(dataDir, 'store');
+  const files = readdirSync(store, { recursive: true, encoding: 'utf8' });
+  return files.reduce((sum, file) => sum + statSync(path.join(store, file)).size, 0);
+}
+
+test.for(releases)('servers of %s are upgraded one by one', async (release, context) => {
+  const released = await releasedCheckout(context, release);
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-upgrade-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const ports = await freePorts(2 * names.length);
@@ -138,15 +153,30 @@ test('servers of the first release are upgraded one by one', async (context) => 
     return answers.map(({ header: _header, TTL: _left, ...rest }) => rest);
   };
   const before = await stateOf(all);
+  let bulkRevision: string | undefined;
+  const bulkHash = async (i: number): Promise<unknown> =>
+    (await new Asking([urls[i]!], true).post('maintenance/hashkv', { revision: bulkRevision }))
+      .hash;
   const load = new Load((n) => put('load', `${n}`));
   const seen: number[] = [];
   const stop = new AbortController();
   const watching = watch(new Asking(urls.toReversed(), true), seen, stop.signal);
-  for (const i of names.keys()) {
+  for (const [i, checkout] of rollout(release, released)) {
+    if (checkout === released && bulkRevision === undefined) {
+      // Enough for the upgraded members to flush to their stores, not only to their logs.
+      for (let n = 0; n < 40; n++) await put(`bulk/${n}`, `${n}`.padEnd(2 ** 20, `${n} `));
+      bulkRevision = ((await put('bulk/end', '')).header as { revision: string }).revision;
+      await until('the stores to be written', () =>
+        ['a', 'b'].every((name) => storeBytes(path.join(folder, name)) > 2 ** 23),
+      );
+    }
     await load.more(20);
     expect(await servers[i]!.end('SIGTERM')).toBe(0);
     await load.more(20);
-    servers[i] = await start(i, current).ready();
+    servers[i] = await start(i, checkout).ready();
+    if (checkout !== released) continue;
+    expect(await stateOf(new Asking([urls[i]!], true))).toEqual(before);
+    expect(await bulkHash(i)).toBe(await bulkHash(2));
   }
   await load.more(20);
   await load.stop();

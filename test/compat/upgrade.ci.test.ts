@@ -1,7 +1,8 @@
 /**
- * Members of the first release are upgraded one after the other, under load: every kind of state is
+ * Members of each release are upgraded one after the other, under load: every kind of state is
  * afterwards what it was before, and what only the new release can do begins when all have it.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -13,10 +14,10 @@ import { freePorts } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { Load } from './load.ts';
-import { releasedCheckout } from './released.ts';
+import { releasedCheckout, releases } from './released.ts';
+import { rollout } from './rollout.ts';
 import { stated, values } from './stated.mjs';
 
-const current = path.resolve(import.meta.dirname, '../..');
 const names = ['a', 'b', 'c'];
 
 function newFolder(): string {
@@ -25,9 +26,9 @@ function newFolder(): string {
   return folder;
 }
 
-describe('an upgrade from the first release', () => {
+describe.each(releases)('an upgrade from %s', (release) => {
   test('of embedded members, with a new version of their machine', async (context) => {
-    const released = await releasedCheckout(context);
+    const released = await releasedCheckout(context, release);
     const folder = newFolder();
     const ports = await freePorts(names.length);
     const peers = names.map((name, i) => ({ name, address: `127.0.0.1:${ports[i]}` }));
@@ -64,11 +65,11 @@ describe('an upgrade from the first release', () => {
       await client.memory.commands.put(['load', n]);
       await client.disk.commands.put(['load', n]);
     });
-    for (const [i, name] of names.entries()) {
+    for (const [i, checkout] of rollout(release, released)) {
       await load.more(20);
       expect(await members[i]!.end('SIGTERM')).toBe(0);
       await load.more(20);
-      members[i] = await start(name, current, 2).ready();
+      members[i] = await start(names[i]!, checkout, checkout === released ? 1 : 2).ready();
     }
     await load.more(20);
     await load.stop();

@@ -1,0 +1,27 @@
+/** Every released export, member, parameter, option and literal value is still in the types. */
+import { readFileSync } from 'node:fs';
+import path from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { missingFrom, parseReport, reportFile } from './public-types.mjs';
+import { TypeGraph } from './type-graph.mjs';
+
+const graph = new TypeGraph(path.resolve(import.meta.dirname, '../..'));
+afterAll(() => graph.close());
+
+test('nothing in the report has disappeared', () => {
+  const report = parseReport(readFileSync(reportFile, 'utf8'));
+  expect(report.size).toBeGreaterThan(1000);
+  expect(missingFrom(graph, report)).toEqual([]);
+});
+
+test.each([
+  ['quorate#gone ->', 'quorate#gone'],
+  // Exported only as a type.
+  ['quorate#Member ->', 'quorate#Member'],
+  ['quorate#type:Member -> .close .gone', 'quorate#type:Member .gone'],
+  ['quorate#openMember -> (0) (1)', 'quorate#openMember (1)'],
+  ['quorate#openMember (0) -> .name .gone', 'quorate#openMember (0) .gone'],
+  ['quorate#type:ErrorCode -> :"timeout" :"gone"', 'quorate#type:ErrorCode :"gone"'],
+])('%s reports the removal, and no additions', (line, missing) => {
+  expect(missingFrom(graph, parseReport(line))).toEqual([missing]);
+});
