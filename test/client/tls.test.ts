@@ -41,7 +41,10 @@ async function cluster(): Promise<TestCluster> {
   return opened;
 }
 
-function clientOf({ members }: TestCluster, access: Pick<ConnectOptions, 'secret' | 'tls'>) {
+function clientOf(
+  { members }: TestCluster,
+  access: Pick<ConnectOptions, 'secret' | 'tls' | 'logger'>,
+) {
   const { host, port } = members[0]!.address;
   const endpoints = [`${host}:${port}`];
   const client = connect({ endpoints, machines: { counters }, logger: silent, ...access });
