@@ -1,7 +1,7 @@
 /** How the laboratory lets time pass, and where it puts members. */
 import { expect, it } from 'vitest';
+import { fieldOf, seatsOf, wayBetween, wideFrame } from '../../web/lab/seats.ts';
 import { paceOf } from '../../web/lab/state/pace.ts';
-import { fieldOf, seatsOf, wayBetween, wideFrame } from '../../web/lab/views/seats.ts';
 
 it('slows time so that the quickest message can be followed, and cuts idle time short', () => {
   const flightShownMs = (wayMs: number, others: readonly number[] = []): number =>

@@ -4,8 +4,8 @@
  */
 import type { Act, Session } from '../../../src/lab/session.ts';
 import type { MemberMoment, Moment } from '../../../src/recording/moment.ts';
-import { isParted, leaderOf, runningIn } from '../state/standing.ts';
-import { sidesOf } from '../views/seats.ts';
+import { sidesOf } from '../seats.ts';
+import { isParted, leaderOf, runningIn } from '../standing.ts';
 import type { TourName } from './en.ts';
 
 export interface Step {

@@ -3,13 +3,13 @@ import { useState } from 'preact/hooks';
 import type { Act } from '../../../src/lab/session.ts';
 import type { MemberMoment } from '../../../src/recording/moment.ts';
 import { linkKey } from '../../../src/recording/moment.ts';
+import { ringMax, sidesOf } from '../seats.ts';
+import { isParted, leaderOf, runningIn } from '../standing.ts';
 import { act, session } from '../state/laboratory.ts';
 import { moment } from '../state/player.ts';
 import { selected } from '../state/selected.ts';
-import { isParted, leaderOf, runningIn } from '../state/standing.ts';
 import { words } from '../words/words.ts';
 import { shownMembers } from './picture.tsx';
-import { ringMax, sidesOf } from './seats.ts';
 
 export function Actions() {
   const text = words.value;

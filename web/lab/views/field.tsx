@@ -1,6 +1,7 @@
 /** A cluster of many as a field of dots, in which a value spreads: lines show who told whom. */
 import { useRef } from 'preact/hooks';
 import type { MemberMoment } from '../../../src/recording/moment.ts';
+import { fieldOf, narrowField, type Point, wideField } from '../seats.ts';
 import { moment } from '../state/player.ts';
 import { isNarrow } from '../state/screen.ts';
 import { isSelected, select } from '../state/selected.ts';
@@ -8,7 +9,6 @@ import { words } from '../words/words.ts';
 import { Messages } from './messages.tsx';
 import { shownMembers } from './picture.tsx';
 import { onPress } from './press.ts';
-import { fieldOf, narrowField, type Point, wideField } from './seats.ts';
 
 export function Field() {
   const text = words.value;

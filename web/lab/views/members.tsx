@@ -1,9 +1,9 @@
 /** Members in the picture: role, term, vote and health, each told by form and word, not by colour alone. */
 import type { MemberMoment } from '../../../src/recording/moment.ts';
+import type { Point } from '../seats.ts';
 import { isSelected, select } from '../state/selected.ts';
 import { words } from '../words/words.ts';
 import { onPress } from './press.ts';
-import type { Point } from './seats.ts';
 
 export function Members({
   seats,

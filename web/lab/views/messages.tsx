@@ -1,9 +1,9 @@
 /** Messages on their way. A filled mark asks or tells, a hollow one of the same form answers. */
 import type { MessageFact } from '../../../src/recording/recording.ts';
+import { type Point, pointOn, wayBetween } from '../seats.ts';
 import { moment, playback, timeMs } from '../state/player.ts';
 import { isStill } from '../state/screen.ts';
 import { words } from '../words/words.ts';
-import { type Point, pointOn, wayBetween } from './seats.ts';
 
 type Kind = (MessageFact & { type: 'sent' })['kind'];
 

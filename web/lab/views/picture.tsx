@@ -1,11 +1,11 @@
 /** The cluster as a picture: members around a ring, the ways between them, and what travels there. */
 import type { MemberMoment, Moment } from '../../../src/recording/moment.ts';
+import { narrowFrame, seatsOf, wideFrame } from '../seats.ts';
 import { moment } from '../state/player.ts';
 import { isNarrow } from '../state/screen.ts';
 import { words } from '../words/words.ts';
 import { Members } from './members.tsx';
 import { Legend, Messages } from './messages.tsx';
-import { narrowFrame, seatsOf, wideFrame } from './seats.ts';
 import { Ways } from './ways.tsx';
 
 export function Picture() {

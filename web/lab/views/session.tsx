@@ -2,10 +2,10 @@
 import { useState } from 'preact/hooks';
 import { Choice } from '../../parts/basics.tsx';
 import { Said, say } from '../../parts/said.tsx';
+import { ringMax } from '../seats.ts';
 import { enter, isBusy, linkHere, session } from '../state/laboratory.ts';
 import { endTour } from '../state/tour.ts';
 import { words } from '../words/words.ts';
-import { ringMax } from './seats.ts';
 
 /** Few elect a leader; a hundred gossip. */
 const sizes = ['3', '4', '5', '6', '7', '100'] as const;

@@ -1,10 +1,10 @@
 /** The ways between members, which can be cut and slowed. */
 import { linkKey, type Moment } from '../../../src/recording/moment.ts';
 import type { LinkFact } from '../../../src/recording/recording.ts';
+import { type Point, pointOn, wayBetween } from '../seats.ts';
 import { isSelected, select } from '../state/selected.ts';
 import { words } from '../words/words.ts';
 import { onPress } from './press.ts';
-import { type Point, pointOn, wayBetween } from './seats.ts';
 
 type Way = LinkFact['state'];
 

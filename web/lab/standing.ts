@@ -1,5 +1,5 @@
 /** What can be told of a moment at a glance. */
-import type { MemberMoment, Moment } from '../../../src/recording/moment.ts';
+import type { MemberMoment, Moment } from '../../src/recording/moment.ts';
 
 export function runningIn(now: Moment): readonly MemberMoment[] {
   return [...now.members.values()].filter(({ process }) => process === 'running');
