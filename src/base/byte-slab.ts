@@ -13,7 +13,7 @@ const SLAB_BYTES = 64 * 2 ** 10;
 const SHARED_BYTES_MAX = 8 * 2 ** 10;
 
 export class ByteSlab {
-  #slab = new Uint8Array(0);
+  #slab = new ArrayBuffer(0);
   #at = 0;
 
   /** The same bytes, in room of their own. */
@@ -23,15 +23,25 @@ export class ByteSlab {
     return copy;
   }
 
+  /** A copy of `source[from … end − 1]`. */
+  copyRange(source: Uint8Array, from: number, end: number): Uint8Array {
+    const length = end - from;
+    const copy = this.take(length);
+    // For a short range, a loop costs less than creating a view.
+    if (length < 48) for (let i = 0; i < length; i++) copy[i] = source[from + i]!;
+    else copy.set(new Uint8Array(source.buffer, source.byteOffset + from, length));
+    return copy;
+  }
+
   /** Room for `length` bytes, all zero, that nobody else gets. */
   take(length: number): Uint8Array {
     if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
-    if (this.#at + length > this.#slab.length) {
-      this.#slab = new Uint8Array(SLAB_BYTES);
+    if (this.#at + length > this.#slab.byteLength) {
+      this.#slab = new ArrayBuffer(SLAB_BYTES);
       this.#at = 0;
     }
     const from = this.#at;
     this.#at += length;
-    return this.#slab.subarray(from, this.#at);
+    return new Uint8Array(this.#slab, from, length);
   }
 }

@@ -1,9 +1,9 @@
 /** LMDB as the store uses it: bytes in, copies of bytes out. What would weaken its syncs is off. */
 import type { open, RootDatabase, Transaction } from 'lmdb';
 import { assert } from '../../base/assert.ts';
+import { ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type StorePair, type StoreRange, storeKeyBytesMax } from '../../ports/store.ts';
-import { ByteShelf } from '../byte-shelf.ts';
 
 export type Database = RootDatabase<Uint8Array, Uint8Array>;
 
@@ -52,11 +52,11 @@ export function openDatabase(
 }
 
 /** LMDB lends what it reads until the next reading: these make copies, and so no Buffers get out. */
-export const shelf = new ByteShelf();
+const slab = new ByteSlab();
 
 const valueCode = {
   encode: (value: Uint8Array): Uint8Array => value,
-  decode: (lent: Uint8Array): Uint8Array => shelf.copy(lent, 0, lent.length),
+  decode: (lent: Uint8Array): Uint8Array => slab.copyRange(lent, 0, lent.length),
 };
 
 const keyCode = {
@@ -64,7 +64,8 @@ const keyCode = {
     into.set(key, at);
     return at + key.length;
   },
-  readKey: (lent: Uint8Array, from: number, end: number): Uint8Array => shelf.copy(lent, from, end),
+  readKey: (lent: Uint8Array, from: number, end: number): Uint8Array =>
+    slab.copyRange(lent, from, end),
 };
 
 /** What a record has behind its key, the checksum included. */
