@@ -64,7 +64,7 @@ export class RaftLaboratory implements Laboratory {
       ...{ seed, members, hardware, clientsPerMember: 0, thinkMs: 1, engineSettings },
       application: {
         group: groupName,
-        open: (member, options) => member.group(groupName, notes, options),
+        open: (member, { timeoutMs }) => member.group(groupName, notes, { timeoutMs }),
         step: () => Promise.resolve(),
       },
       recorder: this.#recorder,

@@ -157,7 +157,7 @@ const shrinkRunsDefault = 40;
 /** A machine with the engine's own interface, made anew for each replica. */
 export function rawMachine<State extends Machine>(make: () => State): MachineKind<Group<State>> {
   return {
-    open: (member, options) => member.group(groupName, make(), options),
+    open: (member, { timeoutMs }) => member.group(groupName, make(), { timeoutMs }),
     fresh: make,
     alone: (machine) => ({ machine }) as Group<State>,
   };
@@ -168,7 +168,7 @@ export function typedMachine<Definition extends AnyDefinition>(
   definition: Definition,
 ): MachineKind<TypedGroup<Definition>> {
   return {
-    open: (member, options) => member.group(groupName, definition, options),
+    open: (member, { timeoutMs }) => member.group(groupName, definition, { timeoutMs }),
     // What lives in a store is compared among the members, but not played again: it would need one.
     fresh: definition.onDisk ? undefined : () => definition.create({ name: groupName }),
     words: { command: typedCommand, state: typedState },
