@@ -153,6 +153,10 @@ export const errorCodes = {
     meaning: 'Two members have no version of the protocol in common.',
   },
   'unknown-group': { retryable: false, meaning: 'There is no group of that id or name.' },
+  'duplicate-member': {
+    retryable: false,
+    meaning: 'Another running process has the same identity, because a data directory was copied.',
+  },
   'wrong-incarnation': {
     retryable: false,
     meaning: 'A member came back with a different data directory; remove it and add it again.',

@@ -136,6 +136,8 @@ export const errorRemedies: Readonly<
   'wrong-secret': 'Give all members the same secret.',
   'version-mismatch': 'Upgrade in smaller steps: these two releases do not understand each other.',
   'unknown-group': 'Check the name; on a member, open the group first.',
+  'duplicate-member':
+    'Keep the process that is still running. Start this one with an empty directory and its own name.',
   'wrong-incarnation': replaceMember,
   'group-open': 'Use the group that was opened before.',
   closing: 'Send the request to another member.',

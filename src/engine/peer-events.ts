@@ -2,11 +2,13 @@
  * What happens on the links to other members: questions, links that come up or break, and why a link
  * was refused, which may be the end of this member.
  */
+
 import type { QuorateError } from '../base/errors.ts';
 import { type MemberId, NOBODY } from '../raft/entry.ts';
 import type { Newcomers } from './cluster/newcomers.ts';
 import type { Context } from './context.ts';
 import { directoryError, removedError } from './errors.ts';
+import { Duplicates } from './guards/duplicates.ts';
 import type { GroupId } from './ids.ts';
 import type { IncomingCalls } from './incoming-calls.ts';
 import type { CallResult, Question } from './peers/calls.ts';
@@ -18,6 +20,7 @@ export class PeerEvents implements PeerHandler {
   readonly #context: Context;
   readonly #calls: IncomingCalls;
   readonly #newcomers: Newcomers;
+  readonly #duplicates: Duplicates;
 
   /** Why links were refused. */
   readonly #refusals = new SaidLately();
@@ -27,6 +30,7 @@ export class PeerEvents implements PeerHandler {
     parts: { readonly calls: IncomingCalls; readonly newcomers: Newcomers },
   ) {
     this.#context = context;
+    this.#duplicates = new Duplicates(context);
     this.#calls = parts.calls;
     this.#newcomers = parts.newcomers;
   }
@@ -72,8 +76,13 @@ export class PeerEvents implements PeerHandler {
     // What passes by itself, as at each start of a member, is no warning.
     const level = isNew ? (error.retryable ? 'info' : 'warn') : 'debug';
     const facts = { peer, address, code, reason: error.message };
-    this.#context.say(level, facts, 'a link between members was refused');
+    this.#context.say(
+      level,
+      facts,
+      code === 'duplicate-member' ? error.message : 'a link between members was refused',
+    );
     if (by === 'self' || !proven) return;
+    if (code === 'duplicate-member') this.#duplicates.rejected(error);
     if (error.code === 'removed-member') this.#context.stop(removedError(self));
     // What this member once told the others is in the directory that they know: it must not vote here.
     if (error.code === 'wrong-incarnation') this.#context.stop(directoryError(self));

@@ -364,6 +364,18 @@ const others: readonly PlantedBug[] = [
     faults: ['isolate-leader'],
     wishes: rareRequests,
   },
+  {
+    name: 'take a copy of a running member for its restart',
+    plants: [
+      {
+        module: 'engine/peers/links',
+        find: 'established.hello.session !== link.hello.session',
+        replace: 'false',
+      },
+    ],
+    seedsMax: 3,
+    faults: ['clone'],
+  },
 ];
 
 /** All of them. */

@@ -95,6 +95,15 @@ describe('a member whose log has lost its end', () => {
   });
 });
 
+describe('a copy of a running member', () => {
+  it('is rejected', async () => {
+    const plan = drawPlan(2, { members: 3, thinkMs: 200, faultyMs: 4_000, faults: ['clone'] });
+    const { findings, story } = await run(plan, registerRun().subject);
+    expect(findings).toEqual([]);
+    expect(story.some(({ text }) => text.endsWith('is rejected'))).toBe(true);
+  });
+});
+
 describe('determinism', () => {
   it('the same seed twice gives the same log, byte for byte, and the same history', async () => {
     const plan = drawPlan(11, { faultyMs: 6_000 });

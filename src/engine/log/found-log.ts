@@ -1,6 +1,8 @@
 /** What lies in a directory before the log is read: its segments, other files there, the votes. */
+
 import { QuorateError } from '../../base/errors.ts';
 import type { DiskRequests } from './disk-requests.ts';
+import { duplicateMarkName, markedAsDuplicate } from './duplicate-mark.ts';
 import type { Identity } from './identity.ts';
 import {
   decodeSegmentHeader,
@@ -48,6 +50,7 @@ export function findLog(
   const { identity, settings } = parts;
   disk.names(logDirectory, (names) => {
     if (names instanceof QuorateError) return then(names);
+    if (names.includes(duplicateMarkName)) return then(markedAsDuplicate(identity.name));
     const sorted = sortNames(names);
     findFiles(disk, parts, sorted.sequences, (files) => {
       if (files instanceof QuorateError) return then(files);

@@ -238,11 +238,15 @@ export class Greeter {
   /** To be done again for a newcomer, once it is known. */
   meet(link: Link, hello: Hello): void {
     this.#checkMember(link, hello);
-    const { member, incarnation, features } = hello;
+    const { member, incarnation } = hello;
     const record = this.#records.get(member);
-    if (record !== undefined) this.#known.set(member, features);
+    if (record !== undefined) this.noteFeatures(hello);
     if (record !== undefined && record.incarnation === undefined)
       this.#met.set(member, incarnation);
+  }
+
+  noteFeatures({ member, features }: Hello): void {
+    this.#known.set(member, features);
   }
 
   #ownProof(link: Link): Uint8Array {

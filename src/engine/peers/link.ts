@@ -61,6 +61,9 @@ export class Link {
   /** When the ping that is not answered yet was sent; undefined if there is none. */
   pingedMs: number | undefined = undefined;
   roundTripMs: number | undefined = undefined;
+  /** Pongs arrive in order, so these counts tell which ping a pong responds to. */
+  pingsSent = 0;
+  pongsReceived = 0;
 
   /** The other side says that it came after all members that are known here: nobody has vouched yet. */
   ofNewcomer = false;

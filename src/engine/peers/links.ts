@@ -4,12 +4,14 @@
  *
  * Length: the life of a link, which is easier to follow in one piece.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import type { Random } from '../../ports/random.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import type { Frame } from './frame.ts';
 import { Greeter, type PeerRecord, type Self } from './greeter.ts';
 import { type Hello, magic } from './hello.ts';
+import { IdentityClaims } from './identity-claims.ts';
 import { Link, type LinkId } from './link.ts';
 import type { LinkAccepted, PeerEffect, PeerEvent } from './peer-event.ts';
 import type { RefusalOrigin } from './peer-handler.ts';
@@ -51,6 +53,7 @@ export class Links {
   readonly #settings: PeerSettings;
   readonly #random: Random;
   readonly greeter: Greeter;
+  readonly claims = new IdentityClaims();
   readonly #links = new Map<LinkId, Link>();
   readonly #peerLinks = new PeerLinks();
   readonly #reach = new Map<MemberId, Reach>();
@@ -120,6 +123,7 @@ export class Links {
     else if (event.type === 'link-received') this.#received(link, event.bytes);
     else if (event.type === 'link-blocked') link.blocked = event.blocked;
     else this.#closed(link, event.error);
+    this.#decideClaims();
   }
 
   /** Time has passed. */
@@ -135,6 +139,7 @@ export class Links {
     }
     for (const link of this.#links.values()) this.#keepAlive(link);
     this.#closeSpares();
+    this.#decideClaims();
     if (this.#closing) return;
     for (const [peer, record] of this.#records) {
       if (!record.removed && peer !== this.self.member) this.#dialIfDue(peer, record);
@@ -272,6 +277,7 @@ export class Links {
       throw new QuorateError('too-many-connections', `${guests} links are for questions already`);
     }
     if (!link.callsOnly) this.#use(link);
+    this.#noteFeatures(member);
     this.#owner.linkUp(link);
     if (link.ofNewcomer && !link.dialed) this.#owner.newcomer(link);
   }
@@ -287,7 +293,31 @@ export class Links {
     if (link.ofNewcomer) this.#refuse(link, unknown(link.peer));
   }
 
+  /** A member supports what its established process supports, whatever a copy of it announces. */
+  #noteFeatures(peer: MemberId): void {
+    const hello = this.of(peer)?.hello;
+    if (hello !== undefined) this.greeter.noteFeatures(hello);
+  }
+
+  #decideClaims(): void {
+    if (this.claims.size === 0) return;
+    for (const { link, isDuplicate } of this.claims.decided()) {
+      if (isDuplicate) this.#refuse(link, duplicate(link.peer, this.#records.get(link.peer)));
+      else this.attempt(link, () => this.#use(link));
+      this.#noteFeatures(link.peer);
+    }
+  }
+
   #use(link: Link): void {
+    const established = this.of(link.peer);
+    if (established !== undefined && established.hello!.session !== link.hello!.session) {
+      if (this.claims.size >= this.#settings.strangersMax) {
+        throw new QuorateError('too-many-connections', 'too many links await an identity check');
+      }
+      this.#ping(established);
+      this.claims.add(link, established);
+      return;
+    }
     link.carriesMessages = true;
     const { nowMs, self } = this;
     for (const dead of this.#peerLinks.outlived(link)) this.end(dead, lost('a newer link came'));
@@ -310,6 +340,7 @@ export class Links {
         link.outbox.frame('pong', nothing);
         return;
       case 'pong':
+        link.pongsReceived++;
         if (link.pingedMs === undefined) return;
         link.roundTripMs = this.nowMs - link.pingedMs;
         link.pingedMs = undefined;
@@ -339,6 +370,7 @@ export class Links {
 
   #ping(link: Link): void {
     link.pingedMs = this.nowMs;
+    link.pingsSent++;
     link.outbox.frame('ping', nothing);
   }
 
@@ -417,6 +449,13 @@ function isClosed(link: Link): boolean {
 
 function unknown(peer: MemberId): QuorateError {
   return new QuorateError('unknown-member', `there is no member ${peer}`);
+}
+
+function duplicate(peer: MemberId, record: PeerRecord | undefined): QuorateError {
+  const text =
+    `member ${record?.name ?? peer} is already running in another process, so its data directory ` +
+    'was copied: start the copy with an empty directory and its own name';
+  return new QuorateError('duplicate-member', text);
 }
 
 function lost(why: string): QuorateError {

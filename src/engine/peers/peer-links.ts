@@ -4,9 +4,9 @@
  * the other link, the spare, once that is drained.
  *
  * The preferred link may have died without a sign (half-open) while the other side, who noticed, has
- * just dialed: so it is pinged, and where nothing comes in time the spare takes its place. A link
- * from another session of the peer's process, or a second one of the same dialer, shows that the
- * older one is dead.
+ * just dialed: so it is pinged, and where nothing comes in time the spare takes its place. A second
+ * link of the same dialer shows that the older one is dead. For links from another process, see
+ * identity-claims.ts.
  */
 import type { MemberId } from '../../raft/entry.ts';
 import type { Link } from './link.ts';
@@ -42,9 +42,7 @@ export class PeerLinks {
     const pair = this.pairs.get(link.peer);
     if (pair === undefined) return [];
     const known = pair.spare === undefined ? [pair.inUse] : [pair.spare.link, pair.inUse];
-    return known.filter(
-      ({ hello, dialed }) => hello!.session !== link.hello!.session || dialed === link.dialed,
-    );
+    return known.filter(({ dialed }) => dialed === link.dialed);
   }
 
   /**

@@ -184,7 +184,7 @@ describe('links that fail', () => {
   });
 
   test.each(['lower', 'higher'])(
-    'a %s member that lost power and came back is taken in at once',
+    'a %s member that lost power and came back is admitted when its old link times out',
     (which) => {
       const { network, a, b } = pair();
       const [gone, stays] = which === 'lower' ? [a, b] : [b, a];
@@ -195,6 +195,8 @@ describe('links that fail', () => {
       again.peers.setPeers(recordsOf([1, 2]));
       network.run(1000);
       expect(again.peers.isUp(3 - member)).toBe(true);
+      expect(stays.told.peers).toEqual([`up ${member}`]);
+      network.run(3000);
       expect(stays.told.peers).toEqual([`up ${member}`, `down ${member}`, `up ${member}`]);
       network.run(10_000);
       expect(stays.openLinks).toBe(1);

@@ -119,6 +119,12 @@ export class Peers implements LinkOwner {
     return this.#links.nowMs - Math.max(heardMs ?? 0, this.#links.sinceMs);
   }
 
+  /** Identifies the process that is connected as this member; undefined if none is. */
+  sessionOf(member: MemberId): number | undefined {
+    const { self, greeter } = this.#links;
+    return member === self.member ? greeter.session : this.#links.of(member)?.hello?.session;
+  }
+
   isUp(peer: MemberId): boolean {
     return this.#links.of(peer) !== undefined;
   }
@@ -258,9 +264,13 @@ export class Peers implements LinkOwner {
     else throw new QuorateError('malformed-message', `an unexpected ${frame.type} frame`);
   }
 
+  #isUnverified(link: Link): boolean {
+    return !link.carriesMessages && (link.ofNewcomer || this.#links.claims.has(link));
+  }
+
   #messages(link: Link, frame: Frame): void {
     // Raft sends again what is lost.
-    if (link.ofNewcomer) return;
+    if (this.#isUnverified(link)) return;
     if (!link.carriesMessages) {
       throw new QuorateError('malformed-message', 'messages of Raft on a link for questions');
     }
@@ -287,7 +297,7 @@ export class Peers implements LinkOwner {
       fail(answer, new QuorateError('too-many-calls', 'too many questions wait for an answer'));
       return;
     }
-    if (link.ofNewcomer) {
+    if (this.#isUnverified(link)) {
       fail(answer, new QuorateError('unreachable', 'this member is still asking who is who'));
       return;
     }

@@ -26,13 +26,13 @@ import type { Hardware } from './plan.ts';
 import { Story } from './story.ts';
 import { type Checkers, MemberTaps } from './taps.ts';
 
-const port = 7000;
+export const port = 7000;
 
 /** How long a member may take to open its group while faults go on. */
 const openTimeoutMs = 600_000;
 
 /** Small files and frequent snapshots, so that short runs meet the ends of both. */
-const tuning: Tuning = {
+export const tuning: Tuning = {
   engine: { snapshotAfterBytes: 8192, keptEntries: 20 },
   log: { segmentBytes: 65_536, batchBytesMax: 16_384, reserveBytes: 65_536 },
 };

@@ -2,8 +2,10 @@
  * What each kind of fault does. Each function returns whether it did anything: a fault is skipped if
  * too much is already damaged or in progress.
  */
+
 import { healthyDisk } from '../disk-faults.ts';
 import { healthyLink } from '../network.ts';
+import { startClone } from './clone.ts';
 import { loseTail } from './lost-tail.ts';
 import type { FaultKind, PlannedFault } from './plan.ts';
 import type { FaultGround } from './repairs.ts';
@@ -305,6 +307,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     cluster.world.after(1_000 + forMs, 'backup', comeBack);
     return true;
   },
+  clone: startClone,
   transfer(ground, name) {
     const { cluster } = ground;
     const life = cluster.running(name);

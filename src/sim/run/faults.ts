@@ -31,6 +31,7 @@ export class Faults {
           if (this.#active) action();
         }),
       tell: (text, member) => cluster.story.tell('fault', member, text),
+      isOnlyKind: (kind) => [...this.counts.keys()].every((each) => each === kind),
       backups: new Map(),
     };
     for (const fault of plan.faults) {

@@ -34,6 +34,7 @@ export const faultKinds = [
   'transfer',
   'lost-tail',
   'rolling-upgrade',
+  'clone',
 ] as const;
 
 /** A kind of fault. */
@@ -140,7 +141,7 @@ export function drawPlan(seed: number, wishes: PlanWishes = {}): Plan {
   const thinkMs = wishes.thinkMs ?? pick([10, 40, 100]);
   const faultyMs = wishes.faultyMs ?? pick([5_000, 10_000, 15_000]);
   const meanMs = pick([300, 600, 1_200]);
-  const allowed = wishes.faults ?? faultKinds;
+  const allowed = wishes.faults ?? faultKinds.filter((kind) => kind !== 'clone');
   const { oneKindOf = 3 } = wishes;
   // A run with some kinds goes deeper than one with all.
   const late = new SeededRandom(seed).fork();
@@ -162,7 +163,17 @@ export function drawPlan(seed: number, wishes: PlanWishes = {}): Plan {
   }
   // Last, so that it changes nothing else of a plan.
   const hardware = wishes.hardware ?? drawHardware(random.fork());
+  if (wishes.faults === undefined)
+    faults.push(...drawClone(random.fork(), faults.length, faultyMs));
   return { seed, members, clientsPerMember, thinkMs, faultyMs, faults, hardware };
+}
+
+/** One plan in three gets a clone, drawn separately so that the seed's other faults stay the same. */
+function drawClone(random: SeededRandom, id: number, faultyMs: number): PlannedFault[] {
+  if (random.below(3) !== 0) return [];
+  const atMs = Math.floor(faultyMs * random.fraction() ** 2);
+  const dice = [random.fraction(), random.fraction(), random.fraction()] as const;
+  return [{ id, kind: 'clone', atMs, forMs: 0, member: random.below(60), dice }];
 }
 
 function drawHardware(random: SeededRandom): Hardware {

@@ -4,8 +4,10 @@
  * and the next only when that one was replaced or has recovered. Losses of power, which lose nothing
  * that was synced, may meet all at once.
  */
+
 import type { VolumeBackup } from '../sim-volume.ts';
 import type { SimCluster } from './cluster.ts';
+import type { FaultKind } from './plan.ts';
 
 /** What kinds of faults work with. */
 export interface FaultGround {
@@ -17,6 +19,8 @@ export interface FaultGround {
   /** Does something later, unless all was healed before. */
   readonly later: (delayMs: number, label: string, action: () => void) => void;
   readonly tell: (text: string, member?: string) => void;
+  /** Whether no fault of another kind has happened in this run. */
+  readonly isOnlyKind: (kind: FaultKind) => boolean;
   readonly backups: Map<string, VolumeBackup>;
 }
 

@@ -1,0 +1,47 @@
+/** Stops a process that its peers reject as a copy of a running member. */
+import type { QuorateError } from '../../base/errors.ts';
+import type { Context } from '../context.ts';
+import { duplicateMarkPath } from '../log/duplicate-mark.ts';
+
+/** How long the original tolerates rejections by a peer that happened to meet the copy first. */
+const GRACE_MS = 10_000;
+
+export class Duplicates {
+  readonly #context: Context;
+  #firstMs = 0;
+  #lastMs = Number.NEGATIVE_INFINITY;
+  #isStopping = false;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** A peer is connected to another live process with this member's identity. */
+  rejected(error: QuorateError): void {
+    const { nowMs } = this.#context;
+    if (nowMs - this.#lastMs > GRACE_MS) this.#firstMs = nowMs;
+    this.#lastMs = nowMs;
+    // The peers that accept this process reject the copy, which then stops.
+    if (this.#isEstablished() && nowMs - this.#firstMs < GRACE_MS) return;
+    if (!this.#isStopping) this.#stop(error);
+  }
+
+  /** Whether some peer has kept a link for longer than it takes to check an identity. */
+  #isEstablished(): boolean {
+    const { peers, nowMs, settings } = this.#context;
+    return peers
+      .status()
+      .some(({ sinceMs = nowMs }) => nowMs - sinceMs > settings.peers.silenceMsMax);
+  }
+
+  #stop(error: QuorateError): void {
+    const context = this.#context;
+    this.#isStopping = true;
+    context.peers.close();
+    const content = new TextEncoder().encode(`${error.message}\n`);
+    context.disk.run({ type: 'write-atomically', path: duplicateMarkPath, content }, (err) => {
+      if (err !== null) context.say('error', { err }, 'could not mark this directory as a copy');
+      context.stop(error);
+    });
+  }
+}

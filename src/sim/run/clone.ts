@@ -1,0 +1,78 @@
+/**
+ * The `clone` fault: a copy of a running member's disk starts on another machine. The peers must
+ * reject it and keep the original.
+ *
+ * A peer that has lost the original cannot tell a copy from a restart, and Raft guarantees nothing
+ * then. So a copy that is admitted is crashed before it receives anything, and its admission is a
+ * finding only if no other kind of fault has happened.
+ */
+import { QuorateError } from '../../base/errors.ts';
+import type { Member } from '../../member/member.ts';
+import { openMemberOn } from '../../member/open-member.ts';
+import type { Ports } from '../../ports/ports.ts';
+import { port, type SimCluster, tuning } from './cluster.ts';
+import type { PlannedFault } from './plan.ts';
+import type { FaultGround } from './repairs.ts';
+
+/** A copy must have stopped by then. */
+const rejectionMsMax = 5_000;
+
+export function startClone(ground: FaultGround, name: string, fault: PlannedFault): boolean {
+  const { cluster } = ground;
+  if (!isConnectedToAll(cluster, name)) return false;
+  ground.tell(`a copy of ${name} is started on another machine`, name);
+  const node = cluster.world.node(`${name}-copy-${fault.id}`);
+  node.volume.restore(cluster.node(name).volume.backup());
+  const fail = (what: string): void => {
+    if (node.running && ground.active() && ground.isOnlyKind('clone')) {
+      cluster.findings.report('clone', `the copy of ${name} ${what}`);
+    }
+    node.crash({ power: 'kept' });
+  };
+  const ended = (error: unknown): void => {
+    if (!(error instanceof QuorateError) || error.code !== 'duplicate-member') {
+      return fail(`stopped for another reason than being a copy: ${error}`);
+    }
+    ground.tell(`the copy of ${name} is rejected`, name);
+    node.crash({ power: 'kept' });
+  };
+  const live = async (ports: Ports): Promise<unknown> => {
+    const advertise = `${fault.dice[0] < 0.5 ? name : node.name}:${port}`;
+    const join = cluster.present.map((each) => `${each}:${port}`);
+    const options = {
+      name,
+      dataDir: '',
+      listen: `0.0.0.0:${port}`,
+      advertise,
+      join,
+      clusterToken: 'world',
+    };
+    const copy = await openMemberOn(ports, options, tuning);
+    onAdmission(cluster, copy, () => fail('was admitted while the original was connected'));
+    return copy.closed;
+  };
+  node.run((ports) => void live(ports).then(ended, ended));
+  cluster.world.after(rejectionMsMax, `stop ${node.name}`, () => fail('was not rejected'));
+  return true;
+}
+
+function isConnectedToAll(cluster: SimCluster<unknown>, name: string): boolean {
+  const id = cluster.running(name)?.engine.self;
+  const others = cluster.present.filter((each) => each !== name);
+  if (id === undefined || others.length === 0) return false;
+  return others.every((other) => cluster.running(other)?.engine.peers.isUp(id));
+}
+
+/** Checks before each network event of the copy whether a peer has admitted it. */
+function onAdmission(cluster: SimCluster<unknown>, copy: Member, admitted: () => void): void {
+  const { peers, self } = copy.engine;
+  const session = peers.sessionOf(self);
+  const handle = peers.handle.bind(peers);
+  peers.handle = (event) => {
+    const isAdmitted = cluster.names.some(
+      (name) => cluster.life(name)?.engine?.peers.sessionOf(self) === session,
+    );
+    if (isAdmitted) admitted();
+    else handle(event);
+  };
+}
