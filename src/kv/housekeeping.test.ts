@@ -5,17 +5,31 @@ import { Housekeeping } from './housekeeping.ts';
 type Init = ConstructorParameters<typeof Housekeeping>[0];
 
 /** The housekeeping of a member whose volume has 200 MiB, and a clock in hand. */
-function keeping() {
+function keeping(more: Partial<Init> = {}) {
   const volume = { freeBytes: 100 * 2 ** 20, totalBytes: 200 * 2 ** 20 };
   const alarms: { memberId: bigint; alarm: string }[] = [];
   const lines: string[] = [];
   const timers: (() => void)[] = [];
   let nowMs = 0;
-  const model = { alarms, compacting: false, revision: 1, size: () => ({ usedBytes: 0 }) };
+  const size = { usedBytes: 0, fileBytes: 0 };
+  const log = { space: 'enough', savesSpace: false };
+  const model = { alarms, compacting: false, revision: 1000, compactRevision: 0, size: () => size };
   const init = {
+    member: { engine: { log } },
     proposer: {
-      async propose({ action, ...alarm }: { action: string; memberId: bigint; alarm: string }) {
-        if (action === 'activate') alarms.push(alarm);
+      leadership: { isLeader: true },
+      async propose({
+        action,
+        revision,
+        ...alarm
+      }: {
+        action: string;
+        revision?: number;
+        memberId: bigint;
+        alarm: string;
+      }) {
+        if (revision !== undefined) model.compactRevision = revision;
+        else if (action === 'activate') alarms.push(alarm);
         else alarms.length = 0;
       },
       readIndex: async () => {},
@@ -28,11 +42,12 @@ function keeping() {
         return () => {};
       },
     },
-    logger: { warn: (_facts: object, line: string) => void lines.push(line) },
+    logger: { debug() {}, warn: (_facts: object, line: string) => void lines.push(line) },
     disk: { space: (answer: (space: Space) => void) => answer(volume) },
     memberId: () => 7n,
     quotaBytes: 2 ** 31,
     autoCompaction: { mode: 'periodic', retention: 0 },
+    ...more,
   };
   // Of the machine and the rest there is only what housekeeping asks for.
   const housekeeping = new Housekeeping(init as unknown as Init);
@@ -42,7 +57,7 @@ function keeping() {
       await new Promise(setImmediate);
     }
   };
-  return { housekeeping, volume, alarms, lines, pass };
+  return { housekeeping, size, log, model, volume, alarms, lines, pass };
 }
 
 test('a disk that fills raises the alarm before it is full, with a line in the log, until there is room', async () => {
@@ -62,4 +77,35 @@ test('a disk that fills raises the alarm before it is full, with a line in the l
   expect([housekeeping.hasRoom, alarms]).toEqual([true, []]);
   expect(lines.at(-1)).toContain('there is room again');
   housekeeping.close();
+});
+
+test('free pages in the store count as space, unless the log has run out', async () => {
+  const { housekeeping, volume, size, log, alarms, pass } = keeping();
+  volume.freeBytes = 3 * 2 ** 20;
+  size.fileBytes = size.usedBytes = 180 * 2 ** 20;
+  await pass(1_000);
+  expect([housekeeping.hasRoom, log.savesSpace]).toEqual([false, true]);
+  size.usedBytes /= 2;
+  await pass(6_000);
+  expect([housekeeping.hasRoom, alarms]).toEqual([true, []]);
+  log.space = 'reserve';
+  expect(housekeeping.hasRoom).toBe(false);
+  volume.freeBytes = 2 ** 31;
+  await pass(250);
+  expect(log.savesSpace).toBe(false);
+});
+
+test.each([
+  [true, [0, 500, 1000], 1],
+  [false, [0, 0, 0], 0],
+])('near the quota with compactEarly: %s', async (compactEarly, expected, warnings) => {
+  const { size, model, lines, pass } = keeping({ compactEarly, quotaBytes: 100 });
+  const compacted = [];
+  for (const usedBytes of [79, 85, 95]) {
+    size.usedBytes = usedBytes;
+    await pass(1_000);
+    compacted.push(model.compactRevision);
+  }
+  expect(compacted).toEqual(expected);
+  expect(lines).toHaveLength(warnings);
 });

@@ -2,13 +2,17 @@
  * Background work: removing compacted revisions, automatic compaction, and the alarm for low space,
  * which ends automatically once there is room again.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import type { Member } from '../member/member.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Disk } from '../ports/disk.ts';
 import type { Logger } from '../ports/logger.ts';
+import { EarlyCompaction } from './early-compaction.ts';
 import type { KvMachine } from './machine.ts';
 import type { Proposer } from './proposer.ts';
+import { VolumeSpace } from './volume-space.ts';
 
 /** Compacts history by itself. */
 export interface AutoCompaction {
@@ -29,13 +33,6 @@ const COMPACTION_RECORDS_A_STEP = 500;
 const FREE_AGAIN = 0.1;
 /** and has been for so long: an operator who ends it by hand, as etcd wants it, still finds it. */
 const FREE_MS = 5_000;
-/**
- * With less on the volume nothing is put any more: what is left, and what the member keeps in reserve,
- * is for deleting and compacting.
- */
-const FREE_BYTES_MIN = 16 * 2 ** 20;
-/** Of a small volume it is this part. */
-const FREE_PART_MIN = 1 / 32;
 /** As etcd: revisions are counted every five minutes. */
 const REVISION_MODE_EVERY_MS = 300_000;
 
@@ -49,10 +46,10 @@ export class Housekeeping {
   readonly #autoCompaction: AutoCompaction;
   readonly #disk: Pick<Disk, 'space'>;
   #usedBytes = 0;
-  /** On the volume; Infinity as long as nobody knows. */
-  #freeBytes = Number.POSITIVE_INFINITY;
-  /** With less, nothing is put. */
-  #freeBytesMin = 0;
+  readonly #volume: VolumeSpace;
+  readonly #early: EarlyCompaction | undefined;
+  /** Whether the store's size reflects the last compaction. */
+  #isCompactionWritten = (): boolean => true;
   /** Since when there has been room again while the alarm is raised. */
   #roomSinceMs: number | undefined;
   /** The change of the alarm that is under way. */
@@ -69,6 +66,7 @@ export class Housekeeping {
   #compactedMs: number;
 
   constructor(init: {
+    readonly member: Pick<Member, 'engine'>;
     readonly proposer: Proposer;
     readonly machine: KvMachine;
     readonly clock: Clock;
@@ -78,7 +76,11 @@ export class Housekeeping {
     /** Infinity: none. */
     readonly quotaBytes: number;
     readonly autoCompaction: AutoCompaction;
+    /** Compacts history ahead of its retention when the quota is near or the disk is full. */
+    readonly compactEarly?: boolean | undefined;
   }) {
+    this.#volume = new VolumeSpace(init.member.engine.log);
+    this.#early = init.compactEarly === true ? new EarlyCompaction() : undefined;
     this.#proposer = init.proposer;
     this.#machine = init.machine;
     this.#clock = init.clock;
@@ -146,6 +148,8 @@ export class Housekeeping {
     await new Promise<void>((resolve, reject) => {
       this.#machine.shrink((error) => (error === null ? resolve() : reject(error)));
     });
+    // A put that follows at once must not raise the alarm again.
+    if (!this.#closed) await new Promise<void>((resolve) => this.#measure(resolve));
   }
 
   /** A turn of the group's, in which its store is brought up to date, and a moment for that. */
@@ -156,17 +160,13 @@ export class Housekeeping {
 
   /** Whether what takes room may be written. */
   get hasRoom(): boolean {
-    return this.#usedBytes <= this.#quotaBytes && !this.#isDiskFull;
-  }
-
-  get #isDiskFull(): boolean {
-    return this.#freeBytes < this.#freeBytesMin;
+    return this.#usedBytes <= this.#quotaBytes && !this.#volume.isFull;
   }
 
   /** Whether there is so much room again that the alarm may end. */
   get #hasRoomAgain(): boolean {
     const isUnderQuota = this.#usedBytes <= this.#quotaBytes * (1 - FREE_AGAIN);
-    return isUnderQuota && this.#freeBytes >= 2 * this.#freeBytesMin;
+    return isUnderQuota && this.#volume.hasRecovered;
   }
 
   /** Refuses what takes room with `no-space`, once the alarm is there for everybody to see. */
@@ -176,8 +176,8 @@ export class Housekeeping {
   }
 
   get #shortage(): string {
-    return this.#isDiskFull
-      ? `the disk is full: ${this.#freeBytes} bytes are free`
+    return this.#volume.isFull
+      ? `the disk is full: ${this.#volume.freeBytes} bytes are free`
       : `more than ${this.#quotaBytes} bytes are in use`;
   }
 
@@ -188,14 +188,20 @@ export class Housekeeping {
     });
   }
 
+  #measure(done?: () => void): void {
+    const { usedBytes, fileBytes } = this.#machine.model.size();
+    this.#usedBytes = usedBytes;
+    this.#disk.space((space) => {
+      if (space instanceof QuorateError)
+        this.#logger.debug({ err: space }, 'free space is unknown');
+      else this.#volume.update(space, fileBytes - usedBytes);
+      done?.();
+    });
+  }
+
   #look(): void {
     const { model } = this.#machine;
-    this.#usedBytes = model.size().usedBytes;
-    this.#disk.space((space) => {
-      if (space instanceof QuorateError) return;
-      this.#freeBytes = space.freeBytes;
-      this.#freeBytesMin = Math.min(FREE_BYTES_MIN, space.totalBytes * FREE_PART_MIN);
-    });
+    this.#measure();
     const own = this.#memberId();
     const raised = model.alarms.some(
       ({ memberId, alarm }) => memberId === own && alarm === 'no-space',
@@ -203,8 +209,9 @@ export class Housekeeping {
     if (raised && !this.#raisedByHand) this.#lookForRoom();
     else this.#roomSinceMs = undefined;
     // Puts that come to other members end on this disk too.
-    if (!raised && this.#isDiskFull) void this.#alarm('activate');
+    if (!raised && this.#volume.isFull) void this.#alarm('activate');
     this.#compactByItself();
+    if (this.#early !== undefined) this.#compactEarly(this.#early);
   }
 
   #lookForRoom(): void {
@@ -237,7 +244,7 @@ export class Housekeeping {
     const facts = {
       usedBytes: this.#usedBytes,
       quotaBytes: this.#quotaBytes,
-      freeBytes: this.#freeBytes,
+      freeBytes: this.#volume.freeBytes,
     };
     const message =
       action === 'activate'
@@ -270,7 +277,7 @@ export class Housekeeping {
 
   /** What was removed counts as used until the store has taken that in, which may be long if nobody writes. */
   #letGo(): void {
-    this.#machine.writeSoon();
+    this.#isCompactionWritten = this.#machine.writeSoon();
     void this.#proposer.readIndex().catch(() => {});
   }
 
@@ -292,14 +299,34 @@ export class Housekeeping {
     this.#compactTo(target);
   }
 
+  #compactEarly(early: EarlyCompaction): void {
+    const { model, isWhole } = this.#machine;
+    if (!isWhole || model.compacting || !this.#isCompactionWritten()) return;
+    const [usedBytes, quotaBytes] = [this.#usedBytes, this.#quotaBytes];
+    const usage = this.#volume.isFull ? 1 : usedBytes / quotaBytes;
+    const nowMs = this.#clock.monotonicMs();
+    const revision = early.target(model, { usage, nowMs });
+    if (revision === undefined) return;
+    this.#compactTo(revision, () => {
+      this.#logger[early.shouldWarn(nowMs) ? 'warn' : 'debug'](
+        { revision, usedBytes, quotaBytes, freeBytes: this.#volume.freeBytes },
+        'the store is nearly full, so history was compacted early and lagging watches may fail: ' +
+          'delete data, retain less history, or raise the quota',
+      );
+    });
+  }
+
   /** The leader does it for all. */
-  #compactTo(revision: number): void {
+  #compactTo(
+    revision: number,
+    report = () => this.#logger.info({ revision }, 'history was compacted'),
+  ): void {
     const { compactRevision } = this.#machine.model;
     if (revision <= 0 || revision <= compactRevision) return;
     if (!this.#proposer.leadership.isLeader) return;
     this.#proposer
       .propose({ type: 'compact', revision }, { asMember: true })
-      .then(() => this.#logger.info({ revision }, 'history was compacted'))
+      .then(report)
       .catch((error: unknown) => this.#logger.debug({ err: error }, 'no compaction'));
   }
 }

@@ -54,6 +54,8 @@ export interface KvOptions {
   /** Bytes in use from which on nothing is put any more; 0: 2 GiB, negative: none. */
   readonly quotaBytes?: number | undefined;
   readonly autoCompaction?: AutoCompaction | undefined;
+  /** Compacts history ahead of its retention, with a warning, from 80 % of the quota on. Default false. */
+  readonly compactEarly?: boolean | undefined;
   readonly token?: TokenOptions | undefined;
   /** Checks passwords that came from an etcd; without, those users need new ones. */
   readonly bcrypt?: Bcrypt | undefined;
@@ -104,6 +106,7 @@ export async function openKv(options: KvOptions): Promise<Kv> {
   const housekeeping = new Housekeeping({
     ...base,
     disk: ports.disk,
+    compactEarly: options.compactEarly,
     memberId: () => cluster.memberId,
     quotaBytes: quotaOf(options.quotaBytes ?? 0),
     autoCompaction: options.autoCompaction ?? { mode: 'periodic', retention: 0 },

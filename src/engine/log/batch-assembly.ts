@@ -160,7 +160,7 @@ export class BatchAssembly {
 
   /** Whether so many segments are in use that one may be held up by a few entries. */
   get #isLong(): boolean {
-    return this.#segments.count > segmentsKept;
+    return this.#segments.count > (this.#segments.savesSpace ? 2 : segmentsKept);
   }
 
   /** The group is gone; the next batch says so. */

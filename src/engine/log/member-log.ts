@@ -266,6 +266,7 @@ export class MemberLog {
     this.#twinsLeft = batches - this.#batchesAtTick > batchesPerTickFew ? 0 : twinsPerTick;
     this.#batchesAtTick = batches;
     if (this.#segments.full) this.#segments.prepare();
+    if (this.savesSpace && this.#closing === undefined) this.#segments.retire(0);
     this.#keepReserve();
     if (!this.idle || !this.#seals.unsafe(this.#lastNumber)) return;
     this.#seal(() => {
@@ -286,6 +287,15 @@ export class MemberLog {
   get space(): 'enough' | 'reserve' | 'full' {
     if (this.#segments.full) return 'full';
     return this.#reserve.wasNeeded ? 'reserve' : 'enough';
+  }
+
+  /** Set while the volume is nearly full: the log then trades throughput for a small footprint. */
+  get savesSpace(): boolean {
+    return this.#segments.savesSpace;
+  }
+
+  set savesSpace(value: boolean) {
+    this.#segments.savesSpace = value;
   }
 
   /** Something else of this member's found the disk full: what was kept for that is given up. */

@@ -38,7 +38,7 @@ import {
   segmentSeed,
   sparePath,
 } from './segment-format.ts';
-import type { LogSettings } from './settings.ts';
+import { type LogSettings, lowSpaceBytes } from './settings.ts';
 
 /** A segment in use. */
 export interface Segment {
@@ -87,6 +87,8 @@ export class Segments {
   #retireBelow = 0;
   /** The last attempt to prepare failed for want of space. */
   full = false;
+  /** New segments are small, and no spares are kept. */
+  savesSpace = false;
 
   constructor(
     parts: { disk: DiskRequests; identity: Identity; settings: LogSettings; reserve: Reserve },
@@ -213,15 +215,18 @@ export class Segments {
   /** A durable batch says that segments below `sequence` are not needed. */
   retire(sequence: number): void {
     this.#retireBelow = Math.max(this.#retireBelow, sequence);
-    if (this.#retiring || this.oldest.sequence >= this.#retireBelow) return;
+    const dropsSpares = this.savesSpace && this.#spares.length > 0;
+    if (this.#retiring || (this.oldest.sequence >= this.#retireBelow && !dropsSpares)) return;
     this.#retiring = true;
     const tasks: DiskTask[] = [];
     const spares: string[] = [];
+    if (dropsSpares)
+      for (const path of this.#spares.splice(0)) tasks.push({ type: 'remove', path });
     while (this.oldest.sequence < this.#retireBelow) {
       const old = this.#live.shift()!;
       const path = segmentPath(old.sequence);
       const room = this.#spares.length + spares.length < this.#settings.spareSegmentsMax;
-      if (room && old.sizeBytes === this.#settings.segmentBytes) {
+      if (room && !this.savesSpace && old.sizeBytes === this.#settings.segmentBytes) {
         const to = sparePath(old.sequence);
         spares.push(to);
         tasks.push({ type: 'rename', from: path, to });
@@ -247,6 +252,10 @@ export class Segments {
 
   #grownBytes(): number {
     const { segmentBytes } = this.#settings;
+    if (this.savesSpace && this.#spares.length === 0) {
+      const units = 1 + Math.ceil(this.#neededBytes / lowSpaceBytes);
+      return Math.min(segmentBytes, units * lowSpaceBytes);
+    }
     const bytes = Math.min(segmentBytes, growth * this.current.sizeBytes);
     return this.#spares.length > 0 || bytes < 4 * this.#neededBytes ? segmentBytes : bytes;
   }

@@ -6,6 +6,9 @@ import { segmentHeaderBytes } from './segment-format.ts';
 const KIB = 2 ** 10;
 const MIB = 2 ** 20;
 
+/** While the log saves space: the size of new segments, of retained entries, and between flushes. */
+export const lowSpaceBytes = 2 * MIB;
+
 export interface LogOptions {
   /**
    * The size of a segment, a multiple of 4 KiB. Default 64 MiB: large enough that preparing one is

@@ -6,6 +6,7 @@
  * What the engine keeps (time, sessions, configuration) is synced with the machine's effects, in one
  * batch: so the store stands at one position, whole, and nothing is ever applied to it twice.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import type { ConfigurationState } from '../../raft/configuration.ts';
 import type { Position } from '../../raft/entry.ts';
@@ -15,6 +16,7 @@ import type { Replica } from '../group/replica.ts';
 import { decodeKeptState, encodeKeptState } from '../group/state.ts';
 import type { GroupId } from '../ids.ts';
 import type { GroupLog } from '../log/group-log.ts';
+import { lowSpaceBytes } from '../log/settings.ts';
 import type { RestoreTarget } from './snapshot-restore.ts';
 
 /** What only the work on snapshots knows, or has to do. */
@@ -82,6 +84,7 @@ export class KeptWork {
     if (kept === undefined) return false;
     const due =
       bytesSinceSnapshot >= flushAfterBytes ||
+      (bytesSinceSnapshot >= lowSpaceBytes && this.#context.log.savesSpace) ||
       (bytesSinceSnapshot > 0 && this.#context.log.space !== 'enough') ||
       (kept.pressure?.() ?? 'little') !== 'little' ||
       ((machine.outdatedUpTo ?? 0) > 0 && savedIndex(kept) < machine.outdatedUpTo!);
@@ -133,7 +136,10 @@ export class KeptWork {
     if (log === undefined || index < log.firstIndex()) return;
     const had = log.ownSnapshot !== undefined;
     const { log: all, settings } = this.#context;
-    const upTo = all.space === 'enough' ? log.needlessUpTo(index, settings) : index;
+    const retained = all.savesSpace
+      ? { ...settings, keptBytes: Math.min(settings.keptBytes, lowSpaceBytes) }
+      : settings;
+    const upTo = all.space === 'enough' ? log.needlessUpTo(index, retained) : index;
     log.compactTo(Math.min(upTo, this.#files.neededFrom(group)));
     if (had && log.ownSnapshot === undefined) this.#files.compacted(group, log.firstIndex());
   }

@@ -89,6 +89,19 @@ test('what holds nothing is given back, while others read and write', async () =
   await close();
 });
 
+test('a small copy is made on a volume that is nearly full', async () => {
+  await empty();
+  const fullBytes = fileBytes();
+  vi.spyOn(fs, 'statfsSync').mockReturnValue({
+    bavail: 256,
+    bsize: 4096,
+    blocks: 1e5,
+  } as fs.StatsFs);
+  await act(world, shrink);
+  expect(fileBytes()).toBeLessThan(fullBytes / 4);
+  await close();
+});
+
 test('a store that is emptied meanwhile stays empty', async () => {
   await empty();
   const ended = act(world, shrink);

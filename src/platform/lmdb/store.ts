@@ -288,7 +288,7 @@ class LmdbStore implements OrderedStore {
       await new Promise((resolve) => void setTimeout(resolve, convertEveryMs));
     }
     const [directory, name] = [this.#directory, this.#name];
-    refuseIfFull(directory, this.size().usedBytes);
+    refuseIfFull(directory, this.size());
     const check = (): void => this.#refuseIfClosing();
     const copy = new StoreCopy({ directory, fileName, name, check });
     await this.#stillness();
@@ -398,13 +398,21 @@ class LmdbStore implements OrderedStore {
   }
 }
 
-/** A copy leaves twice the room with which a server stops taking puts. */
-function refuseIfFull(directory: string, copyBytes: number): void {
+/** For the copy's meta pages and lock file. */
+const copyOverheadBytes = 256 * 2 ** 10;
+
+/**
+ * A copy must leave twice the free space at which a server rejects puts, so that it does not raise the
+ * alarm. If the volume is that full already, or the copy reclaims more than that, it only has to fit.
+ */
+function refuseIfFull(directory: string, { usedBytes, fileBytes }: StoreSize): void {
   const { bavail, bsize, blocks } = fs.statfsSync(directory);
-  const leftBytes = Math.min(32 * 2 ** 20, (blocks * bsize) / 16);
+  const marginBytes = Math.min(32 * 2 ** 20, (blocks * bsize) / 16);
   const freeBytes = bavail * bsize;
-  if (freeBytes - copyBytes >= leftBytes) return;
-  const text = `a copy of the store takes ${copyBytes} bytes, and ${freeBytes} are free`;
+  const isWayOut = freeBytes < marginBytes || fileBytes - usedBytes > marginBytes;
+  const neededBytes = usedBytes + (isWayOut ? copyOverheadBytes : marginBytes);
+  if (freeBytes >= neededBytes) return;
+  const text = `defragmenting needs ${neededBytes} free bytes, but the volume has ${freeBytes}: delete and compact more, or enlarge the volume`;
   throw new QuorateError('disk-full', text);
 }
 

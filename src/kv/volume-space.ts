@@ -1,0 +1,48 @@
+/** Tracks the space on a member's volume, and makes the log shrink before the volume is full. */
+import type { MemberLog } from '../engine/log/member-log.ts';
+import type { Space } from '../ports/disk.ts';
+
+const MIB = 2 ** 20;
+/** Puts are rejected below this; the rest and the member's reserve are for deleting and compacting. */
+const FREE_BYTES_MIN = 16 * MIB;
+/** The same limit on a small volume, as a fraction of its size. */
+const FREE_FRACTION_MIN = 1 / 32;
+/** A new segment and an unflushed store take 64 MiB each, and must not overrun the limit. */
+const SAVE_BELOW_BYTES = 256 * MIB;
+/** Enough for the log to grow back to its usual size. */
+const SAVE_UNTIL_BYTES = 1024 * MIB;
+
+export class VolumeSpace {
+  /** Infinity until the first measurement. */
+  freeBytes = Number.POSITIVE_INFINITY;
+  readonly #log: Pick<MemberLog, 'space' | 'savesSpace'>;
+  #reusableBytes = 0;
+  #bytesMin = 0;
+
+  constructor(log: Pick<MemberLog, 'space' | 'savesSpace'>) {
+    this.#log = log;
+  }
+
+  /** @param unusedBytes free pages inside the store's file */
+  update({ freeBytes, totalBytes }: Space, unusedBytes: number): void {
+    this.freeBytes = freeBytes;
+    this.#bytesMin = Math.min(FREE_BYTES_MIN, totalBytes * FREE_FRACTION_MIN);
+    // Free pages may be too fragmented for large values, and copy-on-write always needs some.
+    this.#reusableBytes = Math.max(0, unusedBytes - this.#bytesMin) / 2;
+    this.#log.savesSpace = freeBytes < (this.#log.savesSpace ? SAVE_UNTIL_BYTES : SAVE_BELOW_BYTES);
+  }
+
+  get isFull(): boolean {
+    return this.#availableBytes < this.#bytesMin;
+  }
+
+  /** Whether there is enough space to clear the alarm. */
+  get hasRecovered(): boolean {
+    return this.#availableBytes >= 2 * this.#bytesMin;
+  }
+
+  /** Free pages in the store do not help once the log has run out of space. */
+  get #availableBytes(): number {
+    return this.freeBytes + (this.#log.space === 'enough' ? this.#reusableBytes : 0);
+  }
+}
