@@ -32,7 +32,10 @@ export interface ConsoleListenerOptions<Request extends ConsoleRequest = Console
   readonly member?: Member;
   /** The key-value service on that member, if it has one. */
   readonly kv?: Kv;
-  /** What whoever sends a request may do: `none`, `read` or `write`. Without it nobody sees anything. */
+  /**
+   * The rights of a request: `none` (the default), `read` or `write`. Called again with the same request
+   * about once a second while a stream or download is open.
+   */
   readonly authorize?: (request: Request) => Rights | Promise<Rights>;
   /**
    * Names under which browsers reach this server, beside loopback and addresses, in lower case. Others

@@ -25,7 +25,13 @@ import { keyCalls } from './key-calls.ts';
 import { leaseCalls } from './lease-calls.ts';
 import { machineCalls, machinesOf } from './machine-calls.ts';
 import { Neighbours } from './neighbours.ts';
-import type { Failure, KeyPermission, Rights, Session } from './protocol.ts';
+import {
+  type Failure,
+  type KeyPermission,
+  type Rights,
+  type Session,
+  updateEveryMs,
+} from './protocol.ts';
 import { reportOf } from './report.ts';
 import { Timeline } from './timeline.ts';
 import { Viewers } from './viewers.ts';
@@ -133,9 +139,12 @@ export class Console {
     answerText(exchange, 200, { ...file, headers });
   }
 
-  async #call(request: PageRequest, name: string, rights: Rights): Promise<void> {
-    const fields = Fields.read(await request.body);
+  async #call(request: PageRequest, name: string, granted: Rights): Promise<void> {
     const { exchange, signal } = request;
+    // The client decides how long its body takes, and may lose its rights meanwhile.
+    const isComplete = request.hasBody;
+    const fields = Fields.read(await request.body);
+    const rights = isComplete ? granted : await this.#reauthorize(exchange);
     const identify = async (): Promise<CallOptions> => {
       return { caller: await this.#caller(exchange), signal };
     };
@@ -143,7 +152,10 @@ export class Console {
       case 'session':
         return answerJson(exchange, 200, await this.#session(identify, rights));
       case 'live':
-        return this.#viewers.serve(request, fields, identify);
+        return this.#viewers.serve(request, fields, async () => {
+          await this.#reauthorize(exchange);
+          return identify();
+        });
       case 'login':
         return answerJson(exchange, 200, { token: await this.#login(fields) });
       case 'snapshot':
@@ -164,6 +176,13 @@ export class Console {
     if (call.needs === 'write') this.#checkWrite(rights);
     const answer = await call.run(fields, { kv, options: await identify() });
     answerJson(exchange, 200, answer);
+  }
+
+  /** @throws QuorateError `access-denied` if the request has lost its rights since it began */
+  async #reauthorize(exchange: HttpExchange): Promise<Rights> {
+    const rights = await this.#options.authorize(exchange);
+    if (rights === 'read' || rights === 'write') return rights;
+    throw new QuorateError('access-denied', 'access to this console was revoked');
   }
 
   /** With access control it is the user's own rights that count. */
@@ -211,12 +230,20 @@ export class Console {
 
   /** The store as a file that `quorate snapshot restore` and etcd's tools read. */
   async #snapshot(request: PageRequest, rights: Rights, options: CallOptions): Promise<void> {
-    const { kv } = this.#options;
+    const { kv, clock } = this.#options;
     if (kv === undefined) throw new QuorateError('unknown-command', 'there is no store');
     this.#checkWrite(rights);
     const { sizeBytes, chunks } = await kv.snapshot(options);
     request.beginStream('application/octet-stream', { 'content-length': String(sizeBytes) });
+    let checkedMs = clock.monotonicMs();
     for await (const chunk of chunks) {
+      if (clock.monotonicMs() - checkedMs >= updateEveryMs) {
+        this.#checkWrite(await this.#reauthorize(request.exchange));
+        if (!kv.mayAdminister(await this.#caller(request.exchange))) {
+          throw new QuorateError('access-denied', 'only root may download a snapshot');
+        }
+        checkedMs = clock.monotonicMs();
+      }
       if (request.signal.aborted) return;
       await request.write(chunk);
     }

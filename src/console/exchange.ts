@@ -48,6 +48,8 @@ export class PageRequest {
   /** The body as text; rejects with `request-too-large`, `malformed-message`, `request-canceled`. */
   readonly body: Promise<string>;
   readonly exchange: HttpExchange;
+  /** Whether the whole body has arrived. */
+  hasBody = false;
   #parts: Uint8Array[] = [];
   #bytes = 0;
   #drained: () => void = () => {};
@@ -65,6 +67,7 @@ export class PageRequest {
           reject(new QuorateError('request-too-large', `a body may have ${bodyBytesMax} bytes`));
         },
         ended: () => {
+          this.hasBody = true;
           const text = textOf(this.#parts);
           this.#forget();
           if (text === undefined) reject(new QuorateError('malformed-message', 'no UTF-8'));

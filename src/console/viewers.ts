@@ -72,8 +72,10 @@ export class Viewers {
         await pause(clock, request);
         if (request.signal.aborted) return;
         if (request.exchange.bufferedBytes > unsentBytesMax) continue;
+        // Taken before the check, so that nothing written after a revocation is sent.
+        const changes = watching?.take();
         const update = await this.#update(await identify());
-        send(request, watching === undefined ? update : { ...update, changes: watching.take() });
+        send(request, changes === undefined ? update : { ...update, changes });
       }
     } catch (error) {
       if (!request.streaming) throw error;
