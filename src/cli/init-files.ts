@@ -1,14 +1,13 @@
 /** The files that `quorate init` writes. Settings go by the environment, under etcd's names. */
+import type { Installation } from './installation.ts';
 
 /** What is to be started. */
-export interface Deployed {
+export interface Deployed extends Installation {
   readonly name: string | undefined;
   readonly members: number;
   readonly image: string | undefined;
   /** The members of a unit's cluster; undefined: it is alone. */
   readonly urls: readonly { readonly name: string; readonly url: string }[] | undefined;
-  /** The words that start this program on this machine. */
-  readonly program: readonly string[];
 }
 
 const clientPort = 2379;
@@ -35,6 +34,8 @@ export function composeFile({
   );
   return `# ${members} members on one machine. Quorate must be installed beside this file, on Linux: npm install.
 # Then: docker compose up --detach
+# From this machine: connectStore({ endpoints: 'http://127.0.0.1:${clientPort}' })
+# From a container: connectStore({ endpoints: 'http://${names[0]}:${clientPort}', allowInsecure: true })
 x-member: &member
   image: ${image}
   working_dir: /app
@@ -64,7 +65,10 @@ ${names.map((each) => `  ${each}: {}`).join('\n')}`;
 
 /** A StatefulSet and what belongs to it. */
 export function kubernetesFile({ name = 'quorate', members, image = 'quorate' }: Deployed): string {
-  return `# ${members} members. The image: quorate init dockerfile. Clients use http://${name}-client:${clientPort}
+  return `# ${members} members. Build the image with quorate init dockerfile, then load it into the nodes or push it.
+# Clients use http://${name}-client:${clientPort}
+#   connectStore({ endpoints: 'http://${name}-client:${clientPort}', allowInsecure: true })
+# Every pod that reaches it can read and write all keys, until you set up TLS or users.
 apiVersion: v1
 kind: Service
 metadata:
@@ -133,6 +137,8 @@ spec:
       containers:
         - name: quorate
           image: ${image}
+          # Without this, an untagged or :latest image is pulled even if the node has it.
+          imagePullPolicy: IfNotPresent
           command: [quorate, serve]
           env:
             - name: ETCD_NAME
@@ -183,7 +189,7 @@ CMD ["quorate", "serve"]`;
 }
 
 /** The unit of one member, on the machine where it is written. */
-export function systemdUnit({ name = 'default', urls, program }: Deployed): string {
+export function systemdUnit({ name = 'default', urls, program, hiddenPaths }: Deployed): string {
   const own = urls?.find((each) => each.name === name)?.url ?? `http://localhost:${peerPort}`;
   const { protocol, hostname } = new URL(own);
   const settings = {
@@ -220,9 +226,21 @@ TimeoutStopSec=30
 LimitNOFILE=65536
 DynamicUser=yes
 StateDirectory=quorate
-
+${mounts(hiddenPaths)}
 [Install]
 WantedBy=multi-user.target`;
+}
+
+function mounts(paths: readonly string[]): string {
+  if (paths.length === 0) return '';
+  // A colon separates source and destination, unless it is quoted.
+  const lines = paths.map(
+    (path) => `BindReadOnlyPaths=${word(path).replace(/^[^"].*:.*$/, '"$&"')}\n`,
+  );
+  return `# A dynamic user cannot enter home or temporary directories, so the installation is mounted for it.
+# These files must be readable by all users.
+ProtectHome=tmpfs
+${lines.join('')}`;
 }
 
 /** A word as systemd reads it: `%` means something everywhere, `$` in commands. */

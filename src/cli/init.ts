@@ -1,4 +1,5 @@
 /** `quorate init`: writes what starts a cluster of servers, in the form of those who will start it. */
+
 import { printable } from '../base/printable.ts';
 import { backupFile, QuorateError } from '../index.ts';
 import { readServerSettings } from '../server.ts';
@@ -10,6 +11,7 @@ import {
   kubernetesFile,
   systemdUnit,
 } from './init-files.ts';
+import { findInstallation } from './installation.ts';
 
 export const initUsage = `quorate init compose|kubernetes|systemd|dockerfile   write what starts a cluster of servers
 
@@ -66,7 +68,8 @@ export async function initCommand(args: readonly string[]): Promise<number> {
     throw new QuorateError('invalid-config', `"${printable(image)}" is no name of an image`);
   }
   const urls = cluster === undefined ? undefined : await urlsIn(cluster, name ?? 'default');
-  const deployed: Deployed = { name, members, image, urls, program: programHere() };
+  const installation = findInstallation({ node: process.execPath, script: process.argv[1]! });
+  const deployed: Deployed = { name, members, image, urls, ...installation };
   const text = writers[kind as keyof typeof writers](deployed);
   if (flags.out !== undefined) await backupFile(flags.out).write(bytesOf(`${text}\n`));
   if (flags.json) console.log(JSON.stringify({ kind, file: flags.out ?? null, text }));
@@ -82,11 +85,6 @@ async function urlsIn(cluster: string, name: string): Promise<Deployed['urls']> 
   if (url !== undefined) flags.push(`--initial-advertise-peer-urls=${url}`);
   const { initialCluster } = await readServerSettings(flags);
   return initialCluster.map((each) => ({ name: each.name, url: each.url }));
-}
-
-/** How this very program is started, without a shell and its search path. */
-function programHere(): readonly string[] {
-  return [process.execPath, process.argv[1]!];
 }
 
 async function* bytesOf(text: string): AsyncGenerator<Uint8Array> {

@@ -1,0 +1,57 @@
+/** What `quorate init` prints must work where it is used. */
+import fs from 'node:fs';
+import { afterEach, expect, test, vi } from 'vitest';
+import { parse, parseAllDocuments } from 'yaml';
+import { connectStore } from '../store.ts';
+import { composeFile, kubernetesFile, systemdUnit } from './init-files.ts';
+import { findInstallation } from './installation.ts';
+
+const deployed = {
+  name: undefined,
+  members: 3,
+  image: undefined,
+  urls: undefined,
+  program: [],
+  hiddenPaths: [],
+};
+afterEach(() => void vi.restoreAllMocks());
+
+test.each([composeFile, kubernetesFile])(
+  'connectStore accepts the printed options (%#)',
+  async (file) => {
+    const calls = [...file(deployed).matchAll(/connectStore\((.*)\)/g)].map((match) =>
+      parse(match[1]!),
+    );
+    // A store connects on its first request, so nothing is dialed.
+    for (const options of calls) await connectStore(options).close();
+    expect(() => connectStore({ endpoints: calls.at(-1).endpoints })).toThrow(/allowInsecure/);
+  },
+);
+
+test('Kubernetes uses a locally built image', () => {
+  const { spec } = parseAllDocuments(kubernetesFile(deployed)).at(-1)!.toJS();
+  expect(spec.template.spec.containers[0].imagePullPolicy).toBe('IfNotPresent');
+});
+
+test('a unit mounts an installation in a private directory, and no other', () => {
+  const unit = (root: string): string => {
+    vi.spyOn(fs, 'realpathSync').mockReturnValue(
+      `${root}/my app/node_modules/quorate/dist/cli/main.js`,
+    );
+    const installation = findInstallation({
+      node: `${root}/node/bin/node`,
+      script: `${root}/bin/quorate`,
+    });
+    return systemdUnit({ ...deployed, ...installation });
+  };
+  expect(unit('/run/user/1000').split('\n')).toEqual(
+    expect.arrayContaining([
+      'ExecStart=/run/user/1000/node/bin/node "/run/user/1000/my app/node_modules/quorate/dist/cli/main.js" serve',
+      'ProtectHome=tmpfs',
+      'BindReadOnlyPaths=/run/user/1000/node/bin/node',
+      'BindReadOnlyPaths="/run/user/1000/my app/node_modules"',
+    ]),
+  );
+  expect(unit('/opt')).toContain('/opt/bin/quorate serve');
+  expect(unit('/opt')).not.toContain('BindReadOnlyPaths');
+});

@@ -1,0 +1,31 @@
+/** Locates this program for a systemd unit, whose dynamic user sees only part of the file system. */
+
+export interface Installation {
+  /** The command that starts this program, without a shell and its search path. */
+  readonly program: readonly string[];
+  /** What the program needs from home or temporary directories. */
+  readonly hiddenPaths: readonly string[];
+}
+
+const isHidden = (path: string): boolean => /^\/(home|root|run\/user|tmp|var\/tmp)\//.test(path);
+
+export function findInstallation({
+  node,
+  script,
+}: {
+  readonly node: string;
+  readonly script: string;
+}): Installation {
+  const { existsSync, realpathSync } = process.getBuiltinModule('node:fs');
+  const { join } = process.getBuiltinModule('node:path');
+  const target = realpathSync(script);
+  // Dependencies are installed anywhere below the outermost node_modules; a clone has its own.
+  const modules = /^.*?\/node_modules(?=\/)/.exec(target)?.[0] ?? join(target, '../../..');
+  // Some builds of Node load shared libraries from there.
+  const libraries = [join(node, '../../lib')].filter((path) => existsSync(path));
+  return {
+    // A symlink survives upgrades, so it is kept if the unit can follow it.
+    program: [node, isHidden(script) || isHidden(target) ? target : script],
+    hiddenPaths: [node, ...libraries, modules].filter(isHidden),
+  };
+}
