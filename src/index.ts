@@ -237,8 +237,10 @@ export async function restoreMember(
   options: RestoreMemberOptions & { readonly dataDir: string },
 ): Promise<RestoredMember> {
   options = readOptions(options, { ...restoreMemberOptionNames, dataDir: true }, ['groups']);
+  // Loaded on demand: nothing else in this entry point needs the key-value model.
+  const { bumpRevision } = await import('./kv/revision-bump.ts');
   return makeDirectoryWhole(options.dataDir, (dataDir) =>
-    restoreMemberOn(nodePorts({ dataDir }), options),
+    restoreMemberOn(nodePorts({ dataDir }), options, bumpRevision),
   );
 }
 

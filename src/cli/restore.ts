@@ -9,12 +9,15 @@ export const restoreUsage = `quorate restore FILE --data DIR --name NAME   make 
   --peer NAME=HOST:PORT  a first member of the new cluster, this one too; each restores the same file
   --group NAME[=NEW]     only this group, perhaps under a new name; may be given more than once
   --token TEXT           tells clusters apart that restore the same file with the same names
+  --bump-revision N      add N to the store's revision, so that the fencing tokens of locks keep growing
+  --mark-compacted       drop the store's history, so that watches of the old cluster fail as compacted
+  --bump-term N          add N to each group's term, the fencing token of group.lead()
   --json                 say what was done as JSON
 
   Nothing is written unless all of the file is whole. The cluster is a new one: members of the old
   one are refused. Then start each member as usual, with the same name and directory.
 
-  Examples: quorate restore app.backup --data /var/lib/app/a --name a
+  Examples: quorate restore app.backup --data /var/lib/app/a --name a --bump-revision 1000000000 --mark-compacted
             quorate restore app.backup --data ./b --name b --peer a=10.0.0.1:7001 --peer b=10.0.0.2:7001`;
 
 const kinds = {
@@ -23,6 +26,9 @@ const kinds = {
   peer: 'list',
   group: 'list',
   token: 'text',
+  'bump-revision': 'number',
+  'mark-compacted': 'switch',
+  'bump-term': 'number',
   json: 'switch',
 } as const;
 
@@ -50,12 +56,20 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
   const report = await restoreMember({
     from: backupFile(file),
     dataDir: data,
+    bumpRevision: flags['bump-revision'] ?? 0,
+    markCompacted: flags['mark-compacted'],
+    bumpTerm: flags['bump-term'] ?? 0,
     name,
     ...(peers.length === 0 ? {} : { peers }),
     ...(groups.length === 0 ? {} : { groups }),
     ...(token === undefined ? {} : { clusterToken: token }),
   });
   console.log(flags.json ? JSON.stringify(report) : described(report, data, name));
+  if (!flags.json && flags['bump-revision'] === undefined && flags['bump-term'] === undefined) {
+    console.log(
+      'Fencing tokens issued since the backup will be issued again: see --bump-revision and --bump-term.',
+    );
+  }
   return 0;
 }
 

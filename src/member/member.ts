@@ -339,12 +339,13 @@ export class Member implements TypedGroupHost {
     options = readOptions(options, restoreGroupOptionNames);
     checkGroupName(name);
     checkMachine(machine);
+    const { bumpTerm } = options;
     const { disk, crypto } = this.#ports;
     const host: RestoreHost = {
       ...{ engine: this.engine, disk, crypto },
       propose: (command) => this.#proposeSystem(command, requestOptionsOf(options)),
     };
-    await placeGroup(host, { name, machine, source, group: options.group });
+    await placeGroup(host, { name, machine, source, group: options.group, bumpTerm });
     const enter: EnterGroup = (group, stated) => this.#openGroup(group, stated, options);
     return this.#groups.open(name, machine, enter);
   }

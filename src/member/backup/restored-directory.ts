@@ -4,9 +4,11 @@
  * founders agree on, so members of the old cluster, or with another backup, cannot join by mistake.
  */
 
+import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import type { NamesOf } from '../../base/known-options.ts';
+import type { BackupPiece } from '../../engine/backup/backup-reader.ts';
 import { entryFields, pairFields } from '../../engine/backup/contents.ts';
 import { clusterIdFrom, type Founder, foundingState } from '../../engine/cluster/founding.ts';
 import type { GroupRecord } from '../../engine/cluster/system-machine.ts';
@@ -29,11 +31,13 @@ import {
   backupPieces,
   inspectBackup,
 } from './backup-source.ts';
+import type { WalkPart } from './backup-walk.ts';
+import { checkBump, holdsKeys, type RestoreBumps, type RevisionBumper } from './restore-bumps.ts';
 import { foundRestoredMember } from './restored-member.ts';
 import { restoredPosition, SnapshotPlacing } from './snapshot-placing.ts';
 
 /** What a new member is told. */
-export interface RestoreMemberOptions {
+export interface RestoreMemberOptions extends RestoreBumps {
   /** The backup: the same on all first members. */
   readonly from: BackupSource;
   /** The member's name. */
@@ -51,6 +55,9 @@ export const restoreMemberOptionNames: NamesOf<RestoreMemberOptions> = {
   name: true,
   peers: true,
   clusterToken: true,
+  bumpRevision: 'number',
+  markCompacted: true,
+  bumpTerm: 'number',
   groups: 'list',
 };
 
@@ -71,40 +78,64 @@ export interface RestoredMember {
 interface Chosen {
   readonly record: GroupRecord;
   readonly info: BackupGroupInfo;
+  /** Its state is changed on the way, instead of being copied. */
+  readonly isRewritten: boolean;
 }
 
 /** Makes a member of an empty directory, the ports' root. @throws as `restoreMember` says */
 export async function restoreMemberOn(
   ports: Pick<Ports, 'disk' | 'stores' | 'random' | 'crypto'>,
   options: RestoreMemberOptions,
+  bumper?: RevisionBumper,
 ): Promise<RestoredMember> {
+  const { bumpRevision = 0, markCompacted = false, bumpTerm = 0 } = options;
+  checkBump('bumpRevision', bumpRevision);
+  checkBump('bumpTerm', bumpTerm);
   const { from, name, clusterToken = '' } = options;
   checkPeers(name, options.peers);
   const info = await inspectBackup(from, ports.crypto.createSha256());
   const founders: readonly Founder[] = options.peers ?? [{ name, address: '127.0.0.1:0' }];
   const names = chosenNames(options, info.groups);
-  const token = JSON.stringify([clusterToken, info.sha256, [...names]]);
+  const changesRevision = bumpRevision > 0 || markCompacted;
+  // Members with different bumps must not form one cluster.
+  const bumps = changesRevision || bumpTerm > 0 ? [bumpRevision, markCompacted, bumpTerm] : [];
+  const token = JSON.stringify([clusterToken, info.sha256, [...names], ...bumps]);
   const founding = foundingState(founders, clusterIdFrom(token, founders));
   const voters = founding.members.map(({ id }) => id);
   const chosen = [...names].map(([old, called], i): Chosen => {
     const group = info.groups.find((each) => each.name === old)!;
+    const isRewritten = changesRevision && holdsKeys(group);
     // A log that begins where groups do is held by each founder; all else must be there, or nothing.
-    const restored = isBeginning(baseOf(group)) ? {} : { restored: info.sha256 };
-    return { info: group, record: { id: i + 1, name: called, voters, ...restored } };
+    const restored = !isRewritten && isBeginning(baseOf(group)) ? {} : { restored: info.sha256 };
+    return { info: group, isRewritten, record: { id: i + 1, name: called, voters, ...restored } };
   });
   const groups = chosen.map(({ record }) => record);
   const state = { ...founding, groups, nextGroupId: groups.length + 1 };
   const configuration = { ...emptyConfiguration, voters };
   await foundRestoredMember(ports, name, { state }, async (log, session) => {
     const { clusterId } = state;
-    const filling = new Filling({ ports, log, session, clusterId, configuration, chosen });
+    const filling = new Filling({
+      ports,
+      log,
+      session,
+      clusterId,
+      configuration,
+      chosen,
+      bumpTerm,
+    });
+    const pieces = () => unchangedPieces(from, ports, info.sha256);
     try {
-      for await (const piece of backupPieces(from, ports.crypto.createSha256())) {
+      for await (const piece of pieces()) {
         if (piece.kind === 'group') await filling.begin(piece.head.name);
         else if (piece.kind === 'group-end') await filling.end();
-        else if (piece.kind === 'end' && piece.end.sha256 !== info.sha256) {
-          throw new QuorateError('backup-damaged', 'the backup was changed while it was read');
-        } else if ('content' in piece) await filling.take(piece.kind, piece.content);
+        else if ('content' in piece) await filling.take(piece.kind, piece.content);
+      }
+      for (const each of chosen.filter(({ isRewritten }) => isRewritten)) {
+        assert(bumper !== undefined, 'a revision bump without a bumper');
+        const read = () => contentsOf(pieces(), each.info.name);
+        await filling.rewrite(each, (scratch) =>
+          bumper({ group: each.info, by: bumpRevision, markCompacted, scratch, read }),
+        );
       }
     } finally {
       await filling.close();
@@ -114,9 +145,31 @@ export async function restoreMemberOn(
     clusterId: state.clusterId,
     memberId: state.members.find((member) => member.name === name)!.id,
     groups: chosen.map(({ record, info: { name: old, index, term } }) => {
-      return { name: record.name, from: old, index, term };
+      return { name: record.name, from: old, index, term: term + bumpTerm };
     }),
   };
+}
+
+async function* unchangedPieces(
+  from: BackupSource,
+  { crypto }: Pick<Ports, 'crypto'>,
+  sha256: string,
+): AsyncGenerator<BackupPiece> {
+  const end = yield* backupPieces(from, crypto.createSha256());
+  if (end.sha256 === sha256) return;
+  throw new QuorateError('backup-damaged', 'the backup was changed while it was read');
+}
+
+async function* contentsOf(
+  pieces: AsyncIterable<BackupPiece>,
+  group: string,
+): AsyncGenerator<WalkPart> {
+  let current: string | undefined;
+  for await (const piece of pieces) {
+    if (piece.kind === 'group') current = piece.head.name;
+    else if ('content' in piece && current === group)
+      yield { kind: piece.kind, bytes: piece.content };
+  }
 }
 
 /** Old names with the new ones. @throws QuorateError `unknown-group`, `group-exists`, `invalid-name` */
@@ -140,8 +193,8 @@ function chosenNames(
 }
 
 /** Where the state stands that entries of the log may follow. */
-function baseOf(group: BackupGroupInfo): Position {
-  return group.source === 'directory' ? (group.base ?? group) : restoredPosition(group);
+function baseOf(group: BackupGroupInfo, bumpTerm = 0): Position {
+  return group.source === 'directory' ? (group.base ?? group) : restoredPosition(group, bumpTerm);
 }
 
 interface FillingInit {
@@ -151,6 +204,7 @@ interface FillingInit {
   readonly clusterId: number;
   readonly configuration: ConfigurationState;
   readonly chosen: readonly Chosen[];
+  readonly bumpTerm: number;
 }
 
 /** Puts one group after the other in its place: a snapshot, or entries and pairs. */
@@ -170,10 +224,10 @@ class Filling {
 
   async begin(name: string): Promise<void> {
     const { chosen, session, clusterId, configuration } = this.#init;
-    this.#chosen = chosen.find(({ info }) => info.name === name);
+    this.#chosen = chosen.find(({ info, isRewritten }) => info.name === name && !isRewritten);
     if (this.#chosen === undefined) return;
     const { info, record } = this.#chosen;
-    const base = baseOf(info);
+    const base = baseOf(info, this.#init.bumpTerm);
     this.#entries = entryFields(base.index);
     this.#pairs = pairFields();
     this.#state = [];
@@ -231,6 +285,33 @@ class Filling {
     await this.close();
   }
 
+  /** Places the snapshot that `produce` makes with the help of a scratch store. */
+  async rewrite(
+    { info, record }: Chosen,
+    produce: (scratch: LayeredStore) => AsyncIterable<WalkPart>,
+  ): Promise<void> {
+    const { session, clusterId, configuration, bumpTerm } = this.#init;
+    this.#store = await this.#openStore('kv', record.name);
+    const { layered } = this.#store;
+    const position = restoredPosition(info, bumpTerm);
+    const placing = new SnapshotPlacing(session, {
+      clusterId,
+      group: record.id,
+      configuration,
+      ...position,
+    });
+    try {
+      for await (const { kind, bytes } of produce(layered))
+        await placing.write(kind === 'engine' ? kind : 'chunk', bytes);
+    } catch (error) {
+      await placing.abandon();
+      throw error;
+    }
+    await placing.finish();
+    await session.run<null>((then) => layered.clear(then));
+    await this.close();
+  }
+
   async close(): Promise<void> {
     const open = this.#store?.open;
     this.#store = undefined;
@@ -242,7 +323,7 @@ class Filling {
     const { log } = this.#init;
     const { id } = this.#chosen!.record;
     const last = entries.at(-1) ?? base!;
-    const hardState = { term: last.term, vote: NOBODY, commit: last.index };
+    const hardState = { term: last.term + this.#init.bumpTerm, vote: NOBODY, commit: last.index };
     log.openGroup(id);
     const snapshot = base === undefined ? {} : { snapshot: base };
     this.#ticket = log.append({ group: id, entries, hardState, ...snapshot });

@@ -29,6 +29,7 @@ import {
   inspectBackup,
 } from './backup-source.ts';
 import { customMachine } from './backup-walk.ts';
+import { checkBump } from './restore-bumps.ts';
 import { restoredPosition, SnapshotPlacing } from './snapshot-placing.ts';
 
 /** What this needs of the member. */
@@ -43,11 +44,14 @@ export interface RestoreHost {
 export interface RestoreGroupOptions extends RequestOptions {
   /** Which of the backup's groups; by default the only one. */
   readonly group?: string;
+  /** Added to the group's term, so that the fencing tokens of `lead()` keep growing. Default 0. */
+  readonly bumpTerm?: number;
 }
 
 export const restoreGroupOptionNames: NamesOf<RestoreGroupOptions> = {
   ...requestOptionNames,
   group: true,
+  bumpTerm: 'number',
 };
 
 /** What is restored, and as what. */
@@ -57,11 +61,13 @@ export interface GroupRestore {
   readonly source: BackupSource;
   /** Which of the backup's groups. */
   readonly group: string | undefined;
+  readonly bumpTerm: number | undefined;
 }
 
 /** Brings the state to where the group begins from it when it is opened. @throws as `Member.restoreGroup` says */
 export async function placeGroup(host: RestoreHost, restore: GroupRestore): Promise<void> {
-  const { name, source } = restore;
+  const { name, source, bumpTerm = 0 } = restore;
+  checkBump('bumpTerm', bumpTerm);
   const { engine } = host;
   if (engine.system.groupNamed(name) !== undefined) {
     throw new QuorateError('group-exists', `there is a group ${name} already`);
@@ -78,7 +84,8 @@ export async function placeGroup(host: RestoreHost, restore: GroupRestore): Prom
       voters,
       restored,
     })) as GroupRecord;
-    await place(host, { id: record.id, group, source, sha256: info.sha256 });
+    const bumped = { ...group, term: group.term + bumpTerm };
+    await place(host, { id: record.id, group: bumped, source, sha256: info.sha256 });
   } catch (error) {
     // As far as it can be taken back; else it is told by name when somebody opens it.
     const record = host.engine.system.groupNamed(name);

@@ -7,10 +7,10 @@ import type { Position } from '../../raft/entry.ts';
 import type { DiskSession } from '../drivers/disk-session.ts';
 
 /** Where a restored group's log begins: as before, but never where an empty group does. */
-export function restoredPosition({ index, term }: Position): Position {
+export function restoredPosition({ index, term }: Position, bumpTerm = 0): Position {
   return {
     index: Math.max(index, restoredOrigin.index),
-    term: Math.max(term, restoredOrigin.term),
+    term: Math.max(term, restoredOrigin.term) + bumpTerm,
   };
 }
 

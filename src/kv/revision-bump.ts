@@ -1,0 +1,85 @@
+/**
+ * Raises the revision of a key-value group while it is restored, so that fencing tokens stay above
+ * those issued after the backup. The log in a stopped member's backup is replayed first, because its
+ * transactions compare against the old revisions.
+ */
+import { ByteReader } from '../base/binary.ts';
+import { QuorateError } from '../base/errors.ts';
+import { joinBytes } from '../base/join-bytes.ts';
+import { entryFields, pairFields } from '../engine/backup/contents.ts';
+import { unwrap } from '../engine/group/envelope.ts';
+import { readFeatures } from '../engine/group/feature-names.ts';
+import { GroupState } from '../engine/group/state.ts';
+import type { WalkPart } from '../member/backup/backup-walk.ts';
+import type { RevisionBump } from '../member/backup/restore-bumps.ts';
+import { Facts } from '../mvcc/facts.ts';
+import type { Done } from '../ports/callbacks.ts';
+import { StateRestore, streamState } from '../storage/state-stream.ts';
+import { KvMachine } from './machine.ts';
+
+/** Yields the group's state after the bump, as the parts of a snapshot. */
+export async function* bumpRevision(bump: RevisionBump): AsyncGenerator<WalkPart> {
+  const { scratch, by, markCompacted } = bump;
+  const state = await loadState(bump);
+  if (bump.group.source === 'directory') await replayLog(bump, state);
+  const facts = new Facts(scratch);
+  facts.revision += by;
+  if (markCompacted) facts.compactRevision = facts.revision;
+  facts.save();
+  scratch.commit();
+  for (const bytes of { [Symbol.iterator]: () => state.encode() }) yield { kind: 'engine', bytes };
+  for (const bytes of { [Symbol.iterator]: () => streamState(scratch) })
+    yield { kind: 'chunk', bytes };
+}
+
+async function loadState({ scratch, read }: RevisionBump): Promise<GroupState> {
+  const restore = new StateRestore(scratch);
+  const pairs = pairFields();
+  const engine: Uint8Array[] = [];
+  let hasChunks = false;
+  for await (const { kind, bytes } of read()) {
+    if (kind === 'engine') engine.push(bytes.slice());
+    if (kind === 'chunk') restore.chunk(bytes);
+    if (kind === 'pairs') for (const { key, value } of pairs.push(bytes)) scratch.put(key, value);
+    hasChunks ||= kind === 'chunk';
+    await completed((done) => scratch.drain(done));
+  }
+  pairs.finish();
+  if (hasChunks) restore.finish();
+  else scratch.endRestore();
+  const state = new GroupState();
+  if (engine.length > 0) state.decode(joinBytes(engine));
+  return state;
+}
+
+async function replayLog({ scratch, read, group }: RevisionBump, state: GroupState): Promise<void> {
+  // The old cluster checked its own limit before it proposed a transaction.
+  const machine = new KvMachine(scratch, { transactionOperationsMax: Number.MAX_SAFE_INTEGER });
+  const entries = entryFields((group.base ?? group).index);
+  for await (const { kind, bytes } of read()) {
+    if (kind !== 'entries') continue;
+    for (const { data, index, term } of entries.push(bytes)) {
+      if (data.length === 0) continue;
+      const envelope = unwrap(data);
+      if (envelope.kind === 'features') {
+        state.features = new Set([
+          ...state.features,
+          ...readFeatures(new ByteReader(envelope.body)),
+        ]);
+      } else state.apply(machine, envelope, index, term);
+    }
+  }
+  entries.finish();
+  // Such a backup may not name its machine, but every key-value group registers its members.
+  if (group.store !== 'kv' && machine.cluster.rows.length === 0) {
+    const text = `group ${group.name} is not a key-value store: restore it without a revision bump`;
+    throw new QuorateError('wrong-machine', text);
+  }
+  machine.model.save();
+}
+
+function completed(start: (done: Done) => void): Promise<void> {
+  return new Promise((resolve, reject) =>
+    start((error) => (error === null ? resolve() : reject(error))),
+  );
+}

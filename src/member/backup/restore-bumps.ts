@@ -1,0 +1,46 @@
+/** Options that keep fencing tokens growing across a restore, which otherwise rewinds them. */
+import { wrongValue } from '../../base/known-options.ts';
+import type { LayeredStore } from '../../storage/layered-store.ts';
+import type { BackupGroupInfo } from './backup-source.ts';
+import type { WalkPart } from './backup-walk.ts';
+
+/** Must be the same on all members that restore one cluster. */
+export interface RestoreBumps {
+  /**
+   * Added to the store's revision, from which the fencing tokens of locks come. Choose more than the
+   * number of writes since the backup. Default 0.
+   */
+  readonly bumpRevision?: number;
+  /** Drops the store's history, so that watches resumed from the old cluster fail with `compacted`. */
+  readonly markCompacted?: boolean;
+  /** Added to each group's term, the fencing token of `group.lead()`. Default 0. */
+  readonly bumpTerm?: number;
+}
+
+/** A key-value group whose revision is to be raised. */
+export interface RevisionBump {
+  readonly group: BackupGroupInfo;
+  readonly by: number;
+  readonly markCompacted: boolean;
+  /** An empty store to work in. */
+  readonly scratch: LayeredStore;
+  /** Reads the group's contents from the start. */
+  read(): AsyncIterable<WalkPart>;
+}
+
+/** Produces the bumped snapshot. Supplied by the key-value layer, which knows the format. */
+export type RevisionBumper = (bump: RevisionBump) => AsyncIterable<WalkPart>;
+
+/** Leaves room for thousands of restores below 2^53. */
+const bumpMax = 1e12;
+
+/** @throws QuorateError `invalid-config` */
+export function checkBump(name: string, value: number): void {
+  if (Number.isInteger(value) && value >= 0 && value <= bumpMax) return;
+  throw wrongValue(name, value, `an integer from 0 to ${bumpMax}`);
+}
+
+/** The backup of a stopped member that never flushed its store has only the name to go by. */
+export function holdsKeys({ machine, store, name }: BackupGroupInfo): boolean {
+  return (machine?.kind ?? store ?? name) === 'kv';
+}
