@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest';
+import { QuorateError } from '../base/errors.ts';
+import type { Done } from '../ports/callbacks.ts';
 import type { Space } from '../ports/disk.ts';
 import { Housekeeping } from './housekeeping.ts';
 
@@ -12,7 +14,13 @@ function keeping(more: Partial<Init> = {}) {
   const timers: (() => void)[] = [];
   let nowMs = 0;
   const size = { usedBytes: 0, fileBytes: 0 };
-  const log = { space: 'enough', savesSpace: false };
+  const log = {
+    space: 'enough',
+    savesSpace: false,
+    giveRoom() {
+      volume.freeBytes += 12 * 2 ** 20;
+    },
+  };
   const model = { alarms, compacting: false, revision: 1000, compactRevision: 0, size: () => size };
   const init = {
     member: { engine: { log } },
@@ -34,7 +42,15 @@ function keeping(more: Partial<Init> = {}) {
       },
       readIndex: async () => {},
     },
-    machine: { model, isWhole: true, onApplied: () => () => {}, onReplaced: () => () => {} },
+    machine: {
+      model,
+      writeSoon: () => () => true,
+      shrink: (done: Done) =>
+        done(size.usedBytes < volume.freeBytes ? null : new QuorateError('disk-full', 'no space')),
+      isWhole: true,
+      onApplied: () => () => {},
+      onReplaced: () => () => {},
+    },
     clock: {
       monotonicMs: () => nowMs,
       after: (_ms: number, callback: () => void) => {
@@ -108,4 +124,15 @@ test.each([
   }
   expect(compacted).toEqual(expected);
   expect(lines).toHaveLength(warnings);
+});
+
+test('defragmenting uses the reserve only if the copy fits then', async () => {
+  const { housekeeping, volume, size, pass } = keeping();
+  volume.freeBytes = 0;
+  size.usedBytes = 50 * 2 ** 20;
+  await pass(250);
+  await expect(housekeeping.defragment()).rejects.toMatchObject({ code: 'disk-full' });
+  expect(volume.freeBytes).toBe(0);
+  size.usedBytes = 4 * 2 ** 20;
+  await Promise.all([housekeeping.defragment(), pass(1_000)]);
 });

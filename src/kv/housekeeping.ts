@@ -145,11 +145,27 @@ export class Housekeeping {
       if (this.#proposer.leadership.leader === 0) break;
       await this.#turn();
     }
-    await new Promise<void>((resolve, reject) => {
-      this.#machine.shrink((error) => (error === null ? resolve() : reject(error)));
-    });
+    let error = await this.#shrink();
+    if (
+      error?.code === 'disk-full' &&
+      !this.#closed &&
+      this.#volume.releaseReserveFor(this.#machine.model.size().usedBytes)
+    ) {
+      // The reserve is removed in the background.
+      for (let turn = 0; turn < STORE_TURNS_MAX && error?.code === 'disk-full'; turn++) {
+        await this.#turn();
+        error = await this.#shrink();
+      }
+    }
+    if (error !== null) throw error;
     // A put that follows at once must not raise the alarm again.
     if (!this.#closed) await new Promise<void>((resolve) => this.#measure(resolve));
+  }
+
+  async #shrink(): Promise<QuorateError | null> {
+    if (this.#closed)
+      return new QuorateError('closing', 'the member closed during defragmentation');
+    return new Promise((resolve) => this.#machine.shrink(resolve));
   }
 
   /** A turn of the group's, in which its store is brought up to date, and a moment for that. */

@@ -11,15 +11,17 @@ const FREE_FRACTION_MIN = 1 / 32;
 const SAVE_BELOW_BYTES = 256 * MIB;
 /** Enough for the log to grow back to its usual size. */
 const SAVE_UNTIL_BYTES = 1024 * MIB;
+/** What the log's reserve yields while the log saves space. */
+const RESERVE_BYTES = 12 * MIB;
 
 export class VolumeSpace {
   /** Infinity until the first measurement. */
   freeBytes = Number.POSITIVE_INFINITY;
-  readonly #log: Pick<MemberLog, 'space' | 'savesSpace'>;
+  readonly #log: Pick<MemberLog, 'space' | 'savesSpace' | 'giveRoom'>;
   #reusableBytes = 0;
   #bytesMin = 0;
 
-  constructor(log: Pick<MemberLog, 'space' | 'savesSpace'>) {
+  constructor(log: Pick<MemberLog, 'space' | 'savesSpace' | 'giveRoom'>) {
     this.#log = log;
   }
 
@@ -30,6 +32,13 @@ export class VolumeSpace {
     // Free pages may be too fragmented for large values, and copy-on-write always needs some.
     this.#reusableBytes = Math.max(0, unusedBytes - this.#bytesMin) / 2;
     this.#log.savesSpace = freeBytes < (this.#log.savesSpace ? SAVE_UNTIL_BYTES : SAVE_BELOW_BYTES);
+  }
+
+  /** Releases the log's reserve if that makes a copy of this size fit; returns whether it did. */
+  releaseReserveFor(copyBytes: number): boolean {
+    if (copyBytes > this.freeBytes + RESERVE_BYTES) return false;
+    this.#log.giveRoom();
+    return true;
   }
 
   get isFull(): boolean {

@@ -25,7 +25,7 @@ import type { GroupWrite, Ticket } from './log-write.ts';
 import { Reserve } from './reserve.ts';
 import { logDirectory } from './segment-format.ts';
 import { type ChainStart, Seals, Segments } from './segments.ts';
-import type { LogSettings } from './settings.ts';
+import { type LogSettings, lowSpaceBytes } from './settings.ts';
 import type { VoteFile } from './vote-file.ts';
 
 /** What recovery hands over. */
@@ -401,7 +401,12 @@ export class MemberLog {
   #keepReserve(): void {
     if (this.#segments.full) return;
     const { segmentBytes, reserveBytes } = this.#settings;
-    const bytes = Math.min(reserveBytes, reservedSegments * this.#segments.current.sizeBytes);
+    // Proposals resume with a small reserve: the store's file may never give back enough for a full one.
+    const isRecovering = this.savesSpace && this.#reserve.wasNeeded;
+    const wanted = isRecovering
+      ? 2 * lowSpaceBytes
+      : reservedSegments * this.#segments.current.sizeBytes;
+    const bytes = Math.min(reserveBytes, wanted);
     // With the next segment in hand, this log can do without more for a good while.
     const besidesBytes = this.#segments.nextReady ? bytes / 2 : 2 * segmentBytes;
     this.#reserve.make(bytes, besidesBytes, (error) => {

@@ -43,16 +43,13 @@ export class Mover {
 
   /** Only while there are more than {@link segmentsKept}: whether something is to be moved that is worth a batch of its own. */
   ready(groups: ReadonlyMap<GroupId, GroupLog>): boolean {
-    const { oldest, current } = this.#segments;
-    const seen = `${oldest.sequence} ${current.sequence}`;
-    if (seen === this.#seen) return false;
     return this.take(groups).groups.length > 0;
   }
 
   /** Likewise: the groups that hold the oldest segment, with their entries; nothing if that is too much. */
   take(groups: ReadonlyMap<GroupId, GroupLog>): Moves {
     const segments = this.#segments;
-    const seen = `${segments.oldest.sequence} ${segments.current.sequence}`;
+    const seen = this.#stateKey(groups);
     if (seen === this.#seen) return noMoves;
     const moves: Move[] = [];
     let bytes = 0;
@@ -69,6 +66,15 @@ export class Mover {
       moves.push({ group, entries: move.entries });
     }
     return { groups: moves, bytes };
+  }
+
+  #stateKey(groups: ReadonlyMap<GroupId, GroupLog>): string {
+    const { oldest, current, savesSpace } = this.#segments;
+    const chain = `${oldest.sequence} ${current.sequence}`;
+    if (!savesSpace) return chain;
+    // On a full volume no further segment may ever begin, so each compaction is a reason to retry.
+    const holders = [...this.#segments.holdersOfOldest(groups)];
+    return `${chain} ${holders.map(({ written }) => written.base.index)}`;
   }
 }
 
