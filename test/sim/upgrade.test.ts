@@ -11,7 +11,7 @@ const fault = (id: number, kind: FaultKind, atMs: number): PlannedFault => {
 
 describe('a rolling upgrade of a simulated cluster', () => {
   it('changes all members over at one entry, through crashes and a cut network', async () => {
-    const drawn = drawPlan(3, { members: 3, clientsPerMember: 1, thinkMs: 40, faults: [] });
+    const drawn = drawPlan(3, { members: 3, clientsPerMember: 3, thinkMs: 40, faults: [] });
     const faults = [
       fault(0, 'rolling-upgrade', 3_000),
       fault(1, 'partition', 3_500),
