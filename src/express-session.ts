@@ -1,6 +1,6 @@
 /** `quorate/express-session`: sessions that every instance of a service knows. */
 import { checkOptions } from './base/known-options.ts';
-import { Perishables } from './store/adapters/perishables.ts';
+import { TtlMap } from './store/adapters/ttl-map.ts';
 import type { Store } from './store/store.ts';
 
 /** How {@link sessionStore} makes its store. */
@@ -57,7 +57,7 @@ export function sessionStore<Base extends object>(
 ): Base {
   checkOptions(options, { prefix: true, ttlMs: true });
   const { prefix = 'sessions/', ttlMs = dayMs } = options;
-  const sessions = new Perishables<SessionContent>(store, prefix);
+  const sessions = new TtlMap<SessionContent>(store, prefix);
   const timeOf = ({ cookie }: SessionContent): number => {
     const expires = cookie?.expires ?? undefined;
     return expires === undefined ? ttlMs : new Date(expires).getTime() - Date.now();
@@ -90,9 +90,7 @@ export function sessionStore<Base extends object>(
   return Object.assign(new (library.Store as new () => Base)(), methods);
 }
 
-async function allOf(
-  sessions: Perishables<SessionContent>,
-): Promise<Record<string, SessionContent>> {
+async function allOf(sessions: TtlMap<SessionContent>): Promise<Record<string, SessionContent>> {
   const all: Record<string, SessionContent> = {};
   for await (const [id, session] of sessions.entries()) all[id] = session;
   return all;

@@ -1,6 +1,6 @@
 /** `quorate/keyv`: Keyv on a store, so that all instances of a service have one cache. */
 import { checkOptions } from './base/known-options.ts';
-import { Perishables } from './store/adapters/perishables.ts';
+import { TtlMap } from './store/adapters/ttl-map.ts';
 import type { Store } from './store/store.ts';
 
 /** How a {@link KeyvStorage} is made. */
@@ -36,13 +36,13 @@ export class KeyvStorage {
   declare namespace?: string | undefined;
   /** Keyv 5 calls only those iterable that have options. */
   readonly opts = { dialect: 'etcd', url: '' };
-  readonly #values: Perishables<unknown>;
+  readonly #values: TtlMap<unknown>;
 
   /** @param store stays yours: Keyv's `disconnect` does not close it */
   constructor(store: Store, options: KeyvStorageOptions = {}) {
     checkOptions(options, { prefix: true });
     const { prefix = 'keyv/' } = options;
-    this.#values = new Perishables(store, prefix);
+    this.#values = new TtlMap(store, prefix);
   }
 
   /** For Keyv's sake: what fails rejects the call that it belongs to, and is told by no event. */

@@ -1,9 +1,9 @@
 /**
- * `quorate/store`: what the instances of a service share. One interface with three homes: a member in
+ * `quorate/store`: what the instances of a service share. One interface with three backends: a member in
  * this very process, any etcd v3 cluster, or memory for tests.
  */
 
-import { checkOptions, type NamesOf } from './base/known-options.ts';
+import { checkOptions, checkOptionValues, type NamesOf } from './base/known-options.ts';
 import type { Client } from './client/client.ts';
 import { checkMemberOptions } from './member/check-options.ts';
 import {
@@ -19,7 +19,9 @@ import { NodeClock } from './platform/node-clock.ts';
 import { NodeCompression } from './platform/node-compression.ts';
 import { nodePorts } from './platform/node-ports.ts';
 import { runCommand } from './platform/process/child-command.ts';
+import { nextTurn } from './platform/process/next-turn.ts';
 import { hostName } from './platform/process/process-facts.ts';
+import { checkEnforceable } from './platform/tls/tls-options.ts';
 import type { Logger } from './ports/logger.ts';
 import {
   type ConnectMembersOptions,
@@ -37,7 +39,8 @@ export type { StandardSchema } from './machine/standard-schema.ts';
 export type { ClusterHealth } from './operator/health.ts';
 export type { OperatedMember, Operation } from './operator/operation.ts';
 export type { OperatedServers, Operator } from './operator/operator.ts';
-export type { StoreMember } from './store/backends/home.ts';
+export type { ItemState } from './primitives/queue/lifecycle.ts';
+export type { StoreMember } from './store/backends/backend.ts';
 export type { ConnectMembersOptions, ConnectStoreOptions } from './store/connect.ts';
 export type { Counter } from './store/counters/counter.ts';
 export type { LimitAnswer, LimitOptions } from './store/counters/limit.ts';
@@ -61,21 +64,28 @@ export type {
 } from './store/keys/keyspace.ts';
 export type { KeyRange } from './store/keys/ranges.ts';
 export type { Setting, SettingOptions } from './store/keys/setting.ts';
-export type { Transaction, Writes } from './store/keys/transaction.ts';
-export type { Held, LockOptions } from './store/locks/lock.ts';
+export type { Transaction } from './store/keys/transaction.ts';
+export type { Writes } from './store/keys/write-buffer.ts';
+export type { Held, LockOptions, SemaphoreOptions } from './store/locks/lock.ts';
 export type { OnceOptions, Run } from './store/locks/once.ts';
 export type { MemoryStore, MemoryStoreOptions } from './store/memory.ts';
 export type { OpenStoreOptions } from './store/open.ts';
+export type { FailedItem, ItemInfo, QueueInfo, StepInfo } from './store/queues/item-info.ts';
+export {
+  type ItemRun,
+  type Jsonified,
+  PermanentError,
+  type StepRun,
+} from './store/queues/item-run.ts';
 export type {
-  FailedItem,
-  ItemRun,
+  ItemOptions,
   PushOptions,
-  Queue,
   QueueOptions,
   QueueWorkOptions,
-} from './store/queues/queue.ts';
-export type { CallOptions } from './store/runtime/asking.ts';
-export type { Fence, WriteOptions } from './store/runtime/writer.ts';
+} from './store/queues/options.ts';
+export type { ListOptions, Queue } from './store/queues/queue.ts';
+export type { Retention } from './store/retention.ts';
+export type { CallOptions, Fence, WriteOptions } from './store/runtime/options.ts';
 export type { Job, RunRecord } from './store/schedules/jobs.ts';
 export type {
   Schedule,
@@ -83,9 +93,16 @@ export type {
   ScheduleOptions,
 } from './store/schedules/schedule.ts';
 export type { Store, StoreOptions } from './store/store.ts';
+export type {
+  Message,
+  SubscribeOptions,
+  Subscription,
+  Topic,
+  TopicOptions,
+} from './store/topics/topic.ts';
 
 /**
- * Opens a store whose home is this process: it becomes a member of the cluster that keeps it, on its
+ * Opens a store whose backend is this process: it becomes a member of the cluster that keeps it, on its
  * own disk. No other program is needed; with three such processes one may be lost.
  *
  * @param options those of `openMember`, and those of stores
@@ -127,7 +144,8 @@ export async function openStore(options: OpenStoreOptions): Promise<Store> {
  * ```
  */
 export function connectStore(options: ConnectStoreOptions | ConnectMembersOptions): Store {
-  checkOptions(options, { endpoints: true, client: true, name: true });
+  checkOptionValues(options, { endpoints: true, client: true, name: true });
+  if ('tls' in options && options.tls) checkEnforceable(options.tls);
   const ports = portsWith(options.logger);
   const named = { name: hostName(), ...options };
   return 'client' in named ? connectMembersOn(ports, named) : connectStoreOn(ports, named);
@@ -169,6 +187,7 @@ export function connectOperator(
 ): Operator {
   checkOptions(options, { ...operatorOptionNames, logger: true });
   const ports = portsWith(options.logger);
+  if ('tls' in options && options.tls) checkEnforceable(options.tls);
   const known = { ...options, instance: hostName() };
   return 'client' in known
     ? operateMembers(ports, known.client, known)
@@ -206,5 +225,5 @@ export function runHolding(
  * ```
  */
 export function memoryStore(options: MemoryStoreOptions = {}): MemoryStore {
-  return MemoryStore.open(options);
+  return MemoryStore.open(options, nextTurn);
 }

@@ -232,6 +232,24 @@ export const errorCodes = {
     retryable: false,
     meaning: 'It is no longer known whether a write took effect.',
   },
+  'native-store-required': {
+    retryable: false,
+    meaning: 'The feature is not available on plain etcd, or before an upgrade is finalized.',
+  },
+  'subscriber-behind': {
+    retryable: false,
+    meaning: 'The next messages for this subscriber are no longer retained.',
+  },
+  'step-limit': {
+    retryable: false,
+    meaning: 'A run has too many steps or events, or their results are too large.',
+  },
+  'item-not-found': {
+    retryable: false,
+    meaning: 'The queue has no item with this id, or no longer retains it.',
+  },
+  'item-failed': { retryable: false, meaning: 'The item failed on its last attempt.' },
+  'item-cancelled': { retryable: false, meaning: 'The item was cancelled.' },
   'reserved-key': {
     retryable: false,
     meaning: 'Keys that begin with `quorate/` are reserved for the store itself.',

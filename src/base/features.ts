@@ -14,6 +14,8 @@ export const knownFeatures = [
   'plain-values-kept',
   /** A member takes a client's command only if its own machine has it: see machine/known-commands.ts. */
   'commands-known',
+  /** The key-value machine applies the native commands of `quorate/store`. */
+  'store-commands',
 ] as const;
 
 /** The name of a feature. */

@@ -166,6 +166,13 @@ export const errorRemedies: Readonly<
   'lock-taken': 'Try again later, or give the call time to wait.',
   'lock-lost': 'Stop the work that the lock protects. Take the lock again to go on.',
   'outcome-unknown': 'Read the state to see whether the write took effect.',
+  'native-store-required': 'Use Quorate members, upgrade all of them and run `quorate finalize`.',
+  'subscriber-behind':
+    'Subscribe again from `details.oldestOffset - 1`, or raise the retention of the topic.',
+  'step-limit': 'Store large data under a key, and continue long processes in a new item.',
+  'item-not-found': 'Check the id, or raise `keepCompleted`.',
+  'item-failed': 'Fix the cause and call `retry(id)`.',
+  'item-cancelled': 'Stop working on it, or push a new item.',
   'reserved-key': 'Choose another key.',
   'unsupported-platform':
     'Install dependencies on the target platform, including optional ones. Linux needs glibc 2.34 or newer, or musl.',

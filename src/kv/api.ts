@@ -512,4 +512,7 @@ export interface Kv
     KvAuth,
     KvCluster,
     KvMaintenance,
-    KvLocal {}
+    KvLocal {
+  /** Serves an encoded request of `quorate/store`. @internal */
+  storeRequest(request: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
+}

@@ -13,6 +13,7 @@ import {
   foreignKinds,
   type KvCommand,
 } from '../mvcc/command.ts';
+import { type StoreCommand, storeActions } from '../primitives/native/store-machine.ts';
 import type { ClusterCommand } from './cluster-table.ts';
 
 /** A user has proven who it is: every member learns the token. */
@@ -27,6 +28,7 @@ export interface TokenCommand {
 export type Command =
   | KvCommand
   | TokenCommand
+  | StoreCommand
   | { readonly type: 'auth'; readonly command: AuthCommand }
   | { readonly type: 'cluster'; readonly command: ClusterCommand };
 
@@ -43,19 +45,35 @@ export function mayTakeLong(bytes: Uint8Array): boolean {
   return kind === txn || kind === deletion || kind === revocation;
 }
 
-const kinds = { token: foreignKinds, auth: foreignKinds + 1, cluster: foreignKinds + 2 } as const;
+const kinds = {
+  token: foreignKinds,
+  auth: foreignKinds + 1,
+  cluster: foreignKinds + 2,
+  store: foreignKinds + 3,
+} as const;
 /** As in the model's commands: somebody asked for it. */
 const identityFlag = 0x80;
 
 export function encodeCommand(command: Command, identity: AuthIdentity | undefined): Uint8Array {
-  if (command.type !== 'token' && command.type !== 'auth' && command.type !== 'cluster') {
+  if (
+    command.type !== 'token' &&
+    command.type !== 'auth' &&
+    command.type !== 'cluster' &&
+    command.type !== 'store'
+  ) {
     return encodeModelCommand(command, identity);
   }
-  const writer = new ByteWriter(256);
+  const writer = new ByteWriter(256 + (command.type === 'store' ? command.batch.length : 0));
   writer.byte(kinds[command.type] | (identity === undefined ? 0 : identityFlag));
   if (identity !== undefined) text(writer, identity.user).number(identity.revision);
   if (command.type === 'token') {
     text(text(writer, command.user), command.secret).bytes(command.passwordHash);
+  } else if (command.type === 'store') {
+    writer
+      .byte(storeActions.indexOf(command.action))
+      .number(command.nowMs)
+      .byte(command.space)
+      .raw(command.batch);
   } else text(writer, toJson(command.command));
   return writer.finish();
 }
@@ -82,6 +100,17 @@ function decodeForeign(kind: number, reader: ByteReader): Command {
       const user = readText(reader);
       const secret = readText(reader);
       return { type: 'token', user, secret, passwordHash: reader.bytes().slice() };
+    }
+    case kinds.store: {
+      const action = storeActions[reader.byte()];
+      if (action === undefined) throw new QuorateError('malformed-message', 'unknown store action');
+      return {
+        type: 'store',
+        action,
+        nowMs: reader.number(),
+        space: reader.byte(),
+        batch: reader.raw(reader.remaining),
+      };
     }
     case kinds.auth:
       return { type: 'auth', command: fromJson(readText(reader)) as AuthCommand };

@@ -185,6 +185,11 @@ export class Housekeeping {
     return isUnderQuota && this.#volume.hasRecovered;
   }
 
+  /** Raises the NOSPACE alarm without waiting for it. */
+  raiseAlarm(): void {
+    void this.#alarm('activate');
+  }
+
   /** Refuses what takes room with `no-space`, once the alarm is there for everybody to see. */
   async refuse(): Promise<never> {
     await this.#alarm('activate');

@@ -30,6 +30,7 @@ import type { LastingCallers } from './lasting-callers.ts';
 import { LongReads } from './long-reads.ts';
 import type { KvMachine } from './machine.ts';
 import type { Proposer } from './proposer.ts';
+import { coversRecords, withRecords } from './store/record-range.ts';
 import type { WatchHub } from './watch/watch-hub.ts';
 
 /** Keys in one part of a streamed range, and how large they may become together. */
@@ -42,6 +43,7 @@ export class Keys implements KvKeys {
   readonly #hub: WatchHub;
   readonly #housekeeping: Housekeeping;
   readonly #operationsMax: number;
+  readonly #clock: Clock;
   readonly #longReads: LongReads;
 
   constructor(init: {
@@ -59,6 +61,7 @@ export class Keys implements KvKeys {
     this.#hub = init.hub;
     this.#housekeeping = init.housekeeping;
     this.#operationsMax = init.operationsMax;
+    this.#clock = init.clock;
     this.#longReads = new LongReads(init.clock);
   }
 
@@ -67,6 +70,12 @@ export class Keys implements KvKeys {
     await this.#readable(options);
     this.#machine.checkOperation(options.caller, request);
     const { model } = this.#machine;
+    if (coversRecords(this.#machine, request)) {
+      return withRecords(this.#machine, request, model.range(request), async () => {
+        await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
+        this.#refuseIfOver(options);
+      });
+    }
     const long = model.longRange(request);
     if (long === undefined) return model.range(request);
     const answer = await this.#longReads.read(long, () => this.#refuseIfOver(options));

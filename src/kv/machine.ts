@@ -17,6 +17,10 @@ import type { KvCommand } from '../mvcc/command.ts';
 import { isDeletion, Model, type ModelOptions } from '../mvcc/model.ts';
 import type { KeyEvents, TxnOperation } from '../mvcc/request.ts';
 import type { Done } from '../ports/callbacks.ts';
+import type { StoreSnapshot } from '../ports/store.ts';
+import type { KeyState } from '../primitives/native/machine-view.ts';
+import { type StoreCommand, StoreMachine } from '../primitives/native/store-machine.ts';
+import { type RecordLimits, Records } from '../primitives/records/records.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
 import { StateRestore, streamState } from '../storage/state-stream.ts';
 import { ClusterTable } from './cluster-table.ts';
@@ -43,12 +47,25 @@ export interface AppliedCommand {
 export interface KvMachineOptions extends ModelOptions {
   /** Whether the store outlives the process. */
   readonly kept?: boolean;
+  /** The size of the record cache; not part of the replicated state. */
+  readonly records?: RecordLimits;
 }
+
+/** A store entry makes several revisions. Listeners get each one with this in place of the entry. */
+const partOfBatch: StoreCommand = {
+  type: 'store',
+  action: 'commands',
+  nowMs: 0,
+  space: 0,
+  batch: new Uint8Array(0),
+};
 
 export class KvMachine implements Machine {
   readonly model: Model;
   readonly rules: AuthStore;
   readonly cluster: ClusterTable;
+  /** The native commands of `quorate/store`. */
+  readonly store: StoreMachine;
   readonly kept?: Kept;
   readonly #store: LayeredStore;
   #appliedIndex = 0;
@@ -66,11 +83,13 @@ export class KvMachine implements Machine {
     this.model = new Model(store, options);
     this.rules = new AuthStore(store);
     this.cluster = new ClusterTable(store);
+    this.store = new StoreMachine(this.#keyState(), new Records(store, options.records));
     this.#appliedIndex = store.mark()?.position.index ?? 0;
     if (options.kept !== true) return;
     this.kept = {
       mark: () => store.mark(),
       flush: (mark, done) => {
+        this.store.records.save();
         this.model.save();
         const wanted = this.#wanted;
         store.flush(mark, (error) => {
@@ -85,6 +104,34 @@ export class KvMachine implements Machine {
       },
       pressure: () => (this.#wantsRoom ? 'much' : store.pressure()),
     };
+  }
+
+  #keyState(): KeyState {
+    return {
+      model: this.model,
+      rules: this.rules,
+      access: (identity) => this.access(identity),
+      keysChanged: (events) => this.#emit(partOfBatch, events, undefined),
+      leaseGranted: (id, ttlSeconds) =>
+        this.#emit({ type: 'lease-grant', id, ttlSeconds }, [], undefined),
+    };
+  }
+
+  #emit(command: Command, events: KeyEvents, value: unknown): void {
+    const applied = {
+      command,
+      index: this.#appliedIndex,
+      revision: this.model.revision,
+      events,
+      value,
+    };
+    for (const listener of this.#applied) listener(applied);
+  }
+
+  /** The current state with all records written back. The caller must close it. */
+  recordSnapshot(): StoreSnapshot {
+    this.store.records.save();
+    return this.#store.snapshot();
   }
 
   /** Room that was made counts only once it is made in the store too. */
@@ -172,9 +219,10 @@ export class KvMachine implements Machine {
       const { identity, command } =
         prepared?.index === index ? prepared.decoded : decodeCommand(bytes);
       const { value, events } = this.#take(identity, command, index);
-      const { revision } = this.model;
-      const applied = { command, index, revision, events, value };
-      for (const listener of this.#applied) listener(applied);
+      this.#emit(command, events, value);
+      if (command.type === 'lease-revoke') this.store.leaseEnded(command.id);
+      // Deletions that are still cached may be enough to end the alarm.
+      else if (command.type === 'alarm') this.store.records.save();
       return { ok: true, value };
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
@@ -188,6 +236,7 @@ export class KvMachine implements Machine {
   }
 
   snapshot(): Iterator<Uint8Array, void> {
+    this.store.records.save();
     this.model.save();
     return streamState(this.#store);
   }
@@ -199,6 +248,7 @@ export class KvMachine implements Machine {
 
   restore(): MachineRestore {
     const restore = new StateRestore(this.#store);
+    this.store.records.reset();
     this.#isWhole = false;
     return {
       chunk: (bytes) => restore.chunk(bytes),
@@ -213,6 +263,7 @@ export class KvMachine implements Machine {
 
   /** The store holds another state. */
   #reload(): void {
+    this.store.records.reset();
     this.model.reload();
     this.rules.load();
     this.cluster.load();
@@ -220,7 +271,7 @@ export class KvMachine implements Machine {
   }
 
   hash(): number {
-    return this.model.hash;
+    return this.model.hash + 2 ** 32 * ((this.store.format?.changes ?? 0) % 2 ** 20);
   }
 
   #take(
@@ -231,6 +282,8 @@ export class KvMachine implements Machine {
     switch (command.type) {
       case 'token':
         return quiet(this.#token(command, index));
+      case 'store':
+        return quiet(this.store.apply(command, identity));
       case 'auth':
         this.rules.checkAdmin(identity);
         this.rules.apply(command.command);
@@ -255,6 +308,8 @@ export class KvMachine implements Machine {
 
   /** Members propose on their own behalf only what is not asked of anybody: see `identity`. */
   #check(identity: AuthIdentity | undefined, command: KvCommand): void {
+    if (command.type === 'put' || command.type === 'delete-range' || command.type === 'txn')
+      this.store.checkWrite(command);
     if (!this.rules.enabled) return;
     if (identity?.user === memberIdentity.user) return;
     const access = this.access(identity);

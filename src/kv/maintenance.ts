@@ -165,6 +165,7 @@ export class Maintenance implements KvMaintenance {
     const { compacting, alarms } = model;
     const facts = { appliedIndex, term, compacting, alarms, rules };
     const tools = { clock: this.#clock, crypto: this.#crypto, signal: options.signal };
+    this.#machine.store.records.save();
     return streamSnapshot(model.snapshot(), facts, tools);
   }
 

@@ -23,6 +23,7 @@ import { KvMachine } from './machine.ts';
 import { Maintenance } from './maintenance.ts';
 import { Proposer } from './proposer.ts';
 import { kvService } from './service.ts';
+import { StoreRouter } from './store/store-router.ts';
 import { WatchHub } from './watch/watch-hub.ts';
 
 /** How the service is opened. All members of a cluster shall be opened alike. */
@@ -43,6 +44,8 @@ export interface KvOptions {
   readonly peerUrls?: readonly string[] | undefined;
   /** Bytes of a request, in the log. Default 1.5 MiB. */
   readonly requestBytesMax?: number | undefined;
+  /** The same for native store commands. Default `requestBytesMax`. */
+  readonly storeRequestBytesMax?: number | undefined;
   /** Learners that await their promotion at a time. Default 1. */
   readonly learnersMax?: number | undefined;
   /**
@@ -129,6 +132,11 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     hub,
     keys,
     leases,
+    store: new StoreRouter({
+      ...base,
+      housekeeping,
+      requestBytesMax: options.storeRequestBytesMax ?? options.requestBytesMax ?? REQUEST_BYTES_MAX,
+    }),
     elections: new Elections(keys, leases, callers),
     auth: new AuthService({ ...base, token: options.token ?? {}, bcrypt: options.bcrypt }),
     maintenance: new Maintenance({ ...base, cluster, housekeeping }),

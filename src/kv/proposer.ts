@@ -23,7 +23,13 @@ export interface ProposerInit {
 export type LeaderAnswer = (payload: Uint8Array) => Promise<Uint8Array>;
 
 /** What members ask the leader, by first byte. */
-export const leaderQuestions = { keepAlive: 0, timeToLive: 1, isInSync: 2, moveLeader: 3 } as const;
+export const leaderQuestions = {
+  keepAlive: 0,
+  timeToLive: 1,
+  isInSync: 2,
+  moveLeader: 3,
+  store: 4,
+} as const;
 
 function timedOut(cause: QuorateError): QuorateError {
   return new QuorateError('timeout', cause.message, { cause });
@@ -123,7 +129,8 @@ export class Proposer {
     } catch (error) {
       return Promise.reject(error);
     }
-    if (bytes.length > this.#requestBytesMax) {
+    // The store service has its own limit.
+    if (command.type !== 'store' && bytes.length > this.#requestBytesMax) {
       const text = `the request has ${bytes.length} bytes`;
       return Promise.reject(new QuorateError('request-too-large', text));
     }
@@ -272,6 +279,8 @@ function doesMakeRoom(command: Command): boolean {
   switch (command.type) {
     case 'txn':
       return !takesRoom(command);
+    // A batch may hold deletes and completions. Its other commands are rejected when it is applied.
+    case 'store':
     case 'delete-range':
     case 'compact':
     case 'lease-revoke':

@@ -75,6 +75,7 @@ async function replayLog({ scratch, read, group }: RevisionBump, state: GroupSta
     const text = `group ${group.name} is not a key-value store: restore it without a revision bump`;
     throw new QuorateError('wrong-machine', text);
   }
+  machine.store.records.save();
   machine.model.save();
 }
 

@@ -14,6 +14,7 @@ import type { LeaseService } from './lease-service.ts';
 import type { KvMachine } from './machine.ts';
 import type { Maintenance } from './maintenance.ts';
 import type { Proposer } from './proposer.ts';
+import type { StoreRouter } from './store/store-router.ts';
 import type { WatchHub } from './watch/watch-hub.ts';
 import { WriteCounts } from './write-counts.ts';
 
@@ -27,6 +28,7 @@ export interface KvParts {
   readonly hub: WatchHub;
   readonly housekeeping: Housekeeping;
   readonly keys: Keys;
+  readonly store: StoreRouter;
   readonly leases: LeaseService;
   readonly elections: Elections;
   readonly auth: AuthService;
@@ -51,6 +53,7 @@ export function kvService(parts: KvParts): Kv & { readonly parts: KvParts } {
       'compact',
       'watch',
     ]),
+    ...callsOf(parts.store, ['storeRequest']),
     ...callsOf(leases, [
       'leaseGrant',
       'leaseRevoke',
@@ -250,6 +253,7 @@ class KvService {
     const { auth, leases, cluster, housekeeping, hub, proposer } = this.parts;
     for (const stop of this.#stop.splice(0)) stop();
     this.#cancelLeaderless();
+    this.parts.store.close();
     hub.close();
     leases.close();
     auth.close();

@@ -17,6 +17,12 @@ export class WriteCounts {
       case 'txn':
         this.#addAll((value as TxnResponse).responses);
         break;
+      case 'store':
+        for (const { type } of events) {
+          if (type === 'put') this.puts++;
+          else this.deletions++;
+        }
+        break;
       // Its keys are removed one by one.
       case 'lease-revoke':
         this.deletions += events.length;

@@ -9,6 +9,7 @@
  * | 0x20 | lease | a lease |
  * | 0x21 | lease, place of a key in the index | a key that is attached to it |
  * | 0x30 | a user's key | how many keys there are from it on: see `key-counts.ts` |
+ * | 0x40 | a record's key | state of `quorate/store` without history: see `record-table.ts` |
  * | 0xe0 | | the rules of access |
  * | 0xf0 | revision | what a key became at that revision: see `record.ts` |
  *
@@ -21,6 +22,7 @@ export const longIndexPrefix = 0x11;
 export const leasePrefix = 0x20;
 export const attachmentPrefix = 0x21;
 export const countPrefix = 0x30;
+export const recordPrefix = 0x40;
 export const revisionPrefix = 0xf0;
 
 /** A change within a transaction: `main` counts transactions, `sub` the changes in each from 0. */

@@ -12,6 +12,8 @@
  * What commands change stays in the store's layer until the engine flushes it, see
  * {@link Model.save}. Revisions begin at 1, before the first write.
  */
+
+import { prefixEnd } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { StoreSize, StoreSnapshot } from '../ports/store.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
@@ -22,6 +24,7 @@ import type { Alarm } from './facts.ts';
 import { KeyHashing } from './hash-kv.ts';
 import { type HistoryPart, type HistoryRequest, readHistory } from './history.ts';
 import { type KeyHistoryPart, type KeyHistoryRequest, readKeyHistory } from './key-history.ts';
+import { readEntry, walkIndex } from './key-index.ts';
 import { defaultPageLimits, type PageLimits } from './key-pages.ts';
 import { KeyWriter } from './key-writer.ts';
 import type { Lease } from './leases.ts';
@@ -30,11 +33,13 @@ import { LongTransaction, longRanges } from './long-transaction.ts';
 import { LongWrite } from './long-write.ts';
 import { type PresentParts, partsOf } from './model-parts.ts';
 import { ModelSnapshot } from './model-snapshot.ts';
-import { type Deletion, deletion, finished, put, transact } from './operations.ts';
+import { type Deletion, deletion, finished, liveEntries, put, transact } from './operations.ts';
 import { checkRevision, type Readable, readRange } from './range.ts';
+import type { IndexEntry } from './record.ts';
 import type {
   CompactRequest,
   KeyEvents,
+  KeyValue,
   LeaseGrantRequest,
   PutRequest,
   RangeRequest,
@@ -42,6 +47,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from './request.ts';
+import { valueAt } from './states.ts';
 
 /** The longest that a lease may be granted for: etcd's, about 285 years. */
 export const leaseTtlSecondsMax = 9_000_000_000;
@@ -52,6 +58,11 @@ export interface Applied {
   /** The changes of keys, all of one revision, in the order in which they were made. */
   readonly events: KeyEvents;
 }
+
+/** A put or a deletion that the caller has already checked. */
+export type KeyChange =
+  | { readonly key: Uint8Array; readonly value: Uint8Array; readonly lease: bigint }
+  | { readonly key: Uint8Array; readonly rangeEnd: Uint8Array };
 
 /** How a model is set up; the same on every replica. */
 export interface ModelOptions {
@@ -74,7 +85,7 @@ export class Model {
    */
   memberId: (() => bigint) | undefined;
 
-  /** @param store open; the model's alone but for the keys that begin with 0xe0. */
+  /** @param store open; the model's alone but for the keys that begin with 0x40 or 0xe0. */
   constructor(store: LayeredStore, options: ModelOptions = {}) {
     this.#store = store;
     this.#operationsMax = options.transactionOperationsMax ?? transactionOperationsMax;
@@ -118,7 +129,7 @@ export class Model {
   /** The keys as they are now, or were. @throws QuorateError as {@link checkRequest}, `compacted`, `future-revision`, `corrupt-cluster` */
   range(request: RangeRequest): RangeResponse {
     checkRequest(request);
-    this.#refuseIfDamaged();
+    this.refuseIfDamaged();
     return readRange(this.#readable(), request);
   }
 
@@ -131,7 +142,7 @@ export class Model {
     const count = longCount(this.#parts.counts, request, keysMin);
     if (count === undefined) return undefined;
     checkRequest(request);
-    this.#refuseIfDamaged();
+    this.refuseIfDamaged();
     const present = this.revision;
     const revision = request.revision <= 0 ? present : request.revision;
     checkRevision(this.#readable(), revision);
@@ -144,7 +155,7 @@ export class Model {
   /** A transaction that only reads, see `onlyReads`. @throws as {@link Model.apply} */
   read(request: TxnRequest): TxnResponse {
     checkRequest(request, this.#operationsMax);
-    this.#refuseIfDamaged();
+    this.refuseIfDamaged();
     return finished(transact(this.#parts, new KeyWriter(this.#parts), request));
   }
 
@@ -152,7 +163,7 @@ export class Model {
   longRead(request: TxnRequest, keysMin = longRangeKeysMin): LongTransaction | undefined {
     if (this.#parts.counts.total * this.#operationsMax < keysMin) return undefined;
     checkRequest(request, this.#operationsMax);
-    this.#refuseIfDamaged();
+    this.refuseIfDamaged();
     const ranges = longRanges(this.#parts, request, keysMin);
     if (ranges === undefined) return undefined;
     const read = (range: RangeRequest): RangeResponse => readRange(this.#readable(), range);
@@ -195,6 +206,53 @@ export class Model {
     }
   }
 
+  /** The index entry of a key that exists. */
+  entry(key: Uint8Array): IndexEntry | undefined {
+    const entry = readEntry(this.#store, key);
+    return entry?.deleted === false ? entry : undefined;
+  }
+
+  /** The current state of one key. */
+  get(key: Uint8Array): KeyValue | undefined {
+    return valueAt(this.#store, key, this.revision);
+  }
+
+  /** The first existing keys of a range. */
+  keys(from: Uint8Array, to: Uint8Array, limit: number): Uint8Array[] {
+    return liveEntries(this.#parts, from, to, limit).map(({ key }) => key);
+  }
+
+  /** Whether a key with this prefix exists, or was deleted and not yet removed by compaction. */
+  hasTraceOf(prefix: Uint8Array): boolean {
+    for (const _ of walkIndex(this.#store, { from: prefix, to: prefixEnd(prefix) })) return true;
+    return false;
+  }
+
+  /** Writes at one revision, without etcd's limits or alarms: store commands enforce their own. */
+  change(changes: readonly KeyChange[]): KeyEvents {
+    const writer = new KeyWriter(this.#parts);
+    for (const change of changes) {
+      if ('value' in change) writer.put(change.key, change.value, change.lease);
+      else
+        for (const found of liveEntries(this.#parts, change.key, change.rangeEnd))
+          writer.removeFound(found);
+    }
+    writer.finish();
+    this.#store.commit();
+    return writer.events;
+  }
+
+  /** Grants a lease even under a NOSPACE alarm. @throws QuorateError `lease-exists` */
+  grantLease(id: bigint, ttlSeconds: number): void {
+    this.#parts.leases.grant(id, ttlSeconds);
+    this.#store.commit();
+  }
+
+  /** Whether a NOSPACE alarm is active. */
+  get isFull(): boolean {
+    return this.alarms.some(({ alarm }) => alarm === 'no-space');
+  }
+
   /** What happened, for watches. @throws QuorateError `compacted` */
   history(request: HistoryRequest): HistoryPart {
     return readHistory(this.#parts, request);
@@ -202,7 +260,7 @@ export class Model {
 
   /** What a key has been, as far as that was not compacted away. */
   keyHistory(request: KeyHistoryRequest): KeyHistoryPart {
-    this.#refuseIfDamaged();
+    this.refuseIfDamaged();
     return readKeyHistory(this.#store, this.compactRevision, request);
   }
 
@@ -302,7 +360,7 @@ export class Model {
 
   #checkWrite(command: PutRequest | Deletion): void {
     if (command.type !== 'lease-revoke') checkRequest(command, this.#operationsMax);
-    this.#refuseIfCorrupt();
+    this.refuseIfCorrupt();
     if (takesRoom(command)) this.#refuseIfFull();
   }
 
@@ -318,7 +376,7 @@ export class Model {
   }
 
   #compact({ revision }: CompactRequest): KvOutcome {
-    this.#refuseIfCorrupt();
+    this.refuseIfCorrupt();
     const { facts } = this.#parts;
     if (revision <= facts.compactRevision) {
       throw new QuorateError('compacted', `revision ${revision} has been compacted already`);
@@ -331,7 +389,7 @@ export class Model {
   }
 
   #grant({ id, ttlSeconds }: LeaseGrantRequest): KvOutcome {
-    this.#refuseIfCorrupt();
+    this.refuseIfCorrupt();
     this.#refuseIfFull();
     if (ttlSeconds > leaseTtlSecondsMax) {
       throw new QuorateError('lease-ttl-too-large', `${ttlSeconds} s is too long for a lease`);
@@ -341,7 +399,7 @@ export class Model {
   }
 
   /** For reads, which are no matter of the replicated state. */
-  #refuseIfDamaged(): void {
+  refuseIfDamaged(): void {
     const own = this.memberId?.();
     const isOwn = (memberId: bigint): boolean => own === undefined || own === memberId;
     if (this.alarms.some(({ alarm, memberId }) => alarm === 'corrupt' && isOwn(memberId))) {
@@ -349,12 +407,12 @@ export class Model {
     }
   }
 
-  #refuseIfCorrupt(): void {
+  refuseIfCorrupt(): void {
     if (this.alarms.some(({ alarm }) => alarm === 'corrupt')) throw corrupt();
   }
 
   #refuseIfFull(): void {
-    if (this.alarms.some(({ alarm }) => alarm === 'no-space')) {
+    if (this.isFull) {
       throw new QuorateError('no-space', 'a member has no room left');
     }
   }

@@ -271,7 +271,7 @@ function verdict({ result }: Compare, difference: number): boolean {
 }
 
 /** The keys of a range that are there now, in order; at most `keysMax`. */
-function liveEntries(
+export function liveEntries(
   { store }: ModelParts,
   key: Uint8Array,
   rangeEnd: Uint8Array,

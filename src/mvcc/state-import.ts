@@ -6,6 +6,7 @@
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
+import { storeKeyBytesMax } from '../ports/store.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
 import {
   type AuthRole,
@@ -17,7 +18,7 @@ import {
   encodeUser,
 } from './auth-table.ts';
 import { entryOf, writeState } from './key-writer.ts';
-import type { Revision } from './layout.ts';
+import { type Revision, recordPrefix } from './layout.ts';
 import type { Lease } from './leases.ts';
 import { leaseTtlSecondsMax } from './model.ts';
 import { type PresentParts, partsOf } from './model-parts.ts';
@@ -67,6 +68,13 @@ export class StateImport {
     }
     if (wasLive && state.deleted) counts.removed(key);
     else if (!wasLive && !state.deleted) counts.added(key);
+  }
+
+  /** A row of the store's records. @throws QuorateError `snapshot-damaged` */
+  record(key: Uint8Array, value: Uint8Array): void {
+    if (key[0] !== recordPrefix || key.length > storeKeyBytesMax)
+      throw damaged('a store record has an invalid key');
+    this.#store.put(key.slice(), value.slice());
   }
 
   rules(rules: {

@@ -5,9 +5,9 @@ import { parseClientUrls } from '../etcd/urls.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
 import type { Credentials } from '../ports/streams.ts';
+import { EtcdBackend } from '../store/backends/etcd-backend.ts';
 import type { EtcdPorts } from '../store/backends/etcd-connections.ts';
-import { EtcdHome } from '../store/backends/etcd-home.ts';
-import { RemoteHome } from '../store/backends/remote-home.ts';
+import { RemoteBackend } from '../store/backends/remote-backend.ts';
 import { Store, type StoreOptions } from '../store/store.ts';
 import { EtcdOperation } from './etcd-operation.ts';
 import { type ClusterHealth, checkHealth } from './health.ts';
@@ -42,7 +42,7 @@ export function operateServers(
   const { endpoints: urls, tls: credentials = {}, user } = options;
   const endpoints = parseClientUrls(urls, 'endpoints');
   const target = { endpoints, tls: { credentials, protocols: ['h2'] }, user };
-  const store = new Store(new EtcdHome(ports, target), options);
+  const store = new Store(new EtcdBackend(ports, target), options);
   return operator(new EtcdOperation(ports, target), store, options);
 }
 
@@ -52,8 +52,8 @@ export function operateMembers(
   client: Client,
   options: StoreOptions & { readonly instance: string },
 ): Operator {
-  const home = new RemoteHome({ ...ports, client });
-  return operator(new RemoteOperation(home), new Store(home, options), options);
+  const backend = new RemoteBackend({ ...ports, client });
+  return operator(new RemoteOperation(backend), new Store(backend, options), options);
 }
 
 function operator(

@@ -2,19 +2,19 @@
 
 import { QuorateError } from '../base/errors.ts';
 import type { TxnRequest } from '../mvcc/request.ts';
-import type { RemoteHome } from '../store/backends/remote-home.ts';
+import type { RemoteBackend } from '../store/backends/remote-backend.ts';
 import type { OperatedMember, Operation } from './operation.ts';
 
 export class RemoteOperation implements Operation {
-  readonly #home: RemoteHome;
+  readonly #backend: RemoteBackend;
 
-  /** @param home is closed by its store */
-  constructor(home: RemoteHome) {
-    this.#home = home;
+  /** @param backend is closed by its store */
+  constructor(backend: RemoteBackend) {
+    this.#backend = backend;
   }
 
   async members(): Promise<readonly OperatedMember[]> {
-    const { members, asked, problems = [] } = await this.#home.cluster({ type: 'status' });
+    const { members, asked, problems = [] } = await this.#backend.cluster({ type: 'status' });
     return members.map(({ id, name, address, role, leader, reachable }) => ({
       id: String(id),
       name,
@@ -32,19 +32,19 @@ export class RemoteOperation implements Operation {
       const text = 'an embedded member joins by itself: open it with "join" and the secret';
       throw new QuorateError('invalid-config', text);
     }
-    await this.#home.cluster({ type: 'announce-learner', address });
+    await this.#backend.cluster({ type: 'announce-learner', address });
   }
 
   async remove(id: string): Promise<void> {
-    await this.#home.cluster({ type: 'remove', member: Number(id) });
+    await this.#backend.cluster({ type: 'remove', member: Number(id) });
   }
 
   async promote(id: string): Promise<void> {
-    await this.#home.cluster({ type: 'promote', member: Number(id) });
+    await this.#backend.cluster({ type: 'promote', member: Number(id) });
   }
 
   transact(request: TxnRequest, timeoutMs: number): Promise<unknown> {
-    return this.#home.transact(request, { timeoutMs, signal: new AbortController().signal });
+    return this.#backend.transact(request, { timeoutMs, signal: new AbortController().signal });
   }
 
   close(): void {}

@@ -1,5 +1,7 @@
-/** Numbers that users give: a wrong one would show much later, as a call that never ends. */
+/** KeyNumbers that users give: a wrong one would show much later, as a call that never ends. */
+
 import { wrongValue } from '../base/known-options.ts';
+import { durationMsMax } from '../primitives/shape.ts';
 
 /**
  * Undefined is right: a default takes its place.
@@ -22,5 +24,29 @@ export function checkNumber(
   throw wrongValue(name, value, ['a number', ...bounds].join(', '));
 }
 
-/** Longer than anything that is meant to end: a hundred years. */
-export const durationMsMax = 100 * 365 * 86_400_000;
+/** Undefined is accepted. @throws QuorateError `invalid-config` */
+export function checkInteger(
+  name: string,
+  value: number | undefined,
+  min: number,
+  max = Number.MAX_SAFE_INTEGER,
+): void {
+  if (value === undefined || (Number.isInteger(value) && value >= min && value <= max)) return;
+  throw wrongValue(
+    name,
+    value,
+    `an integer from ${min}${max === Number.MAX_SAFE_INTEGER ? '' : ` to ${max}`}`,
+  );
+}
+
+/** Commands carry integers, and JSON has no Infinity. */
+export const wireDuration = (ms: number): number => Math.min(Math.ceil(ms), durationMsMax);
+export const wireCount = (count: number): number =>
+  Math.min(Math.ceil(count), Number.MAX_SAFE_INTEGER);
+
+/** etcd's leases count seconds, and a TTL means the same on every backend. */
+export function wholeSeconds(ms: number | undefined): number | undefined {
+  return ms === undefined ? undefined : Math.max(1, Math.ceil(ms / 1000)) * 1000;
+}
+
+export { durationMsMax };

@@ -1,4 +1,4 @@
-/** Stores whose home is elsewhere: in an etcd cluster, or in other instances of the service. */
+/** Stores whose backend is elsewhere: in an etcd cluster, or in other instances of the service. */
 import { QuorateError } from '../base/errors.ts';
 import { checkOptions, type NamesOf } from '../base/known-options.ts';
 import type { Client } from '../client/client.ts';
@@ -7,12 +7,12 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
 import type { Credentials } from '../ports/streams.ts';
+import { EtcdBackend } from './backends/etcd-backend.ts';
 import type { EtcdPorts } from './backends/etcd-connections.ts';
-import { EtcdHome } from './backends/etcd-home.ts';
-import { RemoteHome } from './backends/remote-home.ts';
+import { RemoteBackend } from './backends/remote-backend.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
 
-/** How a store is made whose home is an etcd cluster. */
+/** How a store is made whose backend is an etcd cluster. */
 export interface ConnectStoreOptions extends StoreOptions {
   /**
    * `https://HOST:PORT`, or `http://`, of any members; more than one, to outlive the loss of one. One
@@ -72,8 +72,12 @@ export function connectStoreOn(
     const text = `${plain.url} would not use "tls": write https, or unixs`;
     throw new QuorateError('insecure-listener', text);
   }
-  const home = new EtcdHome(ports, { endpoints, tls: { credentials, protocols: ['h2'] }, user });
-  return new Store(home, { ...options, instance: name });
+  const backend = new EtcdBackend(ports, {
+    endpoints,
+    tls: { credentials, protocols: ['h2'] },
+    user,
+  });
+  return new Store(backend, { ...options, instance: name });
 }
 
 const connectMembersOptionNames: NamesOf<ConnectMembersOptions> = {
@@ -88,7 +92,7 @@ export function connectMembersOn(
 ): Store {
   checkOptions(options, connectMembersOptionNames);
   const { client, name } = options;
-  return new Store(new RemoteHome({ ...ports, client }), { ...options, instance: name });
+  return new Store(new RemoteBackend({ ...ports, client }), { ...options, instance: name });
 }
 
 /** As etcd's own tools take them: without a scheme it is `http`. */

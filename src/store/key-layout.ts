@@ -21,15 +21,19 @@
  * A NAME is the text that the application gave, with `%`, `/` and control characters as `%XX`: no
  * name reaches into the keys of another.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import { type ByteString, fromText, toText } from '../primitives/byte-string.ts';
 
 /** All keys that are the store's own begin with this. */
 export const ownPrefix = 'quorate/';
 
 const nameBytesMax = 1_024;
+/** Printable ASCII without `%` and `/`, which needs no escaping. */
+const plainName = /^[ -$&-.0-~]{1,1024}$/;
 const encoder = new TextEncoder();
-const decoder = new TextDecoder();
-const strictDecoder = new TextDecoder('utf-8', { fatal: true });
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** A key, or a part of one: text stands for its UTF-8 bytes. */
 export type Key = string | Uint8Array;
@@ -57,6 +61,7 @@ export function namedKey(kind: NamedKind, name: string): string {
 
 /** A name as a part of a key. @throws QuorateError `invalid-name` */
 export function escaped(name: string): string {
+  if (typeof name === 'string' && plainName.test(name)) return name;
   const refuse = (why: string): never => {
     throw new QuorateError('invalid-name', `a name ${why}`, { details: { name } });
   };
@@ -68,6 +73,15 @@ export function escaped(name: string): string {
   return name.replace(/[%/\u0000-\u001f\u007f]/g, (character) => {
     return `%${character.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`;
   });
+}
+
+/** A name as commands carry it. @throws QuorateError `invalid-name` */
+export function wireName(name: string): ByteString {
+  return fromText(escaped(name));
+}
+
+export function nameOfWire(name: ByteString): string {
+  return name.includes('%') ? unescaped(toText(name)) : toText(name);
 }
 
 /** The name that was {@link escaped}. */

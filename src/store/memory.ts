@@ -1,42 +1,55 @@
 /** A store in memory, for tests, on a clock that the test moves. */
+
 import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
+import type { Logger } from '../ports/logger.ts';
 import { ManualClock } from './backends/manual-clock.ts';
-import { Memory, MemoryHome } from './backends/memory-home.ts';
+import { MemoryBackend } from './backends/memory-backend.ts';
+import { MemoryCluster } from './backends/memory-cluster.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
 
 /** How a store in memory is made. */
 export interface MemoryStoreOptions extends StoreOptions {
   /** What the clock shows at first. Default: what it is now. */
   readonly startAt?: Date;
+  /** A pino-style logger, to see why handlers fail. Default: none. */
+  readonly logger?: Logger;
 }
 
-const memoryOptionNames: NamesOf<MemoryStoreOptions> = { ...storeOptionNames, startAt: true };
+const memoryOptionNames: NamesOf<MemoryStoreOptions> = {
+  ...storeOptionNames,
+  startAt: true,
+  logger: true,
+};
 
 /** A store in memory, whose clock the test moves. */
 export class MemoryStore extends Store {
-  readonly #home: MemoryHome;
-  readonly #memory: Memory;
+  readonly #backend: MemoryBackend;
+  readonly #memory: MemoryCluster;
   readonly #options: StoreOptions;
   readonly #count: { instances: number };
 
-  private constructor(memory: Memory, options: StoreOptions, count: { instances: number }) {
+  private constructor(memory: MemoryCluster, options: StoreOptions, count: { instances: number }) {
     const number = ++count.instances;
-    const home = new MemoryHome(memory, number);
-    super(home, { ...options, instance: `instance ${number}` });
-    this.#home = home;
+    const backend = new MemoryBackend(memory, number);
+    super(backend, { ...options, instance: `instance ${number}` });
+    this.#backend = backend;
     this.#memory = memory;
     this.#options = options;
     this.#count = count;
   }
 
-  /** The door does it. */
-  static open(given: MemoryStoreOptions): MemoryStore {
+  /** Use `memoryStore`. @internal */
+  static open(given: MemoryStoreOptions, nextTurn: (callback: () => void) => void): MemoryStore {
     checkOptions(given, memoryOptionNames);
     const { startAt = new Date(), ...options } = given;
     if (typeof startAt.getTime !== 'function') throw wrongValue('startAt', startAt, 'a Date');
-    return new MemoryStore(new Memory(new ManualClock(startAt.getTime())), options, {
-      instances: 0,
-    });
+    return new MemoryStore(
+      new MemoryCluster(new ManualClock(startAt.getTime(), nextTurn), given.logger),
+      options,
+      {
+        instances: 0,
+      },
+    );
   }
 
   /** Another store on the same memory and clock, as another instance of the service would have. */
@@ -54,12 +67,21 @@ export class MemoryStore extends Store {
    * once its session is over others get its locks.
    */
   disconnect(): void {
-    this.#home.connected = false;
+    this.#backend.connected = false;
   }
 
-  /** Ends that. */
+  /**
+   * Kills this instance as a crash would: it releases and records nothing. Other instances take over its
+   * locks and items once `advance()` passes the session TTL. Its pending calls reject with `closing`.
+   */
+  crash(): Promise<void> {
+    this.disconnect();
+    return super.close({ graceMs: 0 });
+  }
+
+  /** Undoes `disconnect()`. */
   reconnect(): void {
-    this.#home.connected = true;
+    this.#backend.connected = true;
   }
 
   /** Ends everything. The clock stands still: work gets no time but what it needs none for. */

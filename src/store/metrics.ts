@@ -1,7 +1,7 @@
 /**
  * Jobs as figures for Prometheus, read when somebody asks. Names and labels are part of the interface.
  */
-import { Gauge, Registry } from 'prom-client';
+import { Gauge, Registry } from '../member/monitoring/prometheus.ts';
 import type { Job } from './schedules/jobs.ts';
 
 type Labels = Record<string, string>;

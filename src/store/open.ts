@@ -9,18 +9,24 @@ import { openMemberOn } from '../member/open-member.ts';
 import { type MemberOptions, memberOptionNames } from '../member/options.ts';
 import type { Tuning } from '../member/startup-options.ts';
 import type { Ports } from '../ports/ports.ts';
-import { KvHome } from './backends/kv-home.ts';
+import { embeddedRequestBytesMax } from '../primitives/native/protocol.ts';
+import { KvBackend } from './backends/kv-backend.ts';
 import { answerStores } from './backends/store-calls.ts';
+import { checkNumber } from './check-number.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
 
-/** How a store is opened whose home is this process. */
+/** How a store is opened whose backend is this process. */
 export interface OpenStoreOptions extends MemberOptions, StoreOptions {
   /** For how long changes are remembered, for watches that were cut off. Default one hour. */
   readonly historyMs?: number;
+  /** The size at which the store rejects new data with `no-space`. May be Infinity. Default 2 GiB. */
+  readonly quotaBytes?: number;
 }
 
 export const openStoreOptionNames: NamesOf<OpenStoreOptions> = {
-  ...{ ...memberOptionNames, ...storeOptionNames },
+  ...memberOptionNames,
+  ...storeOptionNames,
+  quotaBytes: true,
   historyMs: true,
 };
 
@@ -38,6 +44,7 @@ export async function openStoreOn(
   tuning: Tuning = {},
 ): Promise<Store> {
   checkExposure(options);
+  checkNumber('quotaBytes', options.quotaBytes, { min: 1 });
   const { signal } = options;
   try {
     return await open(ports, options, tuning);
@@ -55,6 +62,9 @@ function endsWith(error: unknown, { reason }: AbortSignal): boolean {
 async function open(ports: Ports, options: OpenStoreOptions, tuning: Tuning): Promise<Store> {
   const { logger = ports.logger, signal, tickMs = tickMsDefault, name } = options;
   const member = await openMemberOn(ports, options, tuning);
+  member.onStoreCall(async () => {
+    throw new QuorateError('no-leader', `instance ${name} is still opening the store`);
+  });
   try {
     await member.joined;
     const kv = await openKv({
@@ -63,14 +73,17 @@ async function open(ports: Ports, options: OpenStoreOptions, tuning: Tuning): Pr
       logger,
       electionTimeoutMs: tickMs * electionTicks,
       autoCompaction: { mode: 'periodic', retention: options.historyMs ?? historyMsDefault },
+      storeRequestBytesMax: embeddedRequestBytesMax,
+      compactEarly: true,
+      quotaBytes: options.quotaBytes,
       timeoutMs: openingMsMax,
       ...(signal === undefined ? {} : { signal }),
     });
     await caughtUp(member);
     const { clock, random } = ports;
     member.onStoreCall(answerStores(kv, clock));
-    const home = new KvHome({ clock, random, logger, kv, member });
-    return new Store(home, { ...options, instance: name });
+    const backend = new KvBackend({ clock, random, logger, kv, member });
+    return new Store(backend, { ...options, instance: name });
   } catch (error) {
     await member.close();
     // Where the member ended by itself, who waited for it is told only that it has closed.

@@ -1,33 +1,32 @@
 /**
  * A store: keys and values that a fleet of processes shares, and what such a fleet needs, each in one
- * call. It is the same wherever its home is.
+ * call. It is the same wherever its backend is.
  */
-import { Registry } from 'prom-client';
+
 import { checkOptions, type NamesOf } from '../base/known-options.ts';
-import type { Home, Served, StoreMember } from './backends/home.ts';
+import { Registry } from '../member/monitoring/prometheus.ts';
+import type { Backend, Served, StoreMember } from './backends/backend.ts';
 import { checkNumber, durationMsMax } from './check-number.ts';
-import { Cells } from './counters/cells.ts';
-import { Counter, digits } from './counters/counter.ts';
-import { type LimitAnswer, type LimitOptions, Limits } from './counters/limit.ts';
+import { Counter } from './counters/counter.ts';
+import { type LimitAnswer, type LimitOptions, limit, reset } from './counters/limit.ts';
 import { keyBytes, namedKey } from './key-layout.ts';
 import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
 import { Keyspace } from './keys/keyspace.ts';
 import { Setting, type SettingOptions } from './keys/setting.ts';
 import { lead } from './locks/lead.ts';
-import { type Held, type LockOptions, withLock } from './locks/lock.ts';
+import { type Held, type SemaphoreOptions, withLock } from './locks/lock.ts';
 import { type OnceOptions, once, type Run } from './locks/once.ts';
 import { jobRegistry } from './metrics.ts';
-import { Queue, type QueueOptions } from './queues/queue.ts';
-import { Asking, type CallOptions } from './runtime/asking.ts';
-import type { Core } from './runtime/core.ts';
-import { Expiry } from './runtime/expiry.ts';
-import { SessionKeeper } from './runtime/session.ts';
-import { Works } from './runtime/works.ts';
-import { Writer } from './runtime/writer.ts';
+import { allQueues, type QueueInfo } from './queues/item-info.ts';
+import type { QueueOptions } from './queues/options.ts';
+import { Queue } from './queues/queue.ts';
+import { Core } from './runtime/core.ts';
+import { type CallOptions, callOptionNames } from './runtime/options.ts';
 import { type Job, jobsOf } from './schedules/jobs.ts';
 import { Schedule, type ScheduledRun, type ScheduleOptions } from './schedules/schedule.ts';
+import { Topic, type TopicOptions } from './topics/topic.ts';
 
-/** What all stores may be told, wherever their home is. */
+/** What all stores may be told, wherever their backend is. */
 export interface StoreOptions {
   /** How long a call may take that does not say so itself. Default 10,000. */
   readonly timeoutMs?: number;
@@ -52,40 +51,31 @@ const scrapeMsMax = 3_000;
 /** Keys and values that a fleet of processes shares, and what such a fleet needs. */
 export class Store extends Keyspace<string> {
   readonly #core: Core;
-  readonly #counters: Cells<number>;
-  readonly #limits: Limits;
   readonly #closed: Promise<void>;
   #closing: Promise<void> | undefined;
   #registry: Registry | undefined;
 
   /** Use `openStore`, `connectStore` or `memoryStore`. */
-  constructor(home: Home, options: StoreOptions & { readonly instance: string }) {
+  constructor(backend: Backend, options: StoreOptions & { readonly instance: string }) {
     const { timeoutMs = timeoutMsDefault, sessionTtlMs = sessionTtlMsDefault, instance } = options;
     checkNumber('timeoutMs', timeoutMs);
     checkNumber('sessionTtlMs', sessionTtlMs, { min: sessionTtlMsMin, max: durationMsMax });
-    const asking = new Asking(home, timeoutMs);
-    const sessions = new SessionKeeper(asking, sessionTtlMs);
-    const writer = new Writer(asking, sessions);
-    const expiry = new Expiry(asking);
-    const works = new Works(asking);
-    const core: Core = { instance, asking, sessions, writer, expiry, works };
+    const core = new Core(backend, { instance, timeoutMs, sessionTtlMs });
     super(core, { prefix: keyBytes(''), own: false }, text);
     this.#core = core;
-    this.#counters = new Cells(core, 'counter', digits);
-    this.#limits = new Limits(core);
     this.#closed = new Promise((resolve) => {
-      asking.closed.addEventListener('abort', resolve);
+      core.client.closed.addEventListener('abort', resolve);
     });
-    home.onEnd((error) => {
+    backend.onEnd((error) => {
       if (this.#closing !== undefined) return;
-      home.logger.error({ err: error }, 'the store closes: its member has stopped');
+      backend.logger.error({ err: error }, 'the store closes: its member has stopped');
       void this.close({ graceMs: 0 });
     });
   }
 
   /** What this process serves of the store; undefined where it lives elsewhere. See `quorate/console`. */
   get served(): Served | undefined {
-    return this.#core.asking.home.served;
+    return this.#core.client.backend.served;
   }
 
   /**
@@ -112,7 +102,7 @@ export class Store extends Keyspace<string> {
   lock<Result>(
     name: string,
     work: (held: Held) => Result | Promise<Result>,
-    options: LockOptions = {},
+    options: SemaphoreOptions = {},
   ): Promise<Result> {
     return withLock(this.#core, namedKey('lock', name), work, options);
   }
@@ -207,7 +197,7 @@ export class Store extends Keyspace<string> {
    * ```
    */
   counter(name: string): Counter {
-    return new Counter(this.#counters.of(name));
+    return new Counter(this.#core, name);
   }
 
   /**
@@ -227,12 +217,12 @@ export class Store extends Keyspace<string> {
    * ```
    */
   limit(key: string, options: LimitOptions): Promise<LimitAnswer> {
-    return this.#limits.take(key, options);
+    return limit(this.#core, key, options);
   }
 
   /** Gives all points of a limit back: after a login that succeeded, for instance. */
   resetLimit(key: string, options: CallOptions = {}): Promise<void> {
-    return this.#limits.reset(key, options);
+    return reset(this.#core, key, options);
   }
 
   /**
@@ -257,6 +247,47 @@ export class Store extends Keyspace<string> {
     options: QueueOptions = {},
   ): Queue<Value, Given> {
     return new Queue(this.#core, name, format, options);
+  }
+
+  /** All queues that have items or stored options, with their counts. */
+  async queues(options: CallOptions = {}): Promise<readonly QueueInfo[]> {
+    checkOptions(options, callOptionNames);
+    return allQueues(this.#core, options);
+  }
+
+  /**
+   * A pub/sub topic.
+   *
+   * @param format a schema, or `text`, `json()`, `bytes`. Default `json()`.
+   *
+   * @example
+   * ```ts
+   * import { memoryStore, text } from 'quorate/store';
+   *
+   * const news = memoryStore().topic('news', text);
+   * const messages = news.subscribe();
+   * await news.publish('hello');
+   * console.log((await messages.next()).value); // { offset: 1, value: 'hello' }
+   * ```
+   */
+  topic<Value = Json, Given = Value>(
+    name: string,
+    format: FormatLike<Value, Given> = json<Value>() as Format<Value, never>,
+    options: TopicOptions = {},
+  ): Topic<Value, Given> {
+    return new Topic(this.#core, name, format, options);
+  }
+
+  /**
+   * Switches a cluster that was upgraded from 0.2 to native commands, and converts its data. This cannot
+   * be undone: processes with the old library then get errors from counters, rate limits and queues. New
+   * clusters start finalized, and repeating the call does nothing.
+   *
+   * @throws QuorateError `native-store-required` on plain etcd, or while a member runs an older release
+   */
+  async finalize(options: CallOptions = {}): Promise<void> {
+    checkOptions(options, callOptionNames);
+    await this.#core.executor.cluster.finalize(options);
   }
 
   /**
@@ -306,14 +337,15 @@ export class Store extends Keyspace<string> {
   }
 
   /** The members of the cluster that keeps the store: who is there, can be reached, and leads. */
-  members(options: CallOptions = {}): Promise<readonly StoreMember[]> {
-    const { asking } = this.#core;
-    return asking.ask(options, (limits) => asking.home.members(limits));
+  async members(options: CallOptions = {}): Promise<readonly StoreMember[]> {
+    checkOptions(options, callOptionNames);
+    const { client } = this.#core;
+    return client.retry(options, (limits) => client.backend.members(limits));
   }
 
   /** What the clock shows by which the store goes; that of one in memory is the test's. */
   now(): Date {
-    return new Date(this.#core.asking.clock.wallMs());
+    return new Date(this.#core.client.clock.wallMs());
   }
 
   /** Settles when the store has closed, by `close()` or since its member has ended. */
@@ -338,24 +370,25 @@ export class Store extends Keyspace<string> {
   }
 
   #makeRegistry(): Registry {
-    const { home } = this.#core.asking;
+    const { backend } = this.#core.client;
     const jobs = jobRegistry(() =>
       this.jobs({ timeoutMs: scrapeMsMax }).catch((error: unknown) => {
-        home.logger.debug({ err: error }, 'the metrics are told without the jobs');
+        backend.logger.debug({ err: error }, 'the metrics are told without the jobs');
         return [];
       }),
     );
-    const { metricsRegistry: own } = home;
+    const { metricsRegistry: own } = backend;
     return own === undefined ? jobs : Registry.merge([own, jobs]);
   }
 
   async #close(graceMs: number): Promise<void> {
-    const { asking, sessions, works } = this.#core;
-    await works.end(graceMs);
-    await sessions.end({ timeoutMs: Math.min(graceMs, 1_000) }).catch((error: unknown) => {
-      asking.home.logger.debug({ err: error }, 'the session ends when its time is up');
+    const { client, sessions, tasks } = this.#core;
+    const { farewellMs = 1_000 } = client.backend;
+    await tasks.end(graceMs, farewellMs);
+    await sessions.end({ timeoutMs: farewellMs }).catch((error: unknown) => {
+      client.backend.logger.debug({ err: error }, 'the session ends when its time is up');
     });
-    asking.closed.fire(undefined);
-    await asking.home.close();
+    client.closed.fire(undefined);
+    await client.backend.close();
   }
 }

@@ -1,13 +1,14 @@
 /** Watches that cannot be had for a while, because the cluster has no leader or cannot be reached. */
 import { expect, it, vi } from 'vitest';
 import { ManualClock } from '../../src/store/backends/manual-clock.ts';
-import { Memory, MemoryHome } from '../../src/store/backends/memory-home.ts';
+import { MemoryBackend } from '../../src/store/backends/memory-backend.ts';
+import { MemoryCluster } from '../../src/store/backends/memory-cluster.ts';
 import { Store } from '../../src/store/store.ts';
 
 /** A store on a memory that it can be cut off from, and what it asks of it. */
 function watched() {
   const clock = new ManualClock(Date.UTC(2027, 0, 1));
-  const memory = new MemoryHome(new Memory(clock), 1);
+  const memory = new MemoryBackend(new MemoryCluster(clock), 1);
   const watch = vi.spyOn(memory, 'watch');
   return { clock, memory, watch, store: new Store(memory, { instance: 'a' }) };
 }
@@ -15,7 +16,7 @@ function watched() {
 it('asks for a watch again until there is one', async () => {
   const { clock, memory, watch, store } = watched();
   memory.connected = false;
-  const next = store.watch().next();
+  const next = store.watch({ after: 1 }).next();
   await clock.advance(10_000);
   expect(watch.mock.calls.length).toBeGreaterThan(3);
   memory.connected = true;
@@ -29,7 +30,7 @@ it('asks for a watch again until there is one', async () => {
 it('asks no more for a watch that nobody listens to', async () => {
   const { clock, memory, watch, store } = watched();
   memory.connected = false;
-  const changes = store.watch();
+  const changes = store.watch({ after: 1 });
   void changes.next();
   await clock.advance(1_000);
   const asked = watch.mock.calls.length;

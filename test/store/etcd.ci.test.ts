@@ -1,4 +1,4 @@
-/** A store on its homes in production: three members, an etcd, and a server of `quorate serve`. */
+/** A store on its backends in production: three members, an etcd, and a server of `quorate serve`. */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';

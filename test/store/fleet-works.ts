@@ -33,7 +33,7 @@ type Work = (ground: Ground) => Promise<unknown>;
 
 const limit = { points: 5, perMs: 3_000 };
 
-/** Works alone, as far as it knows, and writes its token where only holders may. */
+/** TaskTracker alone, as far as it knows, and writes its token where only holders may. */
 async function alone({ world, life }: Ground, name: string, held: Held): Promise<void> {
   const { signal, fencingToken } = held;
   const { promises } = world;

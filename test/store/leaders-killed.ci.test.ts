@@ -2,13 +2,14 @@
  * Twenty clients of a cluster whose leader is killed ten times, each time after a hundred more answers,
  * while now and then a process that holds a lock stands still for longer than its lease.
  */
+import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { connectStore, json, type Store } from '../../src/store.ts';
 import { QuorateCluster } from '../etcd/quorate-process.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 
-const script = new URL('./clients.mjs', import.meta.url).pathname;
+const script = fileURLToPath(new URL('./clients.mjs', import.meta.url));
 const kills = 10;
 const answersBetween = 100;
 /** A machine that is busy with much else answers some ten times a second. */

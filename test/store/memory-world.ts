@@ -5,14 +5,15 @@
 import { QuorateError } from '../../src/base/errors.ts';
 import { SeededRandom } from '../../src/base/seeded-random.ts';
 import { ManualClock } from '../../src/store/backends/manual-clock.ts';
-import { Memory, MemoryHome } from '../../src/store/backends/memory-home.ts';
+import { MemoryBackend } from '../../src/store/backends/memory-backend.ts';
+import { MemoryCluster } from '../../src/store/backends/memory-cluster.ts';
 import { Store } from '../../src/store/store.ts';
-import { faultyHome } from './faulty-home.ts';
+import { faultyBackend } from './faulty-backend.ts';
 import { type Life, type Surroundings, works } from './fleet-works.ts';
 import { Promises } from './promises.ts';
 
 interface Instance extends Life {
-  readonly home: MemoryHome;
+  readonly backend: MemoryBackend;
   ended: boolean;
 }
 
@@ -21,7 +22,7 @@ export class MemoryWorld implements Surroundings {
   readonly random: SeededRandom;
   readonly counts: Record<string, number> = {};
   readonly #clock = new ManualClock(Date.UTC(2026, 0, 1));
-  readonly #memory = new Memory(this.#clock);
+  readonly #memory = new MemoryCluster(this.#clock);
   readonly #instances = new Map<string, Instance>();
   #number = 0;
   #isBad = true;
@@ -53,13 +54,13 @@ export class MemoryWorld implements Surroundings {
       if (this.random.below(2) === 0) {
         // Its process dies: nobody tells the others.
         chosen.ended = true;
-        chosen.home.connected = false;
+        chosen.backend.connected = false;
         void chosen.store.close({ graceMs: 0 });
         this.#start(chosen.name);
       } else {
-        chosen.home.connected = false;
+        chosen.backend.connected = false;
         this.#clock.after(12_000 * this.random.fraction(), () => {
-          chosen.home.connected = true;
+          chosen.backend.connected = true;
         });
       }
     }
@@ -86,10 +87,10 @@ export class MemoryWorld implements Surroundings {
 
   #start(name: string): void {
     const number = ++this.#number;
-    const home = new MemoryHome(this.#memory, number);
-    const faulty = faultyHome(home, this.random, () => this.#isBad);
+    const backend = new MemoryBackend(this.#memory, number);
+    const faulty = faultyBackend(backend, this.random, () => this.#isBad);
     const store = new Store(faulty, { instance: name, sessionTtlMs: 4_000 });
-    const instance = { name, number, home, store, clock: this.#clock, ended: false };
+    const instance = { name, number, backend, store, clock: this.#clock, ended: false };
     this.#instances.set(name, instance);
     for (const kind of Object.keys(works)) void this.#repeat(instance, kind);
   }

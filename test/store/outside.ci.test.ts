@@ -1,4 +1,4 @@
-/** A store whose home is an embedded member of another process: all that stores promise holds there. */
+/** A store whose backend is an embedded member of another process: all that stores promise holds there. */
 import { connect } from '../../src/client.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';

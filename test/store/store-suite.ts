@@ -1,12 +1,12 @@
 /**
- * The whole interface of a store, as it must work wherever its home is. One fleet serves all tests of
- * a home, so each has names and keys of its own.
+ * The whole interface of a store, as it must work wherever its backend is. One fleet serves all tests of
+ * a backend, so each has names and keys of its own.
  */
 import * as v from 'valibot';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { bytes, type ItemRun, json, type Store, text } from '../../src/store.ts';
 
-/** Stores that share a home, as the instances of a service do: two at least. */
+/** Stores that share a backend, as the instances of a service do: two at least. */
 export interface Fleet {
   readonly stores: readonly Store[];
   /** Lets time pass, really or not. */
@@ -22,8 +22,8 @@ async function take<T>(from: AsyncIterable<T>, count: number): Promise<T[]> {
   return taken;
 }
 
-export function storeSuite(home: string, open: () => Promise<Fleet>): void {
-  describe(`a store, its home ${home}`, () => {
+export function storeSuite(backend: string, open: () => Promise<Fleet>): void {
+  describe(`a store, its backend ${backend}`, () => {
     let fleet: Fleet;
     let a: Store;
     let b: Store;

@@ -1,4 +1,4 @@
-/** A store on its quick homes: memory, and one member in this process. */
+/** A store on its quick backends: memory, and one member in this process. */
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { memoryStore, openStore } from '../../src/store.ts';

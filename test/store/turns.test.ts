@@ -1,14 +1,16 @@
 /** Processes that change the same key all the time: the one nearest to the leader must not be the only one. */
 import { describe, expect, it } from 'vitest';
-import type { Home } from '../../src/store/backends/home.ts';
+import { nativeRequired } from '../../src/primitives/view.ts';
+import type { Backend } from '../../src/store/backends/backend.ts';
 import { ManualClock } from '../../src/store/backends/manual-clock.ts';
-import { Memory, MemoryHome } from '../../src/store/backends/memory-home.ts';
+import { MemoryBackend } from '../../src/store/backends/memory-backend.ts';
+import { MemoryCluster } from '../../src/store/backends/memory-cluster.ts';
 import { Store } from '../../src/store/store.ts';
 
-/** A home that is so far away, in either direction. */
-function distant(home: MemoryHome, latencyMs: number): Home {
+/** A backend that is so far away, in either direction. */
+function distant(backend: MemoryBackend, latencyMs: number): Backend {
   const pass = (): Promise<void> =>
-    new Promise((resolve) => void home.clock.after(latencyMs, resolve));
+    new Promise((resolve) => void backend.clock.after(latencyMs, resolve));
   const late =
     <Asked, Answer>(ask: (asked: Asked) => Promise<Answer>) =>
     async (asked: Asked): Promise<Answer> => {
@@ -18,26 +20,28 @@ function distant(home: MemoryHome, latencyMs: number): Home {
       return answer;
     };
   return {
-    ...{ clock: home.clock, random: home.random, logger: home.logger },
-    transact: late((request) => home.transact(request)),
-    range: late((request) => home.range(request)),
-    grantLease: late((ttlSeconds) => home.grantLease(ttlSeconds)),
-    keepLease: late((id) => home.keepLease(id)),
-    revokeLease: late((id) => home.revokeLease(id)),
-    members: () => home.members(),
-    watch: (range, receiver) => home.watch(range, receiver),
+    ...{ clock: backend.clock, random: backend.random, logger: backend.logger },
+    // As on plain etcd: native commands have no contention.
+    native: () => Promise.reject(nativeRequired('native commands')),
+    transact: late((request) => backend.transact(request)),
+    range: late((request) => backend.range(request)),
+    grantLease: late((ttlSeconds) => backend.grantLease(ttlSeconds)),
+    keepLease: late((id) => backend.keepLease(id)),
+    revokeLease: late((id) => backend.revokeLease(id)),
+    members: () => backend.members(),
+    watch: (range, receiver) => backend.watch(range, receiver),
     onEnd: () => () => {},
-    close: () => home.close(),
+    close: () => backend.close(),
   };
 }
 
 /** How often each of them got through in five seconds, and how long it waited at most. */
 async function contend(work: (store: Store) => Promise<unknown>, latenciesMs: readonly number[]) {
   const clock = new ManualClock(Date.UTC(2027, 0, 1));
-  const memory = new Memory(clock);
+  const memory = new MemoryCluster(clock);
   const stores = latenciesMs.map(
     (latencyMs, at) =>
-      new Store(distant(new MemoryHome(memory, at), latencyMs), { instance: `${at}` }),
+      new Store(distant(new MemoryBackend(memory, at), latencyMs), { instance: `${at}` }),
   );
   const endMs = 5_000;
   const figures = stores.map(() => ({ times: 0, longestMs: 0 }));

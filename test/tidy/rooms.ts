@@ -7,7 +7,7 @@ const cores = ['base', 'ports'];
 const engine = [...cores, 'raft', 'swim', 'mvcc', 'storage'];
 const machine = [...engine, 'engine'];
 const member = [...machine, 'machine'];
-const kv = [...member, 'member'];
+const kv = [...member, 'member', 'primitives'];
 const services = [...kv, 'kv', 'grpc'];
 const cli = [
   ...services,
@@ -31,6 +31,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   swim: cores,
   mvcc: [...cores, 'storage'],
   storage: cores,
+  primitives: [...cores, 'storage', 'mvcc'],
   engine,
   machine,
   member,
@@ -72,6 +73,7 @@ export const pureRooms: ReadonlySet<string> = new Set([
   'raft',
   'swim',
   'mvcc',
+  'primitives',
   'engine',
   'http2',
 ]);

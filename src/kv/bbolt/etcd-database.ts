@@ -8,6 +8,7 @@
  * | lease | id, 8 bytes | leasepb.Lease |
  * | meta | consistent_index, term, storageVersion, scheduledCompactRev, finishedCompactRev | |
  * | auth, authUsers, authRoles | authEnabled, authRevision; names | authpb.User, authpb.Role |
+ * | quorate | a row of the store's records, which etcd ignores | the row |
  * | alarm | etcdserverpb.AlarmMember | nothing |
  * | members, members_removed, cluster | left empty: whoever restores makes a cluster anew | |
  */
@@ -16,7 +17,7 @@ import type { AuthStore } from '../../mvcc/auth-store.ts';
 import type { AuthPermission } from '../../mvcc/auth-table.ts';
 import type { Alarm } from '../../mvcc/facts.ts';
 import { etcdKeyValue, etcdRevisionKey } from '../../mvcc/hash-kv.ts';
-import { leaseBytes } from '../../mvcc/layout.ts';
+import { leaseBytes, recordPrefix } from '../../mvcc/layout.ts';
 import type { ModelSnapshot } from '../../mvcc/model-snapshot.ts';
 import type { BucketSource } from './bbolt-writer.ts';
 import { encodeFields, type ProtoValue } from './proto-fields.ts';
@@ -56,7 +57,15 @@ export function etcdBuckets(snapshot: ModelSnapshot, facts: DatabaseFacts): Buck
     fixed('members', []),
     fixed('members_removed', []),
     fixed('cluster', []),
+    ...(hasRecords(snapshot)
+      ? [{ name: 'quorate', entries: () => snapshot.rows(recordPrefix) }]
+      : []),
   ];
+}
+
+function hasRecords(snapshot: ModelSnapshot): boolean {
+  for (const _ of snapshot.rows(recordPrefix)) return true;
+  return false;
 }
 
 function* keyEntries(snapshot: ModelSnapshot): Generator<Entry> {

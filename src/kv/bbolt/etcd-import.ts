@@ -59,6 +59,11 @@ export function* importDatabase(
     importRecord(target, key, value);
     if (++records % RECORDS_A_STEP === 0) yield;
   }
+  let rows = 0;
+  for (const { key, value } of database.bucket('quorate')) {
+    target.record(key, value);
+    if (++rows % RECORDS_A_STEP === 0) yield;
+  }
   const rules = readRules(database, options.withoutAuth);
   if (rules.users.length + rules.roles.length > 0 || rules.revision > 1) target.rules(rules);
   const { bumpRevision: by, markCompacted } = options;

@@ -3,6 +3,7 @@ import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { Health } from '../../etcd/proto/gen/grpc/health/v1/health_pb.ts';
 import { ServerReflection } from '../../etcd/proto/gen/grpc/reflection/v1/reflection_pb.ts';
 import { ServerReflection as OldServerReflection } from '../../etcd/proto/gen/grpc/reflection/v1alpha/reflection_pb.ts';
+import { Store } from '../../etcd/proto/gen/quoratepb/store_pb.ts';
 import { Election } from '../../etcd/proto/gen/v3electionpb/v3election_pb.ts';
 import { Lock } from '../../etcd/proto/gen/v3lockpb/v3lock_pb.ts';
 import { authHandlers } from './auth.ts';
@@ -15,6 +16,7 @@ import { leaseHandlers } from './leases.ts';
 import { maintenanceHandlers } from './maintenance.ts';
 import { oldReflectionHandlers, reflectionHandlers } from './reflection.ts';
 import { ServiceRegistry } from './registry.ts';
+import { storeHandlers } from './store.ts';
 import { watchHandlers } from './watch.ts';
 
 /** The services over one running key-value service. */
@@ -30,6 +32,7 @@ export function allServices(host: ServiceHost): ServiceRegistry {
     .add(pb.Auth, authHandlers(host))
     .add(Lock, lockHandlers(host))
     .add(Election, electionHandlers(host))
+    .add(Store, storeHandlers(host))
     .add(Health, healthHandlers(names))
     .add(ServerReflection, reflectionHandlers(services))
     .add(OldServerReflection, oldReflectionHandlers(services));

@@ -166,7 +166,7 @@ export class EtcdConnections {
     }
   }
 
-  /** Turns to the next member, if that may help; a token that is refused is asked for anew. */
+  /** ContentionBackoff to the next member, if that may help; a token that is refused is asked for anew. */
   #failed({ code }: QuorateError, connected: Promise<Connected>): void {
     if (moving.has(code) || code === 'invalid-auth-token') this.#forget(connected);
   }

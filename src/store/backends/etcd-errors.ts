@@ -12,6 +12,8 @@ const unsure: ReadonlySet<number> = new Set([
 const codes: Readonly<Record<number, ErrorCode>> = {
   [statusCodes.cancelled]: 'request-canceled',
   [statusCodes['deadline-exceeded']]: 'timeout',
+  [statusCodes.unimplemented]: 'native-store-required',
+  [statusCodes['resource-exhausted']]: 'request-too-large',
   [statusCodes.unavailable]: 'rpc-unavailable',
   [statusCodes.unauthenticated]: 'invalid-auth-token',
 };

@@ -3,7 +3,7 @@ import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 
 /** Something that begins anew each time, such as a call that is repeated after each refusal, would never settle. */
-const turnsMax = 10_000;
+const turnsMax = 100_000;
 
 interface Timer {
   readonly dueMs: number;
@@ -17,7 +17,13 @@ export class ManualClock implements Clock {
   /** Callbacks that wait for the end of a turn, which is a real one. */
   #soon = 0;
 
-  constructor(startedMs: number) {
+  readonly #nextTurn: (callback: () => void) => void;
+
+  constructor(
+    startedMs: number,
+    nextTurn: (callback: () => void) => void = (callback) => setImmediate(callback),
+  ) {
+    this.#nextTurn = nextTurn;
     this.#startedMs = startedMs;
   }
 
@@ -46,7 +52,7 @@ export class ManualClock implements Clock {
 
   endOfTurn(callback: () => void): void {
     this.#soon++;
-    setImmediate(() => {
+    this.#nextTurn(() => {
       this.#soon--;
       callback();
     });
@@ -66,14 +72,14 @@ export class ManualClock implements Clock {
       next.callback();
       await this.settle();
     }
-    this.#nowMs = endMs;
+    this.#nowMs = Math.max(this.#nowMs, endMs);
     await this.settle();
   }
 
   /** Lets happen what needs no time. */
   async settle(): Promise<void> {
     let turns = 0;
-    do await new Promise((resolve) => setImmediate(resolve));
+    do await new Promise<void>((resolve) => this.#nextTurn(resolve));
     while (this.#soon > 0 && ++turns < turnsMax);
   }
 }

@@ -11,8 +11,8 @@ import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Kv } from '../../kv/api.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { HomeWatch, WatchedRange } from './home.ts';
-import { watchKv } from './kv-home.ts';
+import type { BackendWatch, WatchedRange } from './backend.ts';
+import { watchKv } from './kv-backend.ts';
 
 /** What may be asked, by first byte. */
 export const storeQuestions = {
@@ -22,6 +22,7 @@ export const storeQuestions = {
   keepLease: 3,
   revokeLease: 4,
   changes: 5,
+  native: 6,
 } as const;
 
 /** A question about changes is answered after so long, also where there were none. */
@@ -35,6 +36,8 @@ export function answerStores(
   return async (payload) => {
     const bytes = payload.subarray(1);
     switch (payload[0]) {
+      case storeQuestions.native:
+        return kv.storeRequest(bytes);
       case storeQuestions.range: {
         const response = await kv.range(rangeRequest(fromBinary(pb.RangeRequestSchema, bytes)));
         const header = headerOf(kv.header(), response.revision);
@@ -89,7 +92,7 @@ function nextChanges(
   range: WatchedRange,
 ): Promise<Changes> {
   const { startRevision } = range;
-  let watch: HomeWatch | undefined;
+  let watch: BackendWatch | undefined;
   let cancel = (): void => {};
   const found = new Promise<Changes>((resolve, reject) => {
     let revision = startRevision - 1;

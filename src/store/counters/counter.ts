@@ -1,53 +1,48 @@
-/** A number that all processes count on: no addition is lost, and none counts twice. */
+/** An atomic counter shared by all instances. No addition is lost or counted twice. */
 import { QuorateError } from '../../base/errors.ts';
-import { keyBytes, strictText } from '../key-layout.ts';
-import type { CallOptions } from '../runtime/asking.ts';
-import type { Cell, CellKind } from './cell.ts';
+import { checkOptions } from '../../base/known-options.ts';
+import { addToCounter, getCounter, setCounter } from '../../primitives/counter.ts';
+import { wireName } from '../key-layout.ts';
+import type { Core } from '../runtime/core.ts';
+import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 
-export const digits: CellKind<number> = {
-  encode: (value) => keyBytes(String(value)),
-  decode(bytes) {
-    const value = Number(strictText(bytes));
-    if (!Number.isSafeInteger(value)) throw new Error('it is no whole number');
-    return value;
-  },
-};
-
-/** A number that all processes count on. */
+/** An atomic counter shared by all instances. */
 export class Counter {
-  readonly #cell: Cell<number>;
+  readonly #core: Core;
+  readonly #name: string;
 
-  /** Use `Store.counter`. */
-  constructor(cell: Cell<number>) {
-    this.#cell = cell;
+  /** Use `Store.counter`. @internal */
+  constructor(core: Core, name: string) {
+    this.#core = core;
+    this.#name = wireName(name);
   }
 
   /**
-   * Adds a whole number, which may be negative.
-   * @returns the sum, which no other addition of 1 was answered with
-   * @throws QuorateError `out-of-range` beyond ±(2^53 − 1): nothing was added then
+   * Adds an integer, which may be negative.
+   * @returns the new value
+   * @throws QuorateError `out-of-range` if the sum would exceed ±(2^53 − 1); nothing is added then
    */
   async add(by = 1, options: CallOptions = {}): Promise<number> {
-    if (!Number.isSafeInteger(by)) throw new QuorateError('out-of-range', `${by} cannot be added`);
-    const sum = await this.#cell.change((before = 0) => {
-      const after = before + by;
-      return Number.isSafeInteger(after)
-        ? { state: after, result: after }
-        : { state: before, result: undefined };
-    }, options);
-    if (sum !== undefined) return sum;
-    throw new QuorateError('out-of-range', 'the sum would lie beyond 2^53');
+    checkInteger(by);
+    checkOptions(options, callOptionNames);
+    return (await this.#core.executor.run(addToCounter, { name: this.#name, by }, options)).value;
   }
 
-  /** What it is; 0 at first. */
-  get(options: CallOptions = {}): Promise<number> {
-    return this.#cell.change((state) => ({ state, result: state ?? 0 }), options);
+  /** The current value; 0 for a new counter. */
+  async get(options: CallOptions = {}): Promise<number> {
+    checkOptions(options, callOptionNames);
+    return (await this.#core.executor.run(getCounter, this.#name, options)).value;
   }
 
-  /** Begins anew at a whole number. */
+  /** Sets the counter to an integer. */
   async set(value: number, options: CallOptions = {}): Promise<void> {
-    if (!Number.isSafeInteger(value))
-      throw new QuorateError('out-of-range', `${value} is no count`);
-    await this.#cell.change(() => ({ state: value, result: undefined }), options);
+    checkInteger(value);
+    checkOptions(options, callOptionNames);
+    await this.#core.executor.run(setCounter, { name: this.#name, value }, options);
   }
+}
+
+function checkInteger(value: number): void {
+  if (!Number.isSafeInteger(value))
+    throw new QuorateError('out-of-range', `a counter takes safe integers, not ${value}`);
 }

@@ -1,22 +1,19 @@
-/**
- * Limits that hold for all processes together: so many points in so much time. A window begins with
- * the first point that is taken, and has its end written down, by the clock of whoever took that.
- */
+/** Rate limits that apply to all instances together. */
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
-import { strictText } from '../key-layout.ts';
-import { jsonBytes } from '../keys/formats.ts';
-import { type CallOptions, callOptionNames } from '../runtime/asking.ts';
+import { resetLimit, takeLimit } from '../../primitives/limit.ts';
+import { wireDuration } from '../check-number.ts';
+import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
-import { Cells } from './cells.ts';
+import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 
-/** How much is allowed. */
+/** A fixed window that starts with the first point taken. */
 export interface LimitOptions extends CallOptions {
-  /** So many points … */
+  /** The points allowed in one window. */
   readonly points: number;
-  /** … in so much time. */
+  /** The window's length. Each length is counted separately, up to eight per key. */
   readonly perMs: number;
-  /** How many this takes. Default 1; negative: gives back; 0: only looks. */
+  /** The points that this call takes. A negative cost returns points, and 0 only reads. Default 1. */
   readonly cost?: number;
 }
 
@@ -27,65 +24,45 @@ const limitOptionNames: NamesOf<LimitOptions> = {
   cost: 'number',
 };
 
-/** What a limit says. */
+/** The result of `limit()`. */
 export interface LimitAnswer {
+  /** Whether the points were taken. */
   readonly allowed: boolean;
-  /** Points that are taken, and that are left. */
+  /** Points used in this window. */
   readonly used: number;
+  /** Points left in this window. */
   readonly remaining: number;
-  /** When all points are there again. */
+  /** When the window ends, by this process's clock. */
   readonly resetAt: Date;
-  /** How long that is from now; 0 where this was allowed. */
+  /** The time until then; 0 if the call was allowed. */
   readonly retryAfterMs: number;
 }
 
-interface Window {
-  readonly used: number;
-  readonly endsMs: number;
+/** @throws QuorateError `out-of-range`, `invalid-name` */
+export async function limit(core: Core, key: string, options: LimitOptions): Promise<LimitAnswer> {
+  checkOptions(options, limitOptionNames);
+  const { points, perMs, cost = 1 } = options;
+  if (!(points >= 0) || !(perMs > 0) || !Number.isFinite(cost)) {
+    const text = `a rate limit needs points ≥ 0, perMs > 0 and a finite cost, not ${points}, ${perMs} and ${cost}`;
+    throw new QuorateError('out-of-range', text);
+  }
+  const args = {
+    name: wireName(key),
+    points: Math.min(points, Number.MAX_VALUE),
+    perMs: wireDuration(perMs),
+    cost,
+  };
+  const [allowed, used, leftMs] = (await core.executor.run(takeLimit, args, options)).value;
+  return {
+    allowed,
+    used,
+    remaining: Math.max(0, points - used),
+    resetAt: new Date(core.clock.wallMs() + leftMs),
+    retryAfterMs: allowed ? 0 : leftMs,
+  };
 }
 
-export class Limits {
-  readonly #core: Core;
-  readonly #cells: Cells<Window>;
-
-  constructor(core: Core) {
-    this.#core = core;
-    this.#cells = new Cells<Window>(core, 'limit', {
-      encode: jsonBytes,
-      decode: (bytes) => JSON.parse(strictText(bytes)) as Window,
-      keptMs: ({ endsMs }) => Math.max(0, endsMs - core.asking.clock.wallMs()),
-    });
-  }
-
-  /** Takes points, if there are enough. @throws QuorateError `out-of-range`, `invalid-name` */
-  async take(key: string, options: LimitOptions): Promise<LimitAnswer> {
-    checkOptions(options, limitOptionNames);
-    const { points, perMs, cost = 1, ...call } = options;
-    if (!(points >= 0) || !(perMs > 0) || !Number.isFinite(cost)) {
-      throw new QuorateError('out-of-range', `${points} points in ${perMs} ms, for ${cost}`);
-    }
-    const { clock } = this.#core.asking;
-    return this.#cells.of(key).change((before) => {
-      const nowMs = clock.wallMs();
-      const isOpen = before !== undefined && nowMs < before.endsMs;
-      // A clock that ran ahead must not keep a window open for longer than any lasts.
-      const endsMs = isOpen ? Math.min(before.endsMs, nowMs + perMs) : nowMs + perMs;
-      const taken = isOpen ? before.used : 0;
-      const allowed = cost <= 0 || taken + cost <= points;
-      const used = allowed ? Math.max(0, taken + cost) : taken;
-      const result = {
-        allowed,
-        used,
-        remaining: Math.max(0, points - used),
-        resetAt: new Date(endsMs),
-        retryAfterMs: allowed ? 0 : endsMs - nowMs,
-      };
-      return { state: used === taken ? before : { used, endsMs }, result };
-    }, call);
-  }
-
-  /** Gives all points back. */
-  async reset(key: string, options: CallOptions = {}): Promise<void> {
-    await this.#cells.of(key).change(() => ({ state: undefined, result: undefined }), options);
-  }
+export async function reset(core: Core, key: string, options: CallOptions): Promise<void> {
+  checkOptions(options, callOptionNames);
+  await core.executor.run(resetLimit, wireName(key), options);
 }

@@ -1,18 +1,16 @@
-/**
- * Changes of a range of keys, each once and in order, for as long as somebody listens: where a watch
- * breaks, the next one goes on at the revision that was not told yet.
- */
+/** A watch that survives broken connections: it resumes at the first revision that it has not delivered. */
+import { FiredSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
-import type { Cancel } from '../../ports/callbacks.ts';
-import type { HomeWatch } from '../backends/home.ts';
-import { type Asking, type CallOptions, isPassing, Wait } from '../runtime/asking.ts';
+import type { BackendWatch } from '../backends/backend.ts';
+import { Deadline, type Limits } from '../runtime/deadline.ts';
+import { hasCode, isRejection, isTransient } from '../runtime/failures.ts';
+import type { RetryingClient } from '../runtime/retrying-client.ts';
 import { Feed } from './feed.ts';
 
-/** Changes that wait in memory for a slow reader; the others wait in the cluster. */
-const waitingMax = 1_000;
-/** How long to wait before a watch that broke is opened again: longer each time that nothing comes. */
-const againMs = { first: 20, most: 2_000 };
+/** Changes buffered for a slow reader. The rest stay in the cluster's history. */
+const bufferedMax = 1_000;
 
 /** A range of keys, as in requests. */
 export interface ByteRange {
@@ -21,70 +19,69 @@ export interface ByteRange {
 }
 
 /**
- * Watches from `after` on, or from now on.
- * @returns a walk that ends with `compacted` where its history is gone, `aborted`, `closing`, or what
- *   the cluster refuses
+ * Watches from revision `after`, or from now.
+ * @returns an iterator that fails with `compacted`, `access-denied`, `aborted` or `closing`
  */
 export function changesOf(
-  asking: Asking,
+  client: RetryingClient,
   range: ByteRange,
-  options: Pick<CallOptions, 'signal'> & { readonly after?: number | undefined } = {},
+  options: Pick<Limits, 'signal'> & { readonly after?: number | undefined } = {},
 ): Feed<KeyEvent> {
-  const wait = new Wait(asking, { signal: options.signal });
-  let next = options.after === undefined ? 0 : options.after + 1;
-  let watch: HomeWatch | undefined;
-  let delayMs = againMs.first;
-  let cancelOpening: Cancel = () => {};
-  let isStopped = false;
-  let opened = (): void => {};
-  // What this process writes from now on shall be told: its writes wait until the watch stands.
-  if (next === 0) asking.hold(new Promise((resolve) => (opened = resolve)));
+  const deadline = new Deadline(client, { signal: options.signal });
+  const stopped = new FiredSignal();
+  let delivered = options.after ?? client.backend.currentRevision;
+  let watch: BackendWatch | undefined;
+  let started = (): void => {};
   const feed = new Feed<KeyEvent>({
-    limit: waitingMax,
+    limit: bufferedMax,
     room: () => watch?.resume(),
     stopped: () => {
-      isStopped = true;
-      cancelOpening();
-      watch?.close();
-      wait.end();
-      opened();
+      stopped.fire(undefined);
+      deadline.end();
+      started();
     },
   });
-  const over = (): void => feed.end({ error: wait.over });
-  const open = (): void => {
-    watch = asking.home.watch(
-      { ...range, startRevision: next },
-      {
-        told(events, revision) {
-          delayMs = againMs.first;
-          opened();
-          let hasRoom = true;
-          // After a break some of a revision might come again.
-          for (const event of events) {
-            if (event.kv.modRevision >= next) hasRoom = feed.push(event);
-          }
-          next = Math.max(next, revision + 1);
-          return hasRoom;
-        },
-        ended(error) {
-          // It may have broken just when nobody listened any more.
-          if (isStopped) return;
-          if (!isPassing(error) && error.code !== 'watch-canceled') return feed.end({ error });
-          cancelOpening = asking.clock.after(delayMs, open);
-          delayMs = Math.min(2 * delayMs, againMs.most);
-        },
-      },
-    );
+  const told = (events: readonly KeyEvent[], revision: number): boolean => {
+    let hasRoom = true;
+    for (const event of events) if (event.kv.modRevision > delivered!) hasRoom = feed.push(event);
+    delivered = Math.max(delivered!, revision);
+    return hasRoom;
   };
-  if (wait.over === undefined) {
-    wait.signal.addEventListener('abort', over);
-    open();
-  } else asking.clock.endOfTurn(over);
+  const follow = async (): Promise<void> => {
+    // A member that has just restarted is behind, so "now" takes a linearizable read.
+    delivered ??= (
+      await client.range(rangeRequest(range.key, { countOnly: true }), { signal: stopped })
+    ).revision;
+    started();
+    const ended = new FiredSignal();
+    watch = client.backend.watch(
+      { ...range, startRevision: delivered + 1 },
+      { told, ended: (error) => ended.fire(error) },
+    );
+    await new Promise((resolve) => whenFired([stopped, ended], resolve));
+    watch.close();
+    if (!stopped.aborted) throw ended.reason;
+  };
+  const end = (): void => feed.end({ error: deadline.over });
+  if (deadline.over !== undefined) {
+    client.clock.endOfTurn(end);
+    return feed;
+  }
+  deadline.signal.addEventListener('abort', end);
+  if (delivered === undefined) client.hold(new Promise((resolve) => (started = resolve)));
+  // A watch that never started reports a wrong configuration instead of waiting for it to change.
+  const isFinal = (error: unknown): boolean =>
+    hasCode(error, 'compacted') ||
+    isRejection(error) ||
+    (delivered === undefined && !isTransient(error));
+  client
+    .supervise({ action: 'watch keys', signal: stopped, isFinal }, follow)
+    .catch((error: unknown) => feed.end({ error }));
   return feed;
 }
 
-/** For positions of watches that users give. @throws QuorateError `out-of-range` */
+/** @throws QuorateError `out-of-range` */
 export function checkRevision(revision: number | undefined): void {
   if (revision === undefined || (Number.isSafeInteger(revision) && revision >= 0)) return;
-  throw new QuorateError('out-of-range', `${revision} is no revision`);
+  throw new QuorateError('out-of-range', `a revision is an integer from 0, not ${revision}`);
 }

@@ -43,7 +43,8 @@ export const bytes: Format<Uint8Array> = {
     const given = typeof value;
     throw new QuorateError('unsupported-value', `bytes were expected, and ${given} was given`);
   },
-  decode: (value) => value,
+  // A response shares one buffer with its neighbours.
+  decode: (value) => new Uint8Array(value),
 };
 
 /**
@@ -58,7 +59,7 @@ export const bytes: Format<Uint8Array> = {
  * ```
  */
 export function json<Value = Json>(): Format<Value> {
-  return { encode: jsonBytes, decode: (value) => JSON.parse(strictText(value)) as Value };
+  return { encode: jsonBytes, decode: (value) => parseJson(value) as Value };
 }
 
 /** The format that is meant: a schema is asked whenever a value is written, and when it is read. */
@@ -75,10 +76,38 @@ export function formatOf<Value, Given>(like: FormatLike<Value, Given>): Format<V
     encode(given) {
       const result = checked(schema, given);
       // What was given is kept, not what the schema makes of it: that is made anew when it is read.
-      return result instanceof Promise ? result.then(() => jsonBytes(given)) : jsonBytes(given);
+      return result instanceof Promise
+        ? result.then(() => readableJson(schema, given))
+        : readableJson(schema, given);
     },
-    decode: (value) => checked(schema, JSON.parse(strictText(value))),
+    decode: (value) => checked(schema, parseJson(value)),
   };
+}
+
+/** Editors on Windows start files with a byte order mark, and `etcdctl put` passes it on. */
+function parseJson(bytes: Uint8Array): unknown {
+  const json = strictText(bytes);
+  return JSON.parse(json.startsWith('\uFEFF') ? json.slice(1) : json);
+}
+
+/** Rejects a value that the schema would not accept when it is read back, such as a Date. */
+function readableJson(
+  schema: StandardSchema<unknown, unknown>,
+  given: unknown,
+): Uint8Array | Promise<Uint8Array> {
+  const json = jsonText(given);
+  const reject = (cause: unknown): never => {
+    const message = `the value no longer matches its schema after conversion to JSON, so it could not be read back: use strings for dates, or a schema that coerces them (${Object(cause).message})`;
+    throw new QuorateError('unsupported-value', message, { cause });
+  };
+  try {
+    const result = checked(schema, JSON.parse(json));
+    return result instanceof Promise
+      ? result.then(() => encoder.encode(json), reject)
+      : encoder.encode(json);
+  } catch (cause) {
+    return reject(cause);
+  }
 }
 
 /** Reads a stored value, and names the key where it is not what it should be. */
@@ -86,7 +115,7 @@ export async function decoded<Value>(
   format: Format<Value, never>,
   key: string,
   value: Uint8Array,
-  facts: { readonly revision?: number } = {},
+  facts: { readonly revision?: number; readonly offset?: number } = {},
 ): Promise<Value> {
   try {
     return await format.decode(value);
@@ -100,6 +129,11 @@ export async function decoded<Value>(
 
 /** @throws QuorateError `unsupported-value` */
 export function jsonBytes(value: unknown): Uint8Array {
+  return encoder.encode(jsonText(value));
+}
+
+/** @throws QuorateError `unsupported-value` */
+export function jsonText(value: unknown): string {
   let written: string | undefined;
   let cause: unknown;
   try {
@@ -107,6 +141,10 @@ export function jsonBytes(value: unknown): Uint8Array {
   } catch (error) {
     cause = error;
   }
-  if (written !== undefined) return encoder.encode(written);
-  throw new QuorateError('unsupported-value', `JSON cannot say this: ${typeof value}`, { cause });
+  if (written !== undefined) return written;
+  throw new QuorateError(
+    'unsupported-value',
+    `cannot store this ${typeof value} as JSON${cause instanceof Error ? `: ${cause.message}` : ''}`,
+    { cause },
+  );
 }

@@ -2,14 +2,27 @@
  * Keys and values: the part of a store whose keys begin alike, with values of one kind. Reads are
  * linearizable: they see every write that was answered before they began, by whomever.
  */
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
-import { compareOf, deleteRequest, putRequest, rangeRequest } from '../../mvcc/make-request.ts';
-import type { KeyValue } from '../../mvcc/request.ts';
-import { checkNumber, durationMsMax } from '../check-number.ts';
+
+import { joinBytes } from '../../base/join-bytes.ts';
+import { checkOptions, checkOptionsStrictly, type NamesOf } from '../../base/known-options.ts';
+import { latin1 } from '../../base/latin1.ts';
+import { rangeRequest } from '../../mvcc/make-request.ts';
+import type { KeyValue, RangeResponse } from '../../mvcc/request.ts';
+import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
+import type { Changes } from '../../primitives/changes.ts';
+import { deleteRange, getKey, write } from '../../primitives/keys.ts';
+import { isRecordKey } from '../../primitives/record-keys.ts';
+import { checkNumber, durationMsMax, wholeSeconds } from '../check-number.ts';
 import { type Key, keyText } from '../key-layout.ts';
-import { type CallOptions, callOptionNames } from '../runtime/asking.ts';
 import type { Core } from '../runtime/core.ts';
-import { unchanged, type WriteOptions, writeOptionNames } from '../runtime/writer.ts';
+import { hasCode, withOutcome } from '../runtime/failures.ts';
+import {
+  type CallOptions,
+  callOptionNames,
+  fenceOf,
+  type WriteOptions,
+  writeOptionNames,
+} from '../runtime/options.ts';
 import { changesOf, checkRevision } from './changes.ts';
 import { decoded, type Format, type FormatLike, formatOf } from './formats.ts';
 import type { Part } from './part.ts';
@@ -70,8 +83,11 @@ export interface WatchOptions extends KeyRange {
 
 const putOptionNames: NamesOf<PutOptions> = { ...writeOptionNames, ttlMs: true, keepMs: true };
 const entriesOptionNames: NamesOf<EntriesOptions> = {
-  ...{ ...callOptionNames, ...keyRangeNames },
-  ...{ limit: true, reverse: true, revision: true },
+  ...callOptionNames,
+  ...keyRangeNames,
+  limit: true,
+  reverse: true,
+  revision: true,
 };
 const watchOptionNames: NamesOf<WatchOptions> = {
   ...keyRangeNames,
@@ -79,7 +95,8 @@ const watchOptionNames: NamesOf<WatchOptions> = {
   after: 'number',
 };
 
-const pageKeys = 500;
+const lifetimeBounds = { min: 1, max: durationMsMax };
+const pages = { firstKeys: 32, keysMax: 500, bytes: 4 * 2 ** 20 };
 /** A larger deletion would hold everybody else up. */
 const deletedAtOnce = 1_000;
 
@@ -111,52 +128,81 @@ export class Keyspace<Value, Given = Value> {
 
   /** The value, or undefined where there is no such key. */
   async get(key: Key, options: CallOptions = {}): Promise<Value | undefined> {
-    return (await this.entry(key, options))?.value;
+    checkOptions(options, callOptionNames);
+    const at = this.#ranges.wireKey(key);
+    if (isRecordKey(at)) return (await this.entry(key, options))?.value;
+    const { value, blobs } = await this.#core.executor.run(getKey, at, options);
+    return value === null
+      ? undefined
+      : await decoded(this.#format, toText(at), blobs[0]!, { revision: value[0] });
   }
 
-  /** The value with its revisions, or undefined where there is no such key. */
+  /** The value with its revisions, or undefined if the key does not exist. */
   async entry(key: Key, options: CallOptions = {}): Promise<Entry<Value> | undefined> {
-    const [found] = await this.#read(this.#ranges.key(key), options);
-    return found === undefined ? undefined : this.#entry(found);
+    checkOptions(options, callOptionNames);
+    const at = this.#ranges.wireKey(key);
+    if (isRecordKey(at)) {
+      const [found] = (await this.#core.client.range(rangeRequest(toBytes(at)), options)).kvs;
+      return found && this.#entry(found);
+    }
+    const { value, blobs } = await this.#core.executor.run(getKey, at, options);
+    if (value === null) return undefined;
+    return this.#entry({
+      key: toBytes(at),
+      value: blobs[0]!,
+      modRevision: value[0],
+      createRevision: value[1],
+    });
   }
 
-  /** Writes a key. @returns the revision that this made */
+  /** Writes a key. @returns the revision of the write */
   async put(key: Key, value: Given, options: PutOptions = {}): Promise<number> {
     checkOptions(options, putOptionNames);
-    const at = this.#ranges.written(key);
-    const bytes = await this.#format.encode(value);
-    const lease = await this.#lease(options);
-    const { revision } = await this.#core.writer.write(options, () => ({
-      operations: [putRequest(at, bytes, { lease })],
-    }));
-    return revision;
+    const args = {
+      changes: putOf(this.#ranges.written(key), options),
+      holding: fenceOf(options.holding),
+    };
+    const encoded = this.#format.encode(value);
+    // Awaiting only when necessary keeps this write ahead of the caller's next one.
+    const blobs = [ArrayBuffer.isView(encoded) ? encoded : await encoded];
+    return (await this.#core.executor.run(write, args, options, blobs)).revision;
   }
 
-  /** Deletes a key. @returns whether there was one */
+  /** Deletes a key. It also works in a full store. @returns whether the key existed */
   async delete(key: Key, options: WriteOptions = {}): Promise<boolean> {
     checkOptions(options, writeOptionNames);
     const at = this.#ranges.written(key);
-    const { succeeded } = await this.#core.writer.write(options, () => ({
-      compare: [compareOf(at, 'greater', { target: 'create', createRevision: 0 })],
-      operations: [deleteRequest(at)],
-    }));
-    return succeeded;
+    const args = { changes: { deletes: [at] }, exists: at, holding: fenceOf(options.holding) };
+    return (await this.#core.executor.run(write, args, options)).value;
   }
 
-  /** Deletes all keys, or those of a range: a thousand at a time, each thousand at one moment. */
+  /**
+   * Deletes all keys, or those of a range, in atomic batches of 1,000.
+   * @throws QuorateError `invalid-config` for an unknown option, which would widen the range
+   */
   async deleteAll(options: KeyRange & WriteOptions = {}): Promise<void> {
-    checkOptions(options, { ...keyRangeNames, ...writeOptionNames });
-    const { asking, writer } = this.#core;
-    for (const { key, rangeEnd } of this.#ranges.writtenParts(options)) {
-      const request = rangeRequest(key, { end: rangeEnd, limit: deletedAtOnce, keysOnly: true });
-      for (let more = true; more; ) {
-        const page = await asking.ask(options, (limits) => asking.home.range(request, limits));
-        const last = page.kvs.at(-1);
-        if (last === undefined) break;
-        more = page.more;
-        const end = more ? Uint8Array.of(...last.key, 0) : rangeEnd;
-        await writer.write(options, () => ({ operations: [deleteRequest(key, { end })] }));
+    checkOptionsStrictly(options, { ...keyRangeNames, ...writeOptionNames });
+    const { client, executor } = this.#core;
+    const holding = fenceOf(options.holding);
+    let deletedSome = false;
+    try {
+      for (let { key, rangeEnd } of this.#ranges.writtenParts(options)) {
+        for (let more = true; more; ) {
+          const page = await client.range(
+            rangeRequest(key, { end: rangeEnd, limit: deletedAtOnce, keysOnly: true }),
+            options,
+          );
+          const last = page.kvs.at(-1);
+          if (last === undefined) break;
+          more = page.more;
+          const end = more ? keyAfter(last.key) : rangeEnd;
+          await executor.run(deleteRange, { key: latin1(key), end: latin1(end), holding }, options);
+          deletedSome = true;
+          key = end;
+        }
       }
+    } catch (error) {
+      throw deletedSome ? withOutcome(error, true) : error;
     }
   }
 
@@ -182,20 +228,29 @@ export class Keyspace<Value, Given = Value> {
     const at = this.#ranges.written(key);
     const { value } = change;
     const bytes = value === undefined ? undefined : await this.#format.encode(value);
-    let revision = 'revision' in change ? change.revision : 0;
-    if ('expected' in change && change.expected !== undefined) {
-      const present = await this.entry(key, options);
-      if (present === undefined || !sameValue(present.value, change.expected)) return false;
-      revision = present.revision;
+    const changes = bytes === undefined ? { deletes: [at] } : putOf(at, options);
+    const { client, clock, executor } = this.#core;
+    const endsMs = clock.monotonicMs() + (options.timeoutMs ?? client.timeoutMs);
+    const limits = (): CallOptions => ({
+      signal: options.signal,
+      timeoutMs: endsMs - clock.monotonicMs(),
+    });
+    for (;;) {
+      let revision = 'revision' in change ? Number(change.revision) : 0;
+      if ('expected' in change && change.expected !== undefined) {
+        const present = await this.entry(key, limits());
+        if (present === undefined || !sameValue(present.value, change.expected)) return false;
+        revision = present.revision;
+      }
+      const args = {
+        changes,
+        unchanged: [{ key: at, revision }],
+        holding: fenceOf(options.holding),
+      };
+      const { value: succeeded } = await executor.run(write, args, limits(), bytes && [bytes]);
+      // Another instance may have rewritten the key with the expected value.
+      if (succeeded || 'revision' in change || change.expected === undefined) return succeeded;
     }
-    const lease = bytes === undefined ? 0n : await this.#lease(options);
-    const { succeeded } = await this.#core.writer.write(options, () => ({
-      compare: [unchanged(at, revision)],
-      operations: [bytes === undefined ? deleteRequest(at) : putRequest(at, bytes, { lease })],
-    }));
-    // Another may have written the same value anew meanwhile, which is expected too.
-    if (succeeded || 'revision' in change || change.expected === undefined) return succeeded;
-    return this.compareAndSet(key, change, options);
   }
 
   /**
@@ -220,8 +275,7 @@ export class Keyspace<Value, Given = Value> {
     options: WriteOptions = {},
   ): Promise<Result> {
     checkOptions(options, writeOptionNames);
-    const { asking, writer } = this.#core;
-    return transact({ asking, writer }, this.part(), work, options);
+    return transact(this.#core, this.part(), work, options);
   }
 
   /**
@@ -243,6 +297,7 @@ export class Keyspace<Value, Given = Value> {
     let { revision = 0 } = options;
     const range = this.#ranges.range(options);
     let { key, rangeEnd } = range;
+    let pageKeys = pages.firstKeys;
     for (let left = limit; left > 0; ) {
       const request = rangeRequest(key, {
         end: rangeEnd,
@@ -250,9 +305,19 @@ export class Keyspace<Value, Given = Value> {
         revision,
         ...(reverse ? { sortOrder: 'descend' } : {}),
       });
-      const page = await this.#core.asking.ask(options, (limits) =>
-        this.#core.asking.home.range(request, limits),
-      );
+      let page: RangeResponse;
+      try {
+        page = await this.#core.client.range(request, options);
+      } catch (error) {
+        const isTooLarge =
+          hasCode(error, 'message-too-large') || hasCode(error, 'request-too-large');
+        if (!isTooLarge || pageKeys === 1) throw error;
+        pageKeys = Math.ceil(pageKeys / 8);
+        continue;
+      }
+      // etcd cannot bound a page by size, so the values so far decide the length of the next.
+      const largest = Math.max(1, ...page.kvs.map(({ value }) => value.length));
+      pageKeys = Math.min(pages.keysMax, Math.ceil(pages.bytes / largest));
       if (revision === 0) ({ revision } = page);
       for (const found of page.kvs) {
         if (!this.#ranges.isShown(found.key, range)) continue;
@@ -262,7 +327,7 @@ export class Keyspace<Value, Given = Value> {
       const last = page.kvs.at(-1);
       if (!page.more || last === undefined) return;
       if (reverse) rangeEnd = last.key;
-      else key = Uint8Array.of(...last.key, 0);
+      else key = keyAfter(last.key);
     }
   }
 
@@ -286,7 +351,7 @@ export class Keyspace<Value, Given = Value> {
     checkRevision(options.after);
     const { signal, after } = options;
     const range = this.#ranges.range(options);
-    const changes = changesOf(this.#core.asking, range, { signal, after });
+    const changes = changesOf(this.#core.client, range, { signal, after });
     const next = async (): Promise<IteratorResult<Change<Value>>> => {
       for (;;) {
         const result = await changes.next();
@@ -323,27 +388,27 @@ export class Keyspace<Value, Given = Value> {
     return { ranges: this.#ranges, format: this.#format };
   }
 
-  async #read(key: Uint8Array, options: CallOptions): Promise<readonly KeyValue[]> {
-    const { asking } = this.#core;
-    const request = rangeRequest(key);
-    return (await asking.ask(options, (limits) => asking.home.range(request, limits))).kvs;
-  }
-
-  async #entry({ key, value, modRevision, createRevision }: KeyValue): Promise<Entry<Value>> {
+  async #entry({
+    key,
+    value,
+    modRevision,
+    createRevision,
+  }: Omit<KeyValue, 'version' | 'lease'>): Promise<Entry<Value>> {
     const name = this.#ranges.name(key);
     const facts = { revision: modRevision };
     const decodedValue = await decoded(this.#format, keyText(key), value, facts);
     return { key: name, value: decodedValue, revision: modRevision, createRevision };
   }
+}
 
-  async #lease({ ttlMs, keepMs, ...options }: PutOptions): Promise<bigint> {
-    checkNumber('ttlMs', ttlMs, { min: 1, max: durationMsMax });
-    checkNumber('keepMs', keepMs, { min: 1, max: durationMsMax });
-    if (ttlMs === undefined) return keepMs === undefined ? 0n : this.#core.expiry.atLeast(keepMs);
-    const { asking } = this.#core;
-    const seconds = Math.ceil(ttlMs / 1000);
-    return (await asking.ask(options, (limits) => asking.home.grantLease(seconds, limits))).id;
-  }
+function putOf(key: ByteString, { ttlMs, keepMs }: PutOptions): Changes {
+  checkNumber('ttlMs', ttlMs, lifetimeBounds);
+  checkNumber('keepMs', keepMs, lifetimeBounds);
+  return { puts: [key], ttlMs: wholeSeconds(ttlMs), keepMs: wholeSeconds(keepMs) };
+}
+
+function keyAfter(key: Uint8Array): Uint8Array {
+  return joinBytes([key, Uint8Array.of(0)]);
 }
 
 /** Whether two values say the same; the order of an object's fields does not count. */

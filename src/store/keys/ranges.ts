@@ -1,8 +1,11 @@
 /** Keys of a keyspace as keys of the store: what goes before them, and which of them are meant. */
+
 import { compareBytes, prefixEnd } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import type { NamesOf } from '../../base/known-options.ts';
+import { latin1 } from '../../base/latin1.ts';
+import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { type Key, keyBytes, keyText, ownPrefix } from '../key-layout.ts';
 import type { ByteRange } from './changes.ts';
 
@@ -40,11 +43,15 @@ export const ownKeys: { readonly prefix: Uint8Array; holds(key: Uint8Array): boo
 /** A single byte 0 as the end of a range: there is none. */
 const noEnd = Uint8Array.of(0);
 
+const printableAscii = /^[ -~]+$/;
+
 export class Ranges {
   readonly #place: Place;
+  readonly #wirePrefix: ByteString;
 
   constructor(place: Place) {
     this.#place = place;
+    this.#wirePrefix = latin1(place.prefix);
   }
 
   /** @throws QuorateError `key-not-provided` */
@@ -54,11 +61,21 @@ export class Ranges {
     return whole;
   }
 
-  /** A key that is to be written. @throws QuorateError `key-not-provided`, `reserved-key` */
-  written(key: Key): Uint8Array {
-    const whole = this.key(key);
-    if (this.#place.own || !ownKeys.holds(whole)) return whole;
-    throw new QuorateError('reserved-key', `"${keyText(whole)}" is the store's own`);
+  /** A key as commands carry it. @throws QuorateError `key-not-provided`, `invalid-name` */
+  wireKey(key: Key): ByteString {
+    return typeof key === 'string' && printableAscii.test(key)
+      ? this.#wirePrefix + key
+      : latin1(this.key(key));
+  }
+
+  /** The same for a write. @throws QuorateError also `reserved-key` */
+  written(key: Key): ByteString {
+    const whole = this.wireKey(key);
+    if (this.#place.own || !whole.startsWith(ownPrefix)) return whole;
+    throw new QuorateError(
+      'reserved-key',
+      `cannot write "${toText(whole)}": keys under ${ownPrefix} are reserved for the store`,
+    );
   }
 
   /** The key as the keyspace calls it. */

@@ -1,11 +1,19 @@
 /** A setting that all processes share: read at once from memory, and changed everywhere soon after. */
+import { FiredSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
-import { putRequest, rangeRequest } from '../../mvcc/make-request.ts';
+import { rangeRequest } from '../../mvcc/make-request.ts';
+import { fromText } from '../../primitives/byte-string.ts';
+import { write } from '../../primitives/keys.ts';
 import { keyBytes, namedKey } from '../key-layout.ts';
-import { type CallOptions, callOptionNames } from '../runtime/asking.ts';
 import type { Core } from '../runtime/core.ts';
-import type { WriteOptions } from '../runtime/writer.ts';
+import {
+  type CallOptions,
+  callOptionNames,
+  fenceOf,
+  type WriteOptions,
+  writeOptionNames,
+} from '../runtime/options.ts';
 import { changesOf } from './changes.ts';
 import { decoded, type Format, type FormatLike, formatOf } from './formats.ts';
 
@@ -17,9 +25,6 @@ export interface SettingOptions<Value> extends CallOptions {
 
 const settingOptionNames: NamesOf<SettingOptions<unknown>> = { ...callOptionNames, initial: true };
 
-/** The pause before a setting is followed again, if something is wrong with that. */
-const againMs = 500;
-
 /** A setting that all processes share. */
 export class Setting<Value, Given = Value> {
   readonly #core: Core;
@@ -29,8 +34,8 @@ export class Setting<Value, Given = Value> {
   readonly #listeners = new Set<(value: Value) => void>();
   #value: Value;
   #revision = 0;
-  #stop: () => void = () => {};
-  #closed = false;
+  #isStored = false;
+  readonly #closed = new FiredSignal();
 
   private constructor(core: Core, key: string, format: Format<Value, Given>, initial: Value) {
     this.#core = core;
@@ -67,10 +72,10 @@ export class Setting<Value, Given = Value> {
 
   /** Sets it for everybody; here it holds as soon as this returns. */
   async set(value: Given, options: WriteOptions = {}): Promise<void> {
+    checkOptions(options, writeOptionNames);
     const bytes = await this.#format.encode(value);
-    const { revision } = await this.#core.writer.write(options, () => ({
-      operations: [putRequest(this.#key, bytes)],
-    }));
+    const args = { changes: { puts: [fromText(this.#key)] }, holding: fenceOf(options.holding) };
+    const { revision } = await this.#core.executor.run(write, args, options, [bytes]);
     await this.#take(bytes, revision);
   }
 
@@ -82,9 +87,8 @@ export class Setting<Value, Given = Value> {
 
   /** Follows it no longer; the store's end does the same. */
   close(): void {
-    this.#closed = true;
+    this.#closed.fire(undefined);
     this.#listeners.clear();
-    this.#stop();
   }
 
   /**
@@ -97,36 +101,43 @@ export class Setting<Value, Given = Value> {
       await this.#format.encode(initial as Given);
     } catch (error) {
       const text = 'the initial value of a setting is none that could be set';
-      this.#core.asking.home.logger.warn({ err: error, key: this.#key }, text);
+      this.#core.client.backend.logger.warn({ err: error, key: this.#key }, text);
     }
   }
 
   async #read(options: CallOptions): Promise<void> {
-    const { asking } = this.#core;
-    const request = rangeRequest(this.#key);
-    const { kvs, revision } = await asking.ask(options, (limits) =>
-      asking.home.range(request, limits),
-    );
+    const { kvs, revision } = await this.#core.client.range(rangeRequest(this.#key), options);
     await this.#take(kvs[0]?.value, revision);
   }
 
   async #follow(): Promise<void> {
-    const { asking } = this.#core;
+    const { client } = this.#core;
+    const signal = this.#closed;
     const range = { key: keyBytes(this.#key), rangeEnd: new Uint8Array() };
-    while (!this.#closed && !asking.closed.aborted) {
-      try {
-        const changes = changesOf(asking, range, { after: this.#revision });
-        this.#stop = () => void changes.return();
-        for await (const { type, kv } of changes) {
+    let attempts = 0;
+    await client.persist(
+      { action: 'watch a setting', fields: { key: this.#key }, signal },
+      async () => {
+        if (attempts++ > 0) await this.#catchUp();
+        for await (const { type, kv } of changesOf(client, range, {
+          after: this.#revision,
+          signal,
+        })) {
           await this.#hear(type === 'put' ? kv.value : undefined, kv.modRevision);
         }
-      } catch (error) {
-        if (asking.closed.aborted || this.#closed) return;
-        asking.home.logger.debug({ err: error }, 'a setting has to be read anew');
-        await this.#read({}).catch((failure: unknown) => this.#complain(failure));
-        await asking.rest(againMs);
-      }
-    }
+      },
+    );
+  }
+
+  /** Reads the value after a gap in the watch, and notifies listeners only if it has changed. */
+  async #catchUp(): Promise<void> {
+    const {
+      kvs: [found],
+      revision,
+    } = await this.#core.client.range(rangeRequest(this.#key), { signal: this.#closed });
+    if (found !== undefined) await this.#hear(found.value, found.modRevision);
+    else if (this.#isStored) await this.#hear(undefined, revision);
+    this.#revision = Math.max(this.#revision, revision);
   }
 
   /** What others have written may be no value for this program: then the one before stays. */
@@ -134,7 +145,7 @@ export class Setting<Value, Given = Value> {
     try {
       await this.#take(value, revision);
     } catch (error) {
-      this.#revision = revision;
+      this.#revision = Math.max(this.#revision, revision);
       this.#complain(error);
     }
   }
@@ -146,6 +157,7 @@ export class Setting<Value, Given = Value> {
     if (revision <= this.#revision) return;
     const isFirst = this.#revision === 0;
     this.#revision = revision;
+    this.#isStored = bytes !== undefined;
     this.#value = value;
     if (!isFirst) for (const listener of this.#listeners) this.#tell(listener);
   }
@@ -154,12 +166,12 @@ export class Setting<Value, Given = Value> {
     try {
       listener(this.#value);
     } catch (error) {
-      this.#core.asking.home.logger.error({ err: error }, 'a listener to a setting has failed');
+      this.#core.client.backend.logger.error({ err: error }, 'a listener to a setting has failed');
     }
   }
 
   #complain(error: unknown): void {
-    const { logger } = this.#core.asking.home;
+    const { logger } = this.#core.client.backend;
     const key = this.#key;
     const text = 'a setting keeps its value: what was stored cannot be used';
     logger.warn({ err: error, key, code: error instanceof QuorateError ? error.code : '' }, text);

@@ -1,35 +1,53 @@
-/** Leadership: one process of all does the work; when it goes, the next one takes over. */
+/** Leader election: one instance runs the handler, and the next takes over when it stops. */
+import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { checkOptions } from '../../base/known-options.ts';
 import { namedKey } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
-import { checkWork } from '../runtime/works.ts';
-import { acquire, type Held } from './lock.ts';
+import { checkWork } from '../runtime/task-tracker.ts';
+import { acquire, type Held, type HeldLock } from './lock.ts';
+
+/** Waits for a lock through outages, a full store and changed credentials. @throws `aborted`, `closing` */
+export function campaign(
+  core: Core,
+  key: string,
+  signal: CancelSignal | undefined,
+): Promise<HeldLock> {
+  const task = {
+    action: 'join a leader election',
+    fields: { key },
+    signal,
+    isFinal: () => core.tasks.ending.aborted,
+  };
+  return core.client.supervise(task, () => acquire(core, key, { signal }));
+}
 
 /**
- * Runs `work` as soon as this process leads. If it loses the lead, the work's signal fires, and once
- * the work has ended this process stands in line again.
- * @returns what `work` returned while it led, after which the next one leads
+ * Runs `work` while this instance leads. If it loses leadership, the handler's signal fires, and the
+ * instance campaigns again once the handler has settled.
  */
-export async function lead<Result>(
+export function lead<Result>(
   core: Core,
   name: string,
   work: (leading: Held) => Result | Promise<Result>,
-  options: { readonly signal?: AbortSignal | undefined } = {},
+  options: { readonly signal?: AbortSignal | undefined },
 ): Promise<Result> {
-  checkOptions(options, { signal: 'signal' });
-  checkWork(work);
-  const key = namedKey('lead', name);
-  return core.works.run(async () => {
+  return core.tasks.run(async () => {
+    checkOptions(options, { signal: 'signal' });
+    checkWork(work);
+    const key = namedKey('lead', name);
     for (;;) {
-      const held = await acquire(core, key, options);
+      const held = await campaign(core, key, options.signal);
       try {
+        core.tasks.throwIfEnding();
         const result = await work(held);
         if (!held.lost) return result;
-      } catch (error) {
-        if (!held.lost) throw error;
-        core.asking.home.logger.info(
-          { err: error, name },
-          'the work of a leader ended with its lead',
+      } catch (err) {
+        // A fenced write can fail before the session notices that its lease was revoked.
+        await held.release();
+        if (!held.lost) throw err;
+        core.logger.info(
+          { err, name },
+          'a leader handler stopped after losing leadership; campaigning again',
         );
       } finally {
         await held.release();

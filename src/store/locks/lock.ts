@@ -1,225 +1,220 @@
-/**
- * Locks, which leadership rests on too.
- *
- * Everybody who wants the lock puts a key of his own below its name; the eldest key holds it, and each
- * of the others waits for the one before its own to go. Etcd's own locks do the same, so that
- * `etcdctl lock quorate/lock/NAME` is one among them. The key hangs on the session of the process, and
- * the revision that created it is the fencing token: it grows from holder to holder.
- */
-import { whenFired } from '../../base/cancel-signal.ts';
+/** Distributed locks and semaphores. Leader election, `once` and schedules build on them. */
+import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
-import { deleteRequest, putRequest, rangeRequest } from '../../mvcc/make-request.ts';
-import { checkNumber } from '../check-number.ts';
-import { changesOf } from '../keys/changes.ts';
-import { Wait } from '../runtime/asking.ts';
+import { type ByteString, fromText, toBytes, toText } from '../../primitives/byte-string.ts';
+import { acquireLock, releaseLock } from '../../primitives/lock.ts';
+import { checkInteger, checkNumber } from '../check-number.ts';
 import type { Core } from '../runtime/core.ts';
+import { Deadline } from '../runtime/deadline.ts';
+import { hasCode, isTransient } from '../runtime/failures.ts';
+import { LazySignal } from '../runtime/lazy-signal.ts';
+import type { Fence } from '../runtime/options.ts';
 import type { Session } from '../runtime/session.ts';
-import { checkWork } from '../runtime/works.ts';
-import type { Fence } from '../runtime/writer.ts';
+import { checkWork } from '../runtime/task-tracker.ts';
+import type { Contender, Turn } from './lock-watch.ts';
 
-/** What work that holds a lock is given. */
+/** What a handler receives while it holds a lock. */
 export interface Held extends Fence {
   /**
-   * Fires before anybody else can hold the lock, unless this process stood still meanwhile: then only
-   * the token protects what the lock is for.
+   * Fires before another instance can get the lock. A paused process can miss it; then only the fencing
+   * token protects the resource.
    */
   readonly signal: AbortSignal;
-  /** Grows from holder to holder: whoever has seen a greater one refuses work with this. */
+  /** Grows from holder to holder. A system that has seen a higher token should reject this one. */
   readonly fencingToken: number;
 }
 
 /** How to wait for a lock. */
 export interface LockOptions {
-  /** Gives up waiting, and tells the work to end. */
+  /** Stops waiting, and aborts the handler's signal. */
   readonly signal?: AbortSignal | undefined;
-  /** How long to wait while others hold it; 0: not at all. By default as long as it takes. */
+  /** How long to wait for other holders; 0 does not wait. Default: no limit. */
   readonly waitMs?: number | undefined;
 }
 
-export const lockOptionNames: NamesOf<LockOptions> = { signal: 'signal', waitMs: 'number' };
+/** Options of `lock()`. */
+export interface SemaphoreOptions extends LockOptions {
+  /** How many may hold the lock at once, up to 10,000. Use the same number everywhere. Default 1. */
+  readonly permits?: number | undefined;
+}
 
-/** A lock that is held until it is given back. */
+export const lockOptionNames: NamesOf<LockOptions> = { signal: 'signal', waitMs: 'number' };
+const semaphoreOptionNames: NamesOf<SemaphoreOptions> = { ...lockOptionNames, permits: true };
+
+/** A lock that is held until it is released. */
 export interface HeldLock extends Held {
-  /** Whether it was lost before it was given back. */
+  /** Whether it was lost before its release. */
   readonly lost: boolean;
-  /** Lets the next one have it. */
+  /** Resolves once the release has committed or the session has ended. Never rejects. */
   release(): Promise<void>;
 }
 
-/** A key in the line for a lock. */
-interface Place {
+interface Place extends Contender {
   readonly session: Session;
-  /** What all keys in the line begin with. */
-  readonly line: string;
   readonly number: number;
-  readonly key: string;
+  readonly granted: boolean;
 }
 
-/**
- * Runs `work` while holding the lock.
- * @throws QuorateError `lock-taken`, `lock-lost` if the lock was lost while the work ran, `aborted`,
- *   `closing`; or what `work` throws
- */
-export async function withLock<Result>(
+type AcquireOptions = Omit<SemaphoreOptions, 'signal'> & {
+  readonly signal?: CancelSignal | undefined;
+};
+
+/** @throws QuorateError `lock-taken`, `lock-lost`, `aborted`, `closing`; or what `work` throws */
+export function withLock<Result>(
   core: Core,
   key: string,
   work: (held: Held) => Result | Promise<Result>,
-  options: LockOptions = {},
+  options: SemaphoreOptions,
 ): Promise<Result> {
-  checkOptions(options, lockOptionNames);
-  checkWork(work);
-  return core.works.run(async () => {
+  return core.tasks.run(async () => {
+    checkOptions(options, semaphoreOptionNames);
+    checkWork(work);
     const held = await acquire(core, key, options);
+    let result: Result;
     try {
-      const result = await work(held);
-      if (held.lost) throw held.signal.reason;
-      return result;
+      core.tasks.throwIfEnding();
+      result = await work(held);
     } finally {
       await held.release();
     }
+    if (!held.lost) return result;
+    throw new QuorateError(
+      'lock-lost',
+      `${key} was lost while its handler ran: the session expired or was revoked`,
+      { details: { key } },
+    );
   });
 }
 
 /** Waits for the lock. @throws QuorateError `lock-taken`, `timeout`, `aborted`, `closing` */
-export async function acquire(core: Core, key: string, options: LockOptions): Promise<HeldLock> {
-  const { asking, works } = core;
-  const { signal, waitMs = Number.POSITIVE_INFINITY } = options;
+export async function acquire(core: Core, key: string, options: AcquireOptions): Promise<HeldLock> {
+  const { client, clock } = core;
+  const { signal, waitMs = Number.POSITIVE_INFINITY, permits = 1 } = options;
   checkNumber('waitMs', waitMs);
-  const patience = { clock: asking.clock, closed: works.ending };
-  // To be in the line takes an answer of the cluster, which is not waiting for others.
-  const wait = new Wait(patience, { signal, timeoutMs: waitMs + asking.timeoutMs });
-  const untilMs = asking.clock.monotonicMs() + waitMs;
+  checkInteger('permits', permits, 1, 10_000);
+  // `waitMs` bounds the wait for other holders, not for the cluster.
+  const deadline = new Deadline(
+    { clock, closed: core.tasks.ending },
+    { signal, timeoutMs: waitMs + client.timeoutMs },
+  );
+  const untilMs = clock.monotonicMs() + waitMs;
+  const prefix = `${fromText(key)}/`;
   try {
-    for (;;) {
-      const { place, revision } = await standInLine(core, key, wait);
+    for (let failures = 1; ; failures++) {
+      if (deadline.over !== undefined) await deadline.fail();
+      // The request runs to its end even if the caller leaves, or its key would block the lock.
+      const joining = join(core, prefix, permits);
+      let turn: Turn = 'gone';
       try {
-        await untilEldest(core, { key, place, revision, wait, untilMs });
+        const place = await deadline.for(joining);
+        if (place !== undefined) {
+          const leftMs = untilMs - clock.monotonicMs();
+          const signals = [deadline.signal, place.session.lost];
+          turn = place.granted ? 'granted' : await core.lockWatches.turnOf(place, leftMs, signals);
+          if (turn === 'granted' && place.session.alive && deadline.over === undefined)
+            return hold(core, place, signal);
+        }
       } catch (error) {
-        void leaveLine(core, place);
+        abandon(core, joining);
         throw error;
       }
-      if (place.session.alive) return held(core, { place, revision, signal });
+      abandon(core, joining);
+      if (turn === 'taken')
+        throw new QuorateError('lock-taken', `${key} was not free within waitMs (${waitMs} ms)`, {
+          details: { key },
+        });
+      await deadline.pause(client.backoffMs(failures));
     }
   } finally {
-    wait.end();
+    deadline.end();
   }
 }
 
-/** Puts a key of one's own. It is done to the end, lest a key stays that nobody knows of. */
-async function standInLine(
-  core: Core,
-  key: string,
-  wait: Wait,
-): Promise<{ readonly place: Place; readonly revision: number }> {
-  if (wait.over !== undefined) await wait.fail();
-  const line = `${key}/`;
-  let place: Place | undefined;
-  const standing = core.writer.write({ timeoutMs: Number.POSITIVE_INFINITY }, (session) => {
-    const { lease, numbers } = session;
-    const number = numbers.take(line);
-    place = { session, line, number, key: `${line}${lease.toString(16)}-${number}` };
-    return { operations: [putRequest(place.key, core.instance, { lease })] };
-  });
+/** Resolves to undefined if the session was lost or could not be opened yet. */
+async function join(core: Core, prefix: ByteString, permits: number): Promise<Place | undefined> {
+  let session: Session;
   try {
-    const { revision } = await wait.for(standing);
-    return { place: place!, revision };
+    session = core.sessions.live ?? (await core.sessions.current());
   } catch (error) {
-    standing.then(
-      () => leaveLine(core, place!),
-      () => {},
+    if (!isTransient(error)) throw error;
+    core.client.report({ action: 'open a session' }, error);
+    return undefined;
+  }
+  const number = session.numbers.take(prefix);
+  const key = `${prefix}${session.id}-${number}`;
+  try {
+    const { value: granted, revision: token } = await core.executor.run(
+      acquireLock,
+      { key, lease: session.id, permits: core.lockWatches.has(prefix) ? 0 : permits },
+      { signal: session.lost, timeoutMs: Number.POSITIVE_INFINITY },
+      [toBytes(fromText(core.instance))],
     );
-    throw error;
+    return { prefix, key, token, permits, session, number, granted };
+  } catch (error) {
+    session.failedToAcquire(error);
+    session.numbers.release(prefix, number);
+    if (session.alive || hasCode(error, 'closing')) throw error;
+    return undefined;
   }
 }
 
-/** Waits until no key is older, or the session is lost. */
-async function untilEldest(
-  core: Core,
-  init: {
-    readonly key: string;
-    readonly place: Place;
-    readonly revision: number;
-    readonly wait: Wait;
-    readonly untilMs: number;
-  },
-): Promise<void> {
-  const { key, place, revision, wait, untilMs } = init;
-  const { asking } = core;
-  const olderRequest = rangeRequest(`${key}/`, {
-    prefix: true,
-    ...{ sortOrder: 'descend', sortTarget: 'create', limit: 1, keysOnly: true },
-    maxCreateRevision: revision - 1,
-  });
-  while (place.session.alive) {
-    const asked = asking.ask({ timeoutMs: Number.POSITIVE_INFINITY }, (limits) =>
-      asking.home.range(olderRequest, limits),
-    );
-    const { kvs, revision: after } = await wait.for(asked);
-    const [older] = kvs;
-    if (older === undefined) return;
-    const leftMs = untilMs - asking.clock.monotonicMs();
-    if (leftMs <= 0) throw taken(key);
-    const range = { key: older.key, rangeEnd: new Uint8Array() };
-    const gone = changesOf(asking, range, { after });
-    const stop = (): void => void gone.return();
-    const cancel = leftMs < 2 ** 31 ? asking.clock.after(leftMs, stop) : () => {};
-    const unlisten = whenFired([place.session.lost, wait.signal], stop);
-    try {
-      for await (const { type } of gone) if (type === 'delete') break;
-    } catch (error) {
-      // What became of the key is in the history no more: it is looked for anew.
-      if (!(error instanceof QuorateError) || error.code !== 'compacted') throw error;
-    } finally {
-      cancel();
-      unlisten();
-    }
-    if (wait.over !== undefined) await wait.fail();
-  }
-}
-
-function held(
-  core: Core,
-  init: {
-    readonly place: Place;
-    readonly revision: number;
-    readonly signal: AbortSignal | undefined;
-  },
-): HeldLock {
-  const { place, revision } = init;
-  const controller = new AbortController();
-  const unlisten = whenFired([place.session.lost, core.works.ending, init.signal], (reason) =>
-    controller.abort(reason),
+function abandon(core: Core, joining: Promise<Place | undefined>): void {
+  joining.then(
+    (place) => place && leave(core, place),
+    (err: unknown) => core.logger.debug({ err }, 'a lock request failed'),
   );
+}
+
+const released = (): QuorateError => new QuorateError('lock-lost', 'the lock was released');
+
+function hold(core: Core, place: Place, signal: CancelSignal | undefined): HeldLock {
+  const { session } = place;
+  const lazy = new LazySignal();
+  const unlisten = whenFired([session.lost, core.tasks.ending, signal], (reason) =>
+    lazy.abort(() => reason),
+  );
+  let lost: boolean | undefined;
+  let releasing: Promise<void> | undefined;
   return {
-    key: place.key,
-    fencingToken: revision,
-    signal: controller.signal,
-    get lost() {
-      return !place.session.alive;
+    key: toText(place.key),
+    fencingToken: place.token,
+    get signal() {
+      return lazy.signal;
     },
-    async release() {
-      unlisten();
-      controller.abort(new QuorateError('lock-lost', 'the lock was given back'));
-      await leaveLine(core, place);
+    get lost() {
+      return lost ?? !session.alive;
+    },
+    release() {
+      releasing ??= new Promise((resolve) => {
+        lost = !session.alive;
+        unlisten();
+        lazy.abort(released);
+        const stopWaiting = whenFired([session.lost], () => resolve());
+        void leave(core, place).then((wasGone) => {
+          lost ||= wasGone;
+          stopWaiting();
+          resolve();
+        });
+      });
+      return releasing;
     },
   };
 }
 
-/** Takes one's key away, unless it goes by itself. Never fails. */
-async function leaveLine({ writer }: Core, place: Place): Promise<void> {
-  const { session, line, number, key } = place;
-  const operations = [deleteRequest(key)];
-  const left = writer.write({ timeoutMs: Number.POSITIVE_INFINITY }, () => ({ operations }));
-  let unlisten = (): void => {};
-  const lost = new Promise<void>((resolve) => {
-    unlisten = whenFired([session.lost], () => resolve());
-  });
-  const gone = left.then(() => session.numbers.giveBack(line, number));
-  await Promise.race([gone.catch(() => {}), lost]);
-  unlisten();
-}
-
-function taken(key: string): QuorateError {
-  return new QuorateError('lock-taken', 'somebody else holds the lock', { details: { key } });
+/** Deletes the key, retrying while the session lives. Returns whether something else had deleted it. */
+async function leave(
+  { client, executor }: Core,
+  { session, prefix, number, key, token }: Place,
+): Promise<boolean> {
+  let attempts = 0;
+  const reply = await client.persist(
+    { action: 'release a lock', fields: { key }, signal: session.lost },
+    () => {
+      attempts++;
+      return executor.run(releaseLock, { key, token });
+    },
+  );
+  if (reply !== undefined) session.numbers.release(prefix, number);
+  return reply?.value === false && attempts === 1;
 }

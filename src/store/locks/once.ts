@@ -1,66 +1,79 @@
 /**
- * Work that is done once in the whole fleet: begun again until one run completes, and never after.
- * What it did outside the store may then have happened twice; what it writes to the store through
- * `writes` takes effect together with the note that it is done, and so once.
+ * Work that completes once across all instances. Its external effects happen at least once. Its `writes`
+ * commit together with the record that it is done, so they happen exactly once.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
-import { compareOf, putRequest, rangeRequest } from '../../mvcc/make-request.ts';
-import { checkNumber, durationMsMax } from '../check-number.ts';
+import { fromText } from '../../primitives/byte-string.ts';
+import { getKey } from '../../primitives/keys.ts';
+import { checkNumber, durationMsMax, wholeSeconds } from '../check-number.ts';
 import { namedKey, strictText } from '../key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
-import { GatheredWrites, storeWrites, type Writes } from '../keys/transaction.ts';
-import type { CallOptions } from '../runtime/asking.ts';
+import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
-import { checkWork } from '../runtime/works.ts';
+import { hasCode } from '../runtime/failures.ts';
+import { checkWork } from '../runtime/task-tracker.ts';
+import { commitCompletion } from './completion.ts';
 import { acquire, type Held, type HeldLock, type LockOptions, lockOptionNames } from './lock.ts';
 
-/** What work is given whose writes count once. */
+/** What a handler receives whose writes take effect exactly once. */
 export interface Run extends Held {
-  /** Written when the work has completed, together with the note that it has, or not at all. */
+  /** Committed together with the completion of the run, or not at all. */
   readonly writes: Writes<string>;
 }
 
-/** How to run something once. */
+/** Options of `once()`. */
 export interface OnceOptions extends LockOptions {
-  /** How long to remember that it is done: a second and more. By default for good. */
+  /** How long to remember that the work is done, rounded up to whole seconds. Default: forever. */
   readonly keepMs?: number | undefined;
 }
 
 const onceOptionNames: NamesOf<OnceOptions> = { ...lockOptionNames, keepMs: true };
 
-/** What is remembered of a run. */
+/** The stored record. This is a data format. */
 interface Done {
-  /** What the work returned; absent for nothing. */
   readonly value?: unknown;
-  /** Whether it returned something that JSON cannot say. */
+  /** The result was too large, or not JSON. */
   readonly lost?: true;
   readonly by: string;
   readonly at: string;
 }
 
-/** Runs `work` unless it has completed before. @returns what the run that completed has returned */
-export async function once<Result>(
+/** A handler that blocks the event loop loses its lock every time. */
+const runsPerCallMax = 3;
+
+/** Runs `work` unless it has completed before, and returns the result of the run that completed. */
+export function once<Result>(
   core: Core,
   name: string,
   work: (run: Run) => Result | Promise<Result>,
-  options: OnceOptions = {},
+  options: OnceOptions,
 ): Promise<Result> {
-  checkOptions(options, onceOptionNames);
-  checkWork(work);
-  const key = namedKey('once', name);
-  checkNumber('keepMs', options.keepMs, { max: durationMsMax });
-  return core.works.run(async () => {
-    const { signal } = options;
-    for (;;) {
-      const before = await doneOf(core, key, { signal });
+  return core.tasks.run(async () => {
+    checkOptions(options, onceOptionNames);
+    checkWork(work);
+    const { signal, waitMs, keepMs } = options;
+    const key = namedKey('once', name);
+    checkNumber('keepMs', keepMs, { max: durationMsMax });
+    for (let runs = 0; ; runs++) {
+      const before = await readDone(core, key, signal);
       if (before !== undefined) return resultOf(before, name) as Result;
-      const held = await acquire(core, key, options);
+      if (runs === runsPerCallMax) {
+        throw new QuorateError(
+          'lock-lost',
+          `once("${name}") lost its lock in ${runs} runs: avoid blocking the event loop, raise sessionTtlMs or use { thread: true }`,
+        );
+      }
+      if (runs > 0)
+        core.logger.warn(
+          { name, runs },
+          'once() lost its lock before recording completion; running it again',
+        );
+      const held = await acquire(core, key, { signal, waitMs });
       try {
-        const now =
-          (await doneOf(core, key, { signal })) ??
-          (await attempt(core, { key, held, work, options }));
-        if (now !== undefined) return resultOf(now, name) as Result;
+        const done =
+          (await readDone(core, key, signal)) ?? (await attempt(core, { key, held, work, keepMs }));
+        if (done !== undefined) return resultOf(done, name) as Result;
       } finally {
         await held.release();
       }
@@ -68,60 +81,62 @@ export async function once<Result>(
   });
 }
 
-/** Does the work; undefined where the lock was lost before it could be noted as done. */
+interface Attempt {
+  readonly key: string;
+  readonly held: HeldLock;
+  readonly keepMs: number | undefined;
+  work(run: Run): unknown;
+}
+
+/** Resolves to undefined if this run was not recorded, or if the response that said so was lost. */
 async function attempt(
   core: Core,
-  init: {
-    readonly key: string;
-    readonly held: HeldLock;
-    readonly work: (run: Run) => unknown;
-    readonly options: OnceOptions;
-  },
+  { key, held, work, keepMs }: Attempt,
 ): Promise<Done | undefined> {
-  const { key, held, work, options } = init;
-  const { asking, writer, expiry } = core;
-  const writes = new GatheredWrites();
-  const { signal, fencingToken } = held;
-  const value = await work({ key: held.key, signal, fencingToken, writes: storeWrites(writes) });
-  const at = new Date(asking.clock.wallMs()).toISOString();
-  const done: Done = { ...keepable(value), by: core.instance, at };
-  const operations = await writes.operations();
-  const { keepMs } = options;
+  core.tasks.throwIfEnding();
+  const buffer = new WriteBuffer(core);
+  const value = await work({
+    key: held.key,
+    signal: held.signal,
+    fencingToken: held.fencingToken,
+    writes: buffer.root(),
+  });
+  const writes = await buffer.encode();
+  const stamp = { by: core.instance, at: new Date(core.clock.wallMs()).toISOString() };
+  const record = async (done: Done): Promise<Done | undefined> => {
+    const bytes = jsonBytes(done);
+    const completion = {
+      puts: [[key, bytes]] as const,
+      revision: 0,
+      keepMs: wholeSeconds(keepMs),
+      writes,
+    };
+    return (await commitCompletion(core, held, completion))
+      ? (JSON.parse(strictText(bytes)) as Done)
+      : undefined;
+  };
   try {
-    const lease = keepMs === undefined ? 0n : await expiry.atLeast(keepMs);
-    const { succeeded } = await writer.write({ holding: held }, () => ({
-      compare: [compareOf(key, 'equal', { target: 'create', createRevision: 0 })],
-      operations: [putRequest(key, jsonBytes(done), { lease }), ...operations],
-    }));
-    return succeeded ? done : undefined;
+    if (typeof value === 'function' || typeof value === 'symbol') jsonBytes(value);
+    return await record({ value, ...stamp });
   } catch (error) {
-    if (!(error instanceof QuorateError) || error.code !== 'lock-lost') throw error;
-    return undefined;
+    if (!hasCode(error, 'unsupported-value') && !hasCode(error, 'request-too-large')) throw error;
+    return record({ lost: true, ...stamp });
   }
 }
 
-async function doneOf(
-  { asking }: Core,
+async function readDone(
+  core: Core,
   key: string,
-  options: CallOptions,
+  signal: AbortSignal | undefined,
 ): Promise<Done | undefined> {
-  const request = rangeRequest(key);
-  const { kvs } = await asking.ask(options, (limits) => asking.home.range(request, limits));
-  return kvs[0] === undefined ? undefined : (JSON.parse(strictText(kvs[0].value)) as Done);
-}
-
-/** The value as everybody will be given it, the first one too. */
-function keepable(value: unknown): Pick<Done, 'value' | 'lost'> {
-  if (value === undefined) return {};
-  try {
-    return { value: JSON.parse(strictText(jsonBytes(value))) as unknown };
-  } catch {
-    return { lost: true };
-  }
+  const [stored] = (await core.executor.run(getKey, fromText(key), { signal })).blobs;
+  return stored && (JSON.parse(strictText(stored)) as Done);
 }
 
 function resultOf({ value, lost }: Done, name: string): unknown {
   if (lost !== true) return value;
-  const text = `"${name}" is done, but JSON cannot say what the work returned`;
-  throw new QuorateError('answer-not-kept', text);
+  throw new QuorateError(
+    'answer-not-kept',
+    `once("${name}") has completed, but its result was too large or not JSON, so it was not stored`,
+  );
 }

@@ -1,148 +1,147 @@
 /**
- * Queues: work that any process may put in, and one after the other takes out. An item is worked on at
- * least once; what the work writes to the store through `writes` takes effect exactly once, together
- * with the end of the item.
+ * A job queue with at-least-once delivery. A handler's `writes` commit together with the completion of
+ * its item, so they take effect exactly once.
  */
-import { whenFired } from '../../base/cancel-signal.ts';
+import { FiredSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
-import { deleteRequest, putRequest, rangeRequest } from '../../mvcc/make-request.ts';
-import type { TxnOperation } from '../../mvcc/request.ts';
-import { checkNumber, durationMsMax } from '../check-number.ts';
-import { keyBytes, keyText } from '../key-layout.ts';
-import { decoded, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
-import { GatheredWrites, storeWrites } from '../keys/transaction.ts';
-import type { Run } from '../locks/once.ts';
-import { type CallOptions, Wait } from '../runtime/asking.ts';
-import type { Core } from '../runtime/core.ts';
-import type { Session } from '../runtime/session.ts';
-import { checkWork } from '../runtime/works.ts';
-import { unchanged, type WriteOptions, writeOptionNames } from '../runtime/writer.ts';
+import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
+import { write } from '../../primitives/keys.ts';
+import { getItem, listItems, type Page } from '../../primitives/queue/inspect.ts';
+import { type ItemState, itemStates } from '../../primitives/queue/lifecycle.ts';
 import {
-  dueMsOf,
-  itemBytes,
-  itemId,
-  QueueKeys,
-  type StoredItem,
-  storedItem,
-} from './queue-items.ts';
-import { Stirring } from './stirring.ts';
+  cancelItem,
+  configureQueue,
+  discardItem,
+  retryItem,
+} from '../../primitives/queue/manage.ts';
+import { priorityMax } from '../../primitives/queue/start-order.ts';
+import { sendEvent, stepResultSizeMax } from '../../primitives/queue/steps.ts';
+import { checkInteger, checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
+import { escaped, wireName } from '../key-layout.ts';
+import { type Format, type FormatLike, formatOf, type Json, jsonText } from '../keys/formats.ts';
+import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
+import type { Reply } from '../runtime/calls.ts';
+import type { Core } from '../runtime/core.ts';
+import { aborted, type Limits } from '../runtime/deadline.ts';
+import { hasCode, withOutcome } from '../runtime/failures.ts';
+import {
+  type CallOptions,
+  callOptionNames,
+  fenceOf,
+  type WriteOptions,
+  writeOptionNames,
+} from '../runtime/options.ts';
+import { checkWork } from '../runtime/task-tracker.ts';
+import type { ItemHandler } from './item-attempt.ts';
+import {
+  type FailedItem,
+  type ItemInfo,
+  itemInfo,
+  type QueueInfo,
+  queueInfo,
+} from './item-info.ts';
+import type { ItemRun, Jsonified } from './item-run.ts';
+import {
+  type ItemOptions,
+  itemOptionNames,
+  type PushOptions,
+  pushOptionNames,
+  type QueueOptions,
+  type QueueWorkOptions,
+  queueConfigOf,
+  workOptionNames,
+} from './options.ts';
+import type { QueueContext } from './queue-context.ts';
+import { resultOf } from './result-watch.ts';
+import { Worker } from './worker.ts';
 
-/** How a queue deals with its items. */
-export interface QueueOptions {
-  /** How long one may be worked on: then the signal fires, and it is there for others. Default 30,000. */
-  readonly visibilityMs?: number;
-  /** How often work on an item is begun before it goes to the failed ones. Default 5. */
-  readonly attempts?: number;
-  /** The pause before an item that failed is tried again, which doubles each time. Default 1,000. */
-  readonly retryMs?: number;
+/** Options of `list()`. */
+export interface ListOptions extends CallOptions {
+  /** The most items to return. Default: all. */
+  readonly limit?: number;
+  /** Newest first. Default false. */
+  readonly reverse?: boolean;
 }
 
-/** How items are pushed. */
-export interface PushOptions extends WriteOptions {
-  /** How long nobody shall work on it. */
-  readonly delayMs?: number;
-}
-
-/** What the work on an item is given. */
-export interface ItemRun extends Run {
-  readonly id: string;
-  /** 1 for the first. */
-  readonly attempt: number;
-}
-
-/** An item that was given up. */
-export interface FailedItem<Value> {
-  readonly id: string;
-  /** Undefined where it is none of this queue's format, which `error` says then. */
-  readonly value: Value | undefined;
-  readonly attempts: number;
-  readonly error: string;
-}
-
-/** How items are worked on. */
-export interface QueueWorkOptions {
-  /** How many at a time in this process. Default 1. */
-  readonly concurrency?: number;
-  /** Ends it, when what is under way has ended. */
-  readonly signal?: AbortSignal;
-}
-
-const queueOptionNames: NamesOf<QueueOptions> = {
-  visibilityMs: true,
-  attempts: true,
-  retryMs: true,
+const listOptionNames: NamesOf<ListOptions> = {
+  ...callOptionNames,
+  limit: 'number',
+  reverse: true,
 };
-const pushOptionNames: NamesOf<PushOptions> = { ...writeOptionNames, delayMs: true };
-const workOptionNames: NamesOf<QueueWorkOptions> = { concurrency: 'number', signal: 'signal' };
-
-type ItemWork<Value> = (value: Value, run: ItemRun) => unknown;
-
-/** An item that this process works on. */
-interface Taken {
-  readonly session: Session;
-  readonly number: number;
-  readonly item: StoredItem;
-  readonly key: string;
-  readonly fencingToken: number;
-}
-
-const lookedAt = 100;
-/** How often it is looked for items that are older than they should be. */
-const wholeLookMs = 30_000;
-/** Clocks that differ by less find each other's items at once. */
-const clocksApartMs = 60_000;
-const retryMsMax = 3_600_000;
 const concurrencyMax = 10_000;
+const pageItems = 100;
 
-/** A queue that any process may put work into, and take work out of. */
+/** A job queue that any instance can push to and work on. */
 export class Queue<Value, Given = Value> {
-  readonly #core: Core;
-  readonly #keys: QueueKeys;
+  /** The name given to `store.queue()`. */
+  readonly name: string;
+  readonly #context: QueueContext<Value>;
   readonly #format: Format<Value, Given>;
-  readonly #options: Required<QueueOptions>;
-  /** Items before this time are there only by exception. */
-  #oldestMs = 0;
-  #lookedAtAllMs = Number.NEGATIVE_INFINITY;
+  #configured: boolean;
 
-  /** Use `Store.queue`. */
+  /** Use `Store.queue`. @internal */
   constructor(core: Core, name: string, format: FormatLike<Value, Given>, options: QueueOptions) {
-    checkOptions(options, queueOptionNames);
-    const { visibilityMs = 30_000, attempts = 5, retryMs = 1_000 } = options;
-    checkNumber('visibilityMs', visibilityMs, { min: 1 });
-    checkNumber('attempts', attempts, { min: 1 });
-    checkNumber('retryMs', retryMs);
-    this.#core = core;
-    this.#keys = new QueueKeys(name);
+    const config = queueConfigOf(options);
+    this.name = name;
     this.#format = formatOf(format);
-    this.#options = { visibilityMs, attempts, retryMs };
+    this.#context = { ...config, core, name, queue: wireName(name), format: this.#format };
+    this.#configured = config.settings === undefined;
   }
 
-  /** Puts an item in. @returns its id */
+  /** Adds an item. @returns its id */
   async push(value: Given, options: PushOptions = {}): Promise<string> {
     checkOptions(options, pushOptionNames);
-    const { delayMs = 0 } = options;
-    checkNumber('delayMs', delayMs, { max: durationMsMax });
-    const body = await this.#format.encode(value);
-    const { random } = this.#core.asking.home;
-    const unique = [random.uint32(), random.uint32()].map((part) => part.toString(36)).join('');
-    const id = itemId(this.#nowMs + delayMs, unique);
-    await this.#core.writer.write(options, () => ({
-      operations: [putRequest(`${this.#keys.waiting}${id}`, itemBytes({ attempts: 0 }, body))],
-    }));
+    const { id, push, body } = this.#prepare(value, options);
+    const blobs = [await body];
+    if (!this.#configured) await this.#configure(options);
+    await this.#context.core.executor.run(
+      write,
+      { changes: { pushes: [push] }, holding: fenceOf(options.holding) },
+      options,
+      blobs,
+    );
     return id;
   }
 
-  /** How many items wait, or are being worked on. */
-  async size(options: CallOptions = {}): Promise<number> {
-    const request = rangeRequest(this.#keys.waiting, { prefix: true, countOnly: true });
-    const { asking } = this.#core;
-    return (await asking.ask(options, (limits) => asking.home.range(request, limits))).count;
+  /**
+   * Adds all items or none, within the size limits of `writes`.
+   * @returns their ids, in order
+   */
+  async pushMany(
+    items: Iterable<ItemOptions & { readonly value: Given }>,
+    options: WriteOptions = {},
+  ): Promise<string[]> {
+    checkOptions(options, writeOptionNames);
+    const { core } = this.#context;
+    const buffer = new WriteBuffer(core, 0);
+    const writes = buffer.root();
+    const ids = Array.from(items, (item) => {
+      if (!('value' in Object(item)))
+        throw wrongValue(
+          'an item of pushMany()',
+          item,
+          'an object such as { value, id, priority, group, delayMs }',
+        );
+      const { value, ...itemOptions } = item;
+      return writes.push<Given>(this, value, itemOptions);
+    });
+    const { changes, blobs } = await buffer.encode();
+    if (!this.#configured) await this.#configure(options);
+    await core.executor.run(write, { changes, holding: fenceOf(options.holding) }, options, blobs);
+    return ids;
+  }
+
+  /** For `writes.push`. @internal */
+  prepare(value: Given, options: ItemOptions): PreparedPush {
+    checkOptions(options, itemOptionNames);
+    return this.#prepare(value, options);
   }
 
   /**
-   * Works on items as they come, until `signal` fires or the store closes. An item whose work throws
-   * is tried again, by whomever, until it has been tried too often.
+   * Runs `work` for each item until `signal` fires or the store closes. Returning completes the item, and
+   * throwing fails the attempt. The worker survives outages.
+   *
+   * @throws QuorateError `invalid-config`, or `native-store-required` for options that the backend lacks
    */
   async work(
     work: (value: Value, run: ItemRun) => unknown,
@@ -152,251 +151,208 @@ export class Queue<Value, Given = Value> {
     checkWork(work);
     const { concurrency = 1, signal } = options;
     checkNumber('concurrency', concurrency, { min: 1, max: concurrencyMax });
-    const { asking, works } = this.#core;
-    const wait = new Wait({ clock: asking.clock, closed: works.ending }, { signal });
-    const stirring = new Stirring(asking, this.#keys.all, wait);
-    const workers = Array.from({ length: concurrency }, () =>
-      works.run(() => this.#worker(work, wait, stirring)),
+    const { core, name } = this.#context;
+    const stop = new FiredSignal();
+    const unlisten = whenFired([core.tasks.ending, signal], (reason) =>
+      stop.fire(core.tasks.ending.aborted ? reason : aborted(reason)),
+    );
+    const worker = new Worker(
+      this.#context,
+      work as ItemHandler<unknown>,
+      Math.floor(concurrency),
+      stop,
     );
     try {
-      await Promise.all(workers);
-    } finally {
-      wait.end();
-      stirring.end();
-    }
-  }
-
-  /** The items that were given up, the eldest first. */
-  async *failed(options: CallOptions = {}): AsyncGenerator<FailedItem<Value>, void> {
-    const { asking } = this.#core;
-    for (let from = keyBytes(this.#keys.failed); ; ) {
-      const end = keyBytes(`${this.#keys.failed}~`);
-      const request = rangeRequest(from, { end, limit: lookedAt });
-      const page = await asking.ask(options, (limits) => asking.home.range(request, limits));
-      for (const kv of page.kvs) {
-        const { id, attempts, error = '', body } = storedItem(kv);
-        // One that nobody could read is among those that were given up.
-        const value = await decoded(this.#format, keyText(kv.key), body).catch(() => undefined);
-        yield { id, attempts, error, value };
+      if (!this.#configured) {
+        const isFinal = (error: unknown): boolean => hasCode(error, 'native-store-required');
+        const task = {
+          action: 'store the options of a queue',
+          fields: { queue: name },
+          signal: stop,
+          isFinal,
+        };
+        await core.client.supervise(task, () => this.#configure({ signal: stop }));
       }
-      const last = page.kvs.at(-1);
-      if (!page.more || last === undefined) return;
-      from = Uint8Array.of(...last.key, 0);
-    }
-  }
-
-  /** Lets an item that was given up be worked on again. @returns whether there was one */
-  retry(id: string, options: WriteOptions = {}): Promise<boolean> {
-    return this.#endFailed(id, options, ({ body }) => {
-      const key = `${this.#keys.waiting}${itemId(this.#nowMs, uniqueOf(id))}`;
-      return [putRequest(key, itemBytes({ pushedId: id, attempts: 0 }, body))];
-    });
-  }
-
-  /** Forgets an item that was given up. @returns whether there was one */
-  discard(id: string, options: WriteOptions = {}): Promise<boolean> {
-    return this.#endFailed(id, options, () => []);
-  }
-
-  get #nowMs(): number {
-    return this.#core.asking.clock.wallMs();
-  }
-
-  async #endFailed(
-    id: string,
-    options: WriteOptions,
-    then: (item: StoredItem) => readonly TxnOperation[],
-  ): Promise<boolean> {
-    const { asking, writer } = this.#core;
-    const key = keyBytes(`${this.#keys.failed}${id}`);
-    const request = rangeRequest(key);
-    const { kvs } = await asking.ask(options, (limits) => asking.home.range(request, limits));
-    if (kvs[0] === undefined) return false;
-    const item = storedItem(kvs[0]);
-    const { succeeded } = await writer.write(options, () => ({
-      compare: [unchanged(key, item.revision)],
-      operations: [deleteRequest(key), ...then(item)],
-    }));
-    return succeeded;
-  }
-
-  async #worker(work: ItemWork<Value>, wait: Wait, stirring: Stirring): Promise<void> {
-    const { logger } = this.#core.asking.home;
-    while (wait.over === undefined) {
-      try {
-        const since = stirring.count;
-        const found = await this.#take();
-        if (typeof found === 'number') await stirring.after(since, Math.min(found, wholeLookMs));
-        else await this.#process(found, work, wait);
-      } catch (error) {
-        if (wait.over !== undefined) return;
-        logger.warn({ err: error, queue: this.#keys.all }, 'a queue is taken up anew');
-        await wait.pause(this.#options.retryMs).catch(() => {});
-      }
-    }
-  }
-
-  /** Takes an item, or says how long there will be none. */
-  async #take(): Promise<Taken | number> {
-    const { asking } = this.#core;
-    for (;;) {
-      const { items, taken } = await this.#look();
-      const nowMs = this.#nowMs;
-      const due = items.filter(({ id }) => dueMsOf(id) <= nowMs);
-      if (due.length === 0) {
-        return items[0] === undefined ? Number.POSITIVE_INFINITY : dueMsOf(items[0].id) - nowMs;
-      }
-      // Several processes look at the same: they would all take the eldest.
-      const item = due[asking.home.random.below(Math.min(due.length, 1 + taken))]!;
-      if (item.attempts >= this.#options.attempts) {
-        await this.#giveUp(item, item.error ?? 'the process that worked on it has died');
-        continue;
-      }
-      const held = await this.#claim(item);
-      if (held !== undefined) return held;
-    }
-  }
-
-  /** Undefined where somebody was quicker. */
-  async #claim(item: StoredItem): Promise<Taken | undefined> {
-    const { id, pushedId, error, body } = item;
-    const { workers } = this.#keys;
-    const facts = {
-      pushedId,
-      attempts: item.attempts + 1,
-      ...(error === undefined ? {} : { error }),
-    };
-    let worker: Pick<Taken, 'session' | 'number' | 'key'> | undefined;
-    const { succeeded, revision } = await this.#core.writer.write({}, (session) => {
-      const number = session.numbers.take(workers);
-      const { lease } = session;
-      worker = { session, number, key: `${workers}${lease.toString(16)}-${number}` };
-      const at = keyBytes(`${this.#keys.waiting}${id}`);
-      return {
-        compare: [unchanged(at, item.revision)],
-        operations: [putRequest(worker.key, id, { lease }), putRequest(at, itemBytes(facts, body))],
-      };
-    });
-    if (succeeded) return { ...worker!, item: { ...item, ...facts }, fencingToken: revision };
-    worker!.session.numbers.giveBack(workers, worker!.number);
-    return undefined;
-  }
-
-  /** The first items that nobody works on, and how many are being worked on. */
-  async #look(): Promise<{ readonly items: readonly StoredItem[]; readonly taken: number }> {
-    const { asking } = this.#core;
-    const { waiting, workers } = this.#keys;
-    const ask = (request: ReturnType<typeof rangeRequest>) =>
-      asking.ask({}, (limits) => asking.home.range(request, limits));
-    const working = await ask(rangeRequest(workers, { prefix: true, keysOnly: true }));
-    const taken = new Set(working.kvs.map(({ modRevision }) => modRevision));
-    const limit = taken.size + lookedAt;
-    const from = `${waiting}${this.#lookFrom()}`;
-    // As of the same moment: an item that is taken just now would seem to be free.
-    const { revision } = working;
-    const { kvs } = await ask(rangeRequest(from, { end: `${waiting}~`, limit, revision }));
-    const firstMs = kvs[0] === undefined ? this.#nowMs : dueMsOf(storedItem(kvs[0]).id);
-    this.#oldestMs = Math.max(0, Math.min(firstMs, this.#nowMs) - clocksApartMs);
-    const items = kvs.filter(({ modRevision }) => !taken.has(modRevision)).map(storedItem);
-    return { items, taken: taken.size };
-  }
-
-  /**
-   * The store remembers for a while what was done, and has to pass it over: so it is looked for old
-   * items, which come from failed processes and clocks that are behind, only now and then.
-   */
-  #lookFrom(): string {
-    const nowMs = this.#core.asking.clock.monotonicMs();
-    if (nowMs - this.#lookedAtAllMs < wholeLookMs) return itemId(this.#oldestMs, '');
-    this.#lookedAtAllMs = nowMs;
-    return '';
-  }
-
-  async #process(held: Taken, work: ItemWork<Value>, wait: Wait): Promise<void> {
-    const { item, key, fencingToken, session } = held;
-    const { clock } = this.#core.asking;
-    const controller = new AbortController();
-    const late = new QuorateError('timeout', `an item may take ${this.#options.visibilityMs} ms`);
-    const cancel = clock.after(this.#options.visibilityMs, () => controller.abort(late));
-    const { signal } = controller;
-    const unlisten = whenFired([wait.signal, session.lost], (reason) => controller.abort(reason));
-    const writes = new GatheredWrites();
-    const run = { key, fencingToken, signal, writes: storeWrites(writes), id: item.pushedId };
-    const value = decoded(this.#format, `${this.#keys.waiting}${item.id}`, item.body);
-    const working = value.then((given) => work(given, { ...run, attempt: item.attempts }));
-    try {
-      await inTime(working, controller.signal, late);
-      await this.#end(held, [this.#gone(item), ...(await writes.operations())]);
+      await core.tasks.run(() => worker.run());
     } catch (error) {
-      if (error instanceof QuorateError && error.code === 'lock-lost') return;
-      await this.#giveBack(held, error, wait.over !== undefined && error !== late);
+      if (!stop.aborted || !(hasCode(error, 'closing') || hasCode(error, 'aborted'))) throw error;
     } finally {
-      cancel();
       unlisten();
     }
   }
 
-  /** Lets go of an item, and writes what comes of that. */
-  async #end(held: Taken, operations: readonly TxnOperation[]): Promise<void> {
-    const { key, number, session, item, fencingToken } = held;
-    const { succeeded } = await this.#core.writer.write({ holding: held }, () => ({
-      compare: [unchanged(keyBytes(`${this.#keys.waiting}${item.id}`), fencingToken)],
-      operations: [deleteRequest(key), ...operations],
-    }));
-    if (!succeeded) throw new QuorateError('lock-lost', `item ${item.id} was taken by another`);
-    session.numbers.giveBack(this.#keys.workers, number);
+  /** The number of unfinished items: waiting, delayed, running or sleeping. */
+  async size(options: CallOptions = {}): Promise<number> {
+    const { waiting, delayed, running, sleeping } = await this.counts(options);
+    return waiting + delayed + running + sleeping;
   }
 
-  /** @param interrupted this process is ending, which is not the item's fault */
-  async #giveBack(held: Taken, failure: unknown, interrupted: boolean): Promise<void> {
-    const { item } = held;
-    const { attempts: attemptsMax, retryMs } = this.#options;
-    const error = failure instanceof Error ? failure.message : String(failure);
-    const attempts = interrupted ? item.attempts - 1 : item.attempts;
-    if (attempts >= attemptsMax) {
-      const key = `${this.#keys.failed}${item.pushedId}`;
-      const failed = putRequest(key, itemBytes({ attempts, error }, item.body));
-      return this.#end(held, [this.#gone(item), failed]);
+  /** The number of retained items in each state. */
+  async counts(options: CallOptions = {}): Promise<QueueInfo['counts']> {
+    checkOptions(options, callOptionNames);
+    return (await queueInfo(this.#context.core, this.#context.queue, options)).counts;
+  }
+
+  /** The item, or undefined if the queue does not retain one with this id. */
+  async get(id: string, options: CallOptions = {}): Promise<ItemInfo<Value> | undefined> {
+    checkOptions(options, callOptionNames);
+    const { core, queue } = this.#context;
+    const reply = await core.executor.run(getItem, { queue, id: wireName(id) }, options);
+    return reply.value === null ? undefined : itemInfo(this.#context, reply.value, reply);
+  }
+
+  /**
+   * Waits until the item has finished, without a limit unless `timeoutMs` is given.
+   * @returns what its handler returned, as JSON keeps it
+   * @throws QuorateError `item-failed`, `item-cancelled`, `item-not-found`, `answer-not-kept`
+   */
+  async result<Result = Json | undefined>(
+    id: string,
+    options: CallOptions = {},
+  ): Promise<Jsonified<Result>> {
+    checkOptions(options, callOptionNames);
+    return resultOf(this.#context, id, options) as Promise<Jsonified<Result>>;
+  }
+
+  /** The items in a state, in the order in which they entered it. Pages are read as they are needed. */
+  async *list(state: ItemState, options: ListOptions = {}): AsyncGenerator<ItemInfo<Value>, void> {
+    checkOptions(options, listOptionNames);
+    if (!itemStates.includes(state))
+      throw wrongValue('state', state, `one of ${itemStates.join(', ')}`);
+    checkNumber('limit', options.limit);
+    const { core, queue } = this.#context;
+    let cursor: string | undefined;
+    for (let left = Math.floor(options.limit ?? Number.POSITIVE_INFINITY); left > 0; ) {
+      const args = {
+        queue,
+        state,
+        cursor,
+        limit: Math.min(left, pageItems),
+        reverse: Boolean(options.reverse),
+      };
+      const reply: Reply<Page> = await core.executor.run(listItems, args, options);
+      // All dates of a page are computed now, before a slow consumer lets the clock move on.
+      yield* await Promise.all(
+        reply.value.items.map((item) => itemInfo(this.#context, item, reply)),
+      );
+      left -= reply.value.items.length;
+      cursor = reply.value.cursor;
+      if (cursor === undefined) return;
     }
-    const delayMs = interrupted ? 0 : Math.min(retryMs * 2 ** (attempts - 1), retryMsMax);
-    const id = itemId(this.#nowMs + delayMs, uniqueOf(item.id));
-    const facts = interrupted ? { attempts } : { attempts, error };
-    const again = putRequest(
-      `${this.#keys.waiting}${id}`,
-      itemBytes({ ...facts, pushedId: item.pushedId }, item.body),
-    );
-    return this.#end(held, id === item.id ? [again] : [this.#gone(item), again]);
   }
 
-  #gone({ id }: StoredItem): TxnOperation {
-    return deleteRequest(`${this.#keys.waiting}${id}`);
+  /** The dead-lettered items, oldest first. */
+  async *failed(options: CallOptions = {}): AsyncGenerator<FailedItem<Value>, void> {
+    checkOptions(options, callOptionNames);
+    const { signal, timeoutMs } = options;
+    for await (const { id, attempts, error = '', value } of this.list('failed', {
+      signal,
+      timeoutMs,
+    })) {
+      yield { id, attempts, error, value };
+    }
   }
 
-  /** For an item whose last attempt was never ended. */
-  async #giveUp(item: StoredItem, error: string): Promise<void> {
-    const { attempts, body, id, revision } = item;
-    const key = keyBytes(`${this.#keys.waiting}${id}`);
-    await this.#core.writer.write({}, () => ({
-      compare: [unchanged(key, revision)],
-      operations: [
-        deleteRequest(key),
-        putRequest(`${this.#keys.failed}${item.pushedId}`, itemBytes({ attempts, error }, body)),
-      ],
-    }));
+  /** Gives a failed item all its attempts again. It keeps its id and steps. @returns whether it was failed */
+  retry(id: string, options: WriteOptions = {}): Promise<boolean> {
+    return this.#manage(retryItem, id, options);
   }
-}
 
-/** Fails when the time is up, whatever the work does; other signals are the work's own business. */
-function inTime<T>(working: Promise<T>, signal: AbortSignal, late: QuorateError): Promise<T> {
-  return new Promise((resolve, reject) => {
-    working.then(resolve, reject);
-    const stop = (): void => {
-      if (signal.reason === late) reject(late);
+  /** Deletes a failed item. @returns whether there was one */
+  discard(id: string, options: WriteOptions = {}): Promise<boolean> {
+    return this.#manage(discardItem, id, options);
+  }
+
+  /**
+   * Cancels an item. If it is running, its signal fires and its `writes` do not commit.
+   * @returns whether it was unfinished
+   */
+  cancel(id: string, options: WriteOptions = {}): Promise<boolean> {
+    return this.#manage(cancelItem, id, options);
+  }
+
+  /**
+   * Sends an event to an item's `run.waitFor(name)`. An early event is stored until the item waits for it.
+   * @returns false if the item is unknown, completed or cancelled
+   */
+  async send(
+    id: string,
+    name: string,
+    event: unknown = null,
+    options: WriteOptions = {},
+  ): Promise<boolean> {
+    checkOptions(options, writeOptionNames);
+    escaped(name);
+    const { core, queue } = this.#context;
+    const value = jsonText(event);
+    if (value.length > stepResultSizeMax) {
+      throw new QuorateError(
+        'step-limit',
+        `event "${name}" has ${value.length} characters of JSON, and the limit is ${stepResultSizeMax}: store it under a key and send the key`,
+      );
+    }
+    const args = { queue, id: wireName(id), name, value, holding: fenceOf(options.holding) };
+    return (await core.executor.run(sendEvent, args, options)).value;
+  }
+
+  /** Stops all instances from starting items. Running items finish, and pushes are still accepted. */
+  pause(options: WriteOptions = {}): Promise<void> {
+    return this.#setPaused(true, options);
+  }
+
+  /** Undoes `pause()`. */
+  resume(options: WriteOptions = {}): Promise<void> {
+    return this.#setPaused(false, options);
+  }
+
+  #prepare(value: Given, { id: chosenId, delayMs, priority, group }: ItemOptions): PreparedPush {
+    checkNumber('delayMs', delayMs, { max: durationMsMax });
+    checkInteger('priority', priority, -priorityMax, priorityMax);
+    const { core, queue } = this.#context;
+    const id = chosenId ?? core.itemIds.next(delayMs ?? 0);
+    const chosen = id === chosenId || undefined;
+    const push = {
+      queue,
+      id: chosen ? wireName(id) : id,
+      chosen,
+      delayMs: delayMs ? wireDuration(delayMs) : undefined,
+      priority,
+      group: group === undefined ? undefined : wireName(group),
     };
-    signal.addEventListener('abort', stop, { once: true });
-  });
-}
+    return { id, push, body: this.#format.encode(value) };
+  }
 
-function uniqueOf(id: string): string {
-  return id.slice(id.indexOf('-') + 1);
+  async #configure(limits: Limits): Promise<void> {
+    const { core, queue, settings = {} } = this.#context;
+    try {
+      await core.executor.run(configureQueue, { queue, settings }, limits);
+    } catch (error) {
+      // The push that waits for this has not been sent.
+      throw withOutcome(error, false);
+    }
+    this.#configured = true;
+  }
+
+  async #setPaused(paused: boolean, options: WriteOptions): Promise<void> {
+    checkOptions(options, writeOptionNames);
+    const { core, queue } = this.#context;
+    await core.executor.run(
+      configureQueue,
+      { queue, settings: { paused }, holding: fenceOf(options.holding) },
+      options,
+    );
+  }
+
+  async #manage(rule: typeof retryItem, id: string, options: WriteOptions): Promise<boolean> {
+    checkOptions(options, writeOptionNames);
+    if (typeof id !== 'string' || id === '') return false;
+    const { core, queue } = this.#context;
+    return (
+      await core.executor.run(
+        rule,
+        { queue, id: wireName(id), holding: fenceOf(options.holding) },
+        options,
+      )
+    ).value;
+  }
 }

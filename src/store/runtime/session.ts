@@ -1,138 +1,179 @@
 /**
- * A session: what the store keeps of this process as long as it lives. It is a lease that is kept
- * alive; locks, leadership and receipts hang on it, and go when the process is gone.
+ * A session is a lease that this process keeps alive. Locks, leaderships and claims end with it.
  *
- * The cluster counts a lease's time from when it hears of it, this process from before it has sent
- * that, on its monotonic clock, and gives up while a part of the time is left. So `lost` fires before
- * anybody else can hold what hangs on the session, unless the process itself stood still, or clocks
- * run apart by more than that part.
+ * The cluster counts the TTL from when it receives a renewal. This process counts from before it sent
+ * it and keeps a margin, so `lost` fires before another process can take over, unless this one is paused.
  */
 import { FiredSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import type { Lease } from '../backends/home.ts';
-import { Numbers } from '../locks/numbers.ts';
-import type { Asking, CallOptions } from './asking.ts';
-import { Receipts } from './receipts.ts';
+import type { Lease } from '../backends/backend.ts';
+import { Receipts } from '../optimistic/receipts.ts';
+import { after, type Limits, storeClosed } from './deadline.ts';
+import { hasCode, mayBeApplied, withOutcome } from './failures.ts';
+import { KeyNumbers } from './key-numbers.ts';
+import type { RetryingClient } from './retrying-client.ts';
 
-/** The part of a lease's time that is left when it is given up. */
-const spareShare = 0.2;
-/** Parts of a lease's time after which it is renewed. */
-const renewalShare = 0.25;
+/** Shares of the TTL. */
+const safetyMargin = 0.2;
+const renewalInterval = 0.25;
+
+export const leaseGone = 'the session lease expired or was revoked';
 
 export class Session {
   readonly lease: bigint;
-  /** Fires, with the error `lock-lost`, when the session can no longer be relied on. */
+  /** The lease in hexadecimal. */
+  readonly id: string;
+  /** Fires with a `lock-lost` error when the session can no longer be relied on. */
   readonly lost = new FiredSignal();
   readonly receipts: Receipts;
-  readonly numbers = new Numbers();
-  readonly #asking: Asking;
+  readonly numbers = new KeyNumbers();
+  readonly #client: RetryingClient;
   readonly #ttlMs: number;
   #reliableUntilMs = 0;
-  #cancelEnd: Cancel = () => {};
-  #cancelRenewal: Cancel = () => {};
+  #cancelTimer: Cancel = () => {};
 
-  /** @param sentMs when the lease was asked for, by the monotonic clock */
-  constructor(asking: Asking, { id, ttlSeconds }: Lease, sentMs: number) {
-    this.#asking = asking;
+  /** @param sentMs monotonic time before the lease was requested */
+  constructor(client: RetryingClient, { id, ttlSeconds }: Lease, sentMs: number) {
+    this.#client = client;
     this.lease = id;
+    this.id = id.toString(16);
     this.receipts = new Receipts(id);
     this.#ttlMs = ttlSeconds * 1000;
     this.#renewed(sentMs);
-    this.#watchTheTime();
-    this.#renewLater();
+    void this.#keepAlive(sentMs);
   }
 
-  /** Whether it can be relied on now: asked anew, for a process that stood still hears no timers. */
+  /** Reads the clock, because the timers of a blocked process are late. */
   get alive(): boolean {
-    if (!this.lost.aborted && this.#asking.clock.monotonicMs() >= this.#reliableUntilMs) {
-      this.lose('this process stood still, or could not reach the cluster, for too long');
-    }
+    if (this.#client.clock.monotonicMs() >= this.#reliableUntilMs) this.#expire();
     return !this.lost.aborted;
   }
 
-  /** Gives the session up, and all that hangs on it. */
+  /** Stops renewing, and notifies everything that depends on the session. */
   lose(reason: string): void {
-    this.#cancelEnd();
-    this.#cancelRenewal();
+    if (this.lost.aborted) return;
+    this.#client.backend.logger.warn(
+      { lease: this.id },
+      `session lost, with its locks and claims: ${reason}`,
+    );
+    this.end(reason);
+  }
+
+  /** Like {@link Session.lose}, for an orderly shutdown. */
+  end(reason: string): void {
+    this.#cancelTimer();
     this.lost.fire(new QuorateError('lock-lost', reason));
   }
 
+  /** Takes the error of a lock or claim request. What it may have acquired must not stay held. */
+  failedToAcquire(error: unknown): void {
+    if (hasCode(error, 'lease-not-found')) this.lose(leaseGone);
+    else if (mayBeApplied(error)) this.lose('the outcome of a lock or claim request is unknown');
+  }
+
+  #expire(): void {
+    this.lose(
+      `the session was not renewed within its TTL of ${this.#ttlMs} ms, because the event loop was blocked or the cluster was unreachable`,
+    );
+  }
+
   #renewed(sentMs: number): void {
-    this.#reliableUntilMs = sentMs + this.#ttlMs * (1 - spareShare);
+    const { clock } = this.#client;
+    this.#reliableUntilMs = sentMs + this.#ttlMs * (1 - safetyMargin);
+    this.#cancelTimer();
+    this.#cancelTimer = after(clock, this.#reliableUntilMs - clock.monotonicMs(), () =>
+      this.#expire(),
+    );
   }
 
-  #watchTheTime(): void {
-    if (!this.alive) return;
-    const leftMs = Math.max(0, this.#reliableUntilMs - this.#asking.clock.monotonicMs());
-    this.#cancelEnd = this.#asking.clock.after(leftMs, () => this.#watchTheTime());
-  }
-
-  #renewLater(): void {
-    const delayMs = this.#ttlMs * renewalShare;
-    this.#cancelRenewal = this.#asking.clock.after(delayMs, () => void this.#renew());
-  }
-
-  async #renew(): Promise<void> {
-    const { home, clock } = this.#asking;
-    while (!this.lost.aborted) {
-      let sentMs = 0;
-      try {
-        const options = { timeoutMs: this.#ttlMs * renewalShare };
-        const ttlSeconds = await this.#asking.ask(options, (limits) => {
-          sentMs = clock.monotonicMs();
-          return home.keepLease(this.lease, limits);
-        });
-        if (this.lost.aborted) return;
-        if (ttlSeconds === 0) return this.lose('the cluster has given this process up');
-        this.#renewed(sentMs);
-        return this.#renewLater();
-      } catch (error) {
-        if (this.#asking.closed.aborted) return;
-        home.logger.debug({ err: error }, 'a session could not be renewed yet');
-      }
+  async #keepAlive(grantedMs: number): Promise<void> {
+    const client = this.#client;
+    const intervalMs = this.#ttlMs * renewalInterval;
+    const signal = this.lost;
+    for (let sentMs = grantedMs; ; ) {
+      await client.rest(sentMs + intervalMs - client.clock.monotonicMs(), signal);
+      const ttlSeconds = await client.persist({ action: 'renew the session', signal }, () =>
+        client.retry({ timeoutMs: intervalMs, signal }, (limits) => {
+          sentMs = client.clock.monotonicMs();
+          return client.backend.keepLease(this.lease, limits);
+        }),
+      );
+      if (ttlSeconds === undefined || signal.aborted) return this.end('the store is closed');
+      if (ttlSeconds <= 0) return this.lose(leaseGone);
+      this.#renewed(sentMs);
     }
   }
 }
 
-/** The session of a store: opened when it is first needed, and anew after it was lost. */
+/** Opens a store's session on first use, and a new one after it is lost. */
 export class SessionKeeper {
-  readonly #asking: Asking;
+  readonly #client: RetryingClient;
   readonly #ttlSeconds: number;
+  readonly #grantNatively: (lease: string, ttlSeconds: number) => Promise<void>;
   #opening: Promise<Session> | undefined;
   #session: Session | undefined;
+  #ended = false;
 
-  constructor(asking: Asking, ttlMs: number) {
-    this.#asking = asking;
+  constructor(
+    client: RetryingClient,
+    ttlMs: number,
+    grantNatively: (lease: string, ttlSeconds: number) => Promise<void>,
+  ) {
+    this.#client = client;
     this.#ttlSeconds = Math.ceil(ttlMs / 1000);
+    this.#grantNatively = grantNatively;
   }
 
-  /** The session that lives, or a new one. */
+  /** The session, if there is a live one. */
+  get live(): Session | undefined {
+    return this.#session?.alive ? this.#session : undefined;
+  }
+
   async current(): Promise<Session> {
-    if (this.#session?.alive === true) return this.#session;
+    const { live } = this;
+    if (live !== undefined) return live;
     this.#opening ??= this.#open().finally(() => {
       this.#opening = undefined;
     });
     return this.#opening;
   }
 
-  /** Ends what hangs on the session now, rather than when its time is up. */
-  async end(options: CallOptions): Promise<void> {
-    const session = this.#session;
-    if (session === undefined || !session.alive) return;
-    session.lose('the store has closed');
-    const { home } = this.#asking;
-    await this.#asking.ask(options, (limits) => home.revokeLease(session.lease, limits));
+  /** Revokes the lease, so that other instances need not wait for its TTL. */
+  async end(limits: Limits): Promise<void> {
+    this.#ended = true;
+    const session = this.live;
+    if (session === undefined) return;
+    session.end('the store is closed');
+    await this.#client.retry(limits, (attempt) =>
+      this.#client.backend.revokeLease(session.lease, attempt),
+    );
   }
 
   async #open(): Promise<Session> {
-    const { home, clock } = this.#asking;
+    const { backend, clock } = this.#client;
     let sentMs = 0;
-    const lease = await this.#asking.ask({}, (limits) => {
-      sentMs = clock.monotonicMs();
-      return home.grantLease(this.#ttlSeconds, limits);
-    });
-    this.#session = new Session(this.#asking, lease, sentMs);
+    const lease = await this.#client
+      .retry({}, (limits) => {
+        if (this.#ended) throw storeClosed();
+        sentMs = clock.monotonicMs();
+        return backend.grantLease(this.#ttlSeconds, limits);
+      })
+      .catch((error: unknown) => this.#openInFullStore(error));
+    this.#session = new Session(this.#client, lease, sentMs);
     return this.#session;
+  }
+
+  async #openInFullStore(failure: unknown): Promise<Lease> {
+    if (!hasCode(failure, 'no-space')) throw failure;
+    const { random } = this.#client.backend;
+    const id = (BigInt(random.uint32() >>> 1) << 32n) | BigInt(random.uint32()) | 1n;
+    const ttlSeconds = Math.max(2, this.#ttlSeconds);
+    try {
+      await this.#grantNatively(id.toString(16), ttlSeconds);
+    } catch (error) {
+      throw hasCode(error, 'native-store-required') ? failure : withOutcome(error, false);
+    }
+    return { id, ttlSeconds };
   }
 }

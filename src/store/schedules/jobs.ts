@@ -3,8 +3,8 @@ import { Cron } from 'croner';
 import { QuorateError } from '../../base/errors.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { keyText, ownPrefix, strictText, unescaped } from '../key-layout.ts';
-import type { CallOptions } from '../runtime/asking.ts';
 import type { Core } from '../runtime/core.ts';
+import type { CallOptions } from '../runtime/options.ts';
 
 /** A run as it is remembered, with its times as ISO texts. */
 export interface RunRecord {
@@ -37,10 +37,10 @@ export interface JobState extends Omit<Job, 'name' | 'next'> {
 }
 
 /** All jobs that were ever scheduled, as the fleet has written them down. */
-export async function jobsOf({ asking }: Core, options: CallOptions): Promise<readonly Job[]> {
+export async function jobsOf({ client }: Core, options: CallOptions): Promise<readonly Job[]> {
   const prefix = `${ownPrefix}schedule/`;
   const request = rangeRequest(prefix, { prefix: true });
-  const { kvs } = await asking.ask(options, (limits) => asking.home.range(request, limits));
+  const { kvs } = await client.retry(options, (limits) => client.backend.range(request, limits));
   return kvs.map(({ key, value }) => {
     const { after, ...job } = JSON.parse(strictText(value)) as JobState;
     const next = cronOf(job.cron, job.timeZone).nextRun(new Date(after))?.toISOString();

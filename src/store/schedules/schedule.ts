@@ -3,20 +3,26 @@
  * looks at the clock; what it has run is written down, together with what the run has written, and only
  * while it still leads. Whoever takes over goes on from there.
  */
+
 import type { Cron } from 'croner';
 import { whenFired } from '../../base/cancel-signal.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
-import { deleteRequest, putRequest, rangeRequest } from '../../mvcc/make-request.ts';
+import { latin1 } from '../../base/latin1.ts';
+import { rangeRequest } from '../../mvcc/make-request.ts';
 import { timerDelayMsMax } from '../../ports/clock.ts';
+import { fromText } from '../../primitives/byte-string.ts';
+import { deleteRange, write } from '../../primitives/keys.ts';
 import { checkNumber } from '../check-number.ts';
 import { namedKey, strictText } from '../key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
-import { GatheredWrites, storeWrites } from '../keys/transaction.ts';
-import { acquire, type HeldLock } from '../locks/lock.ts';
+import { WriteBuffer } from '../keys/write-buffer.ts';
+import { campaign } from '../locks/lead.ts';
+import type { HeldLock } from '../locks/lock.ts';
 import type { Run } from '../locks/once.ts';
-import { Wait } from '../runtime/asking.ts';
 import type { Core } from '../runtime/core.ts';
-import { checkWork } from '../runtime/works.ts';
+import { Deadline } from '../runtime/deadline.ts';
+import { fenceOf } from '../runtime/options.ts';
+import { checkWork } from '../runtime/task-tracker.ts';
 import { cronOf, type JobState, type RunRecord } from './jobs.ts';
 
 /** How a job is run. */
@@ -82,7 +88,7 @@ export class Schedule {
     this.#options = { timeZone, missed, attempts };
     const unlisten = whenFired([signal], (reason) => this.#ending.abort(reason));
     const key = namedKey('schedule-lead', job.name);
-    this.#ended = core.works
+    this.#ended = core.tasks
       .run(() => this.#takePart(key))
       .catch(() => {})
       .finally(unlisten);
@@ -100,20 +106,20 @@ export class Schedule {
   }
 
   get #nowMs(): number {
-    return this.#core.asking.clock.wallMs();
+    return this.#core.client.clock.wallMs();
   }
 
   async #takePart(key: string): Promise<void> {
     const { signal } = this.#ending;
-    const { logger } = this.#core.asking.home;
+    const { logger } = this.#core.client.backend;
     while (!signal.aborted) {
-      const held = await acquire(this.#core, key, { signal });
+      const held = await campaign(this.#core, key, signal);
       try {
         await this.#lead(held);
       } catch (error) {
         if (!held.signal.aborted) {
           logger.warn({ err: error, job: this.name }, 'the schedule of a job is taken up anew');
-          await this.#core.asking.rest(againMs.first, signal);
+          await this.#core.client.rest(againMs.first, signal);
         }
       } finally {
         await held.release();
@@ -122,30 +128,30 @@ export class Schedule {
   }
 
   async #lead(held: HeldLock): Promise<void> {
-    const { asking } = this.#core;
-    const wait = new Wait(asking, { signal: held.signal });
+    const { client } = this.#core;
+    const deadline = new Deadline(client, { signal: held.signal });
     let state = await this.#load(held);
     try {
       for (;;) {
         const time = this.#due(state);
-        if (time === undefined) return await wait.for(new Promise<void>(() => {}));
+        if (time === undefined) return await deadline.for(new Promise<void>(() => {}));
         // The clock may be set meanwhile: it is looked at now and then.
         for (let left = time.getTime() - this.#nowMs; left > 0; ) {
-          await wait.pause(Math.min(left, lateMsMax / 2, timerDelayMsMax));
+          await deadline.pause(Math.min(left, lateMsMax / 2, timerDelayMsMax));
           left = time.getTime() - this.#nowMs;
         }
-        state = await this.#perform(held, wait, state, time);
+        state = await this.#perform(held, deadline, state, time);
       }
     } finally {
-      wait.end();
+      deadline.end();
     }
   }
 
   /** Other times than before hold from now on. */
   async #load(held: HeldLock): Promise<JobState> {
-    const { asking } = this.#core;
+    const { client } = this.#core;
     const request = rangeRequest(namedKey('schedule', this.name));
-    const { kvs } = await asking.ask({}, (limits) => asking.home.range(request, limits));
+    const { kvs } = await client.retry({}, (limits) => client.backend.range(request, limits));
     const { timeZone } = this.#options;
     const cron = this.#cron.getPattern() ?? '';
     const known =
@@ -171,18 +177,23 @@ export class Schedule {
   }
 
   /** Runs the work for one time, until a run has completed or there were too many. */
-  async #perform(held: HeldLock, wait: Wait, before: JobState, due: Date): Promise<JobState> {
+  async #perform(
+    held: HeldLock,
+    deadline: Deadline,
+    before: JobState,
+    due: Date,
+  ): Promise<JobState> {
     const time = due.toISOString();
     const startedAt = new Date(this.#nowMs).toISOString();
     const by = this.#core.instance;
     const { running, last: _, ...rest } = before;
     for (let attempt = (running?.attempt ?? 0) + 1; ; attempt++) {
       await this.#save(held, { ...before, running: { time, by, attempt } });
-      const writes = new GatheredWrites();
+      const writes = new WriteBuffer(this.#core, 2);
       let error: string | undefined;
       try {
         const { key, signal, fencingToken } = held;
-        const run = { key, signal, fencingToken, writes: storeWrites(writes), time: due, attempt };
+        const run = { key, signal, fencingToken, writes: writes.root(), time: due, attempt };
         await this.#work(run);
       } catch (failure) {
         if (held.signal.aborted) {
@@ -193,9 +204,9 @@ export class Schedule {
         error = failure instanceof Error ? failure.message : String(failure);
         // Not `time`, which is when the line was written.
         const facts = { err: failure, job: this.name, due: time, attempt };
-        this.#core.asking.home.logger.warn(facts, 'a run of a job has failed');
+        this.#core.client.backend.logger.warn(facts, 'a run of a job has failed');
         if (attempt < this.#options.attempts) {
-          await wait.pause(Math.min(againMs.first * 10 ** (attempt - 1), againMs.most));
+          await deadline.pause(Math.min(againMs.first * 10 ** (attempt - 1), againMs.most));
           continue;
         }
       }
@@ -203,34 +214,38 @@ export class Schedule {
       const record = { time, startedAt, endedAt, by, attempts: attempt };
       const last: RunRecord = error === undefined ? record : { ...record, error };
       const state: JobState = { ...rest, after: time, last };
-      await this.#save(held, state, error === undefined ? writes : new GatheredWrites());
+      await this.#save(held, state, error === undefined ? writes : new WriteBuffer(this.#core, 2));
       return state;
     }
   }
 
   /** Writes down how far the job is; with the writes of a run, that it has ended. */
-  async #save(held: HeldLock, state: JobState, writes?: GatheredWrites): Promise<void> {
-    const operations = [putRequest(namedKey('schedule', this.name), jsonBytes(state))];
+  async #save(held: HeldLock, state: JobState, writes?: WriteBuffer): Promise<void> {
     const runs = `${namedKey('schedule-run', this.name)}/`;
-    const ofRun =
-      writes === undefined
-        ? []
-        : [
-            putRequest(`${runs}${state.after}`, jsonBytes(state.last)),
-            ...(await writes.operations()),
-          ];
-    await this.#core.writer.write({ holding: held }, () => ({
-      operations: [...operations, ...ofRun],
-    }));
+    const encoded = await writes?.encode();
+    const puts = [fromText(namedKey('schedule', this.name))];
+    const blobs = [jsonBytes(state)];
+    if (encoded !== undefined) {
+      puts.push(fromText(runs + state.after), ...encoded.changes.puts!);
+      blobs.push(jsonBytes(state.last), ...encoded.blobs);
+    }
+    const args = {
+      changes: { ...encoded?.changes, puts },
+      holding: fenceOf(held),
+      completion: encoded !== undefined,
+    };
+    await this.#core.executor.run(write, args, {}, blobs);
     if (writes !== undefined) await this.#forgetOldRuns(runs);
   }
 
   async #forgetOldRuns(prefix: string): Promise<void> {
-    const { asking, writer } = this.#core;
+    const { client, executor } = this.#core;
     const request = rangeRequest(prefix, { prefix: true, keysOnly: true, limit: runsKept });
-    const { kvs, count } = await asking.ask({}, (limits) => asking.home.range(request, limits));
+    const { kvs, count } = await client.retry({}, (limits) =>
+      client.backend.range(request, limits),
+    );
     const firstKept = kvs[count - runsKept];
     if (count <= runsKept || firstKept === undefined) return;
-    await writer.write({}, () => ({ operations: [deleteRequest(prefix, { end: firstKept.key })] }));
+    await executor.run(deleteRange, { key: fromText(prefix), end: latin1(firstKept.key) });
   }
 }

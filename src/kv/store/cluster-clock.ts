@@ -1,0 +1,27 @@
+/**
+ * Cluster time: the latest time in the log plus the monotonic time since this member applied it. Wall
+ * clocks play no part. An election counts, because the next leader was counting too; time during which
+ * the leader's process was not running does not, unless the log shows it.
+ */
+import type { Clock } from '../../ports/clock.ts';
+
+export class ClusterClock {
+  readonly #clock: Clock;
+  #offsetMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Before the first entry it is the wall clock, which dates the items that a migration converts. */
+  get nowMs(): number {
+    const nowMs = this.#clock.monotonicMs() + this.#offsetMs;
+    return Math.floor(Number.isFinite(nowMs) ? nowMs : Math.max(0, this.#clock.wallMs()));
+  }
+
+  /** A follower resets its estimate on each new time, so the drift of its clock never adds up. */
+  observe(loggedMs: number, isLeader: boolean): void {
+    const offsetMs = loggedMs - this.#clock.monotonicMs();
+    this.#offsetMs = isLeader ? Math.max(this.#offsetMs, offsetMs) : offsetMs;
+  }
+}

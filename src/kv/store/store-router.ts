@@ -1,0 +1,152 @@
+/** Runs the store service on a member, and forwards to the leader what needs the leader's clock. */
+import { ByteReader, ByteWriter } from '../../base/binary.ts';
+import { FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Member } from '../../member/member.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
+import { spaceLevels } from '../../primitives/native/machine-view.ts';
+import { encodeResponse, messageKinds } from '../../primitives/native/protocol.ts';
+import type { CallOptions } from '../api.ts';
+import type { Housekeeping } from '../housekeeping.ts';
+import type { KvMachine } from '../machine.ts';
+import { leaderQuestions, type Proposer } from '../proposer.ts';
+import { StoreService } from './store-service.ts';
+
+export interface StoreRouterInit {
+  readonly member: Member;
+  readonly machine: KvMachine;
+  readonly proposer: Proposer;
+  readonly housekeeping: Housekeeping;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly requestBytesMax: number;
+}
+
+/** Work that is finishing may write this far beyond the quota. */
+const overdraft = { share: 0.25, bytesMin: 16 * 2 ** 20 };
+
+export class StoreRouter {
+  readonly #init: StoreRouterInit;
+  readonly #service: StoreService;
+  readonly #stopListening: () => void;
+  /** Fires when the leader changes. A paused leader would hold forwarded requests until they time out. */
+  #leaderChanged = new FiredSignal();
+  /** The term in which this member leads and has applied all earlier entries, with their times. */
+  #readyTerm = 0;
+
+  constructor(init: StoreRouterInit) {
+    const { member, machine, proposer, clock, logger, requestBytesMax } = init;
+    this.#init = init;
+    this.#service = new StoreService({
+      machine,
+      clock,
+      logger,
+      requestBytesMax,
+      tickMs: { min: 5, max: 5_000 },
+      isLeader: () => proposer.leadership.isLeader,
+      isSupported: () => member.engine.knows('store-commands'),
+      space: () => this.#space(),
+      readIndex: (options) => proposer.readIndex(options),
+      propose: async (command, { caller, signal, timeoutMs }) => {
+        const { isLeader, term } = proposer.leadership;
+        if (!isLeader) throw notLeader();
+        return proposer.propose(command, { caller, signal, timeoutMs, requiredTerm: term });
+      },
+    });
+    proposer.onLeaderCall(leaderQuestions.store, (payload) => {
+      const reader = new ByteReader(payload.subarray(1));
+      const caller = reader.flag() ? { user: reader.text(), revision: reader.number() } : undefined;
+      return this.#lead(reader.raw(reader.remaining), { caller });
+    });
+    this.#stopListening = proposer.group.onLeadership(() => {
+      const changed = this.#leaderChanged;
+      this.#leaderChanged = new FiredSignal();
+      changed.fire(undefined);
+      this.#service.leadershipChanged();
+    });
+  }
+
+  storeRequest(request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
+    if (request[0] === messageKinds.queries) return this.#service.handle(request, options);
+    if (this.#init.proposer.leadership.isLeader) return this.#lead(request, options);
+    return this.#forward(request, options);
+  }
+
+  close(): void {
+    this.#stopListening();
+    this.#service.close();
+  }
+
+  async #lead(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
+    const { proposer } = this.#init;
+    const { isLeader, term } = proposer.leadership;
+    if (!isLeader || proposer.closed) throw notLeader();
+    if (this.#readyTerm !== term) {
+      await proposer.readIndex(options);
+      this.#readyTerm = term;
+    }
+    return this.#service.handle(request, options);
+  }
+
+  async #forward(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
+    const { member, proposer, requestBytesMax } = this.#init;
+    // A read waits for the election, which a leader call does not.
+    if (proposer.leadership.leader === 0) await proposer.readIndex(options);
+    const { caller, timeoutMs } = options;
+    const payload = new ByteWriter(request.length + 64)
+      .byte(leaderQuestions.store)
+      .flag(caller !== undefined);
+    if (caller !== undefined) payload.text(caller.user).number(caller.revision);
+    const signal = new FiredSignal();
+    const leaderChanged = this.#leaderChanged;
+    const unlisten = whenFired([options.signal, leaderChanged], (reason) => signal.fire(reason));
+    try {
+      return await proposer.callLeader(payload.raw(request).finish(), { signal, timeoutMs });
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      const { code, message } = error;
+      const writes = request[0] === messageKinds.commands;
+      const asksStatus = request[0] === messageKinds.status || request[0] === messageKinds.finalize;
+      // A leader of release 0.2 does not know the call.
+      if (code === 'malformed-message' && asksStatus && !member.engine.knows('store-commands')) {
+        return encodeResponse({ mode: 'upgrading', nowMs: 0, requestBytesMax, migrating: false });
+      }
+      // The leader's service may still be starting.
+      if (
+        code === 'unknown-group' ||
+        (code === 'malformed-message' && message.includes('no question'))
+      )
+        throw notLeader();
+      if (leaderChanged.aborted) {
+        throw new QuorateError('leader-changed', 'the leader changed during the request', {
+          maybeApplied: writes,
+          cause: error,
+        });
+      }
+      const isLost =
+        code.startsWith('request-timed-out') ||
+        code === 'request-canceled' ||
+        code === 'server-stopped' ||
+        code === 'leader-changed';
+      throw writes && isLost
+        ? new QuorateError(code, message, { maybeApplied: true, cause: error })
+        : error;
+    } finally {
+      unlisten();
+    }
+  }
+
+  #space(): number {
+    const { housekeeping, machine } = this.#init;
+    if (housekeeping.hasRoom) return spaceLevels.free;
+    if (!machine.model.isFull) housekeeping.raiseAlarm();
+    const { quotaBytes } = housekeeping;
+    const ceiling = quotaBytes + Math.max(quotaBytes * overdraft.share, overdraft.bytesMin);
+    return machine.model.size().usedBytes > ceiling ? spaceLevels.exhausted : spaceLevels.full;
+  }
+}
+
+function notLeader(): QuorateError {
+  return new QuorateError('no-leader', 'no leader is ready to serve the store');
+}

@@ -1,0 +1,225 @@
+/**
+ * Serves the store's native requests from a state machine. It stamps commands with cluster time and,
+ * on the leader, logs a tick when a timer is due. Members and `memoryStore` share it.
+ */
+import { QuorateError } from '../../base/errors.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
+import {
+  decodeMessage,
+  encodeResponse,
+  messageKinds,
+  queriesShape,
+  type Status,
+  tooLarge,
+} from '../../primitives/native/protocol.ts';
+import { ruleFor } from '../../primitives/native/rule-table.ts';
+import type { AppliedBatch, StoreCommand } from '../../primitives/native/store-machine.ts';
+import type { CallOptions } from '../api.ts';
+import type { KvMachine } from '../machine.ts';
+import { ClusterClock } from './cluster-clock.ts';
+import { LongPolls } from './long-polls.ts';
+
+/** The replication below the service. */
+export interface StoreHost {
+  readonly machine: KvMachine;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly requestBytesMax: number;
+  /** The least time between two ticks, and the most while timers are pending. */
+  readonly tickMs: { readonly min: number; readonly max: number };
+  isLeader(): boolean;
+  /** Whether every member can apply store commands. */
+  isSupported(): boolean;
+  /** One of `spaceLevels`. */
+  space(): number;
+  propose(command: StoreCommand, options: CallOptions): Promise<AppliedBatch | undefined>;
+  /** Resolves when local reads are linearizable. */
+  readIndex(options: CallOptions): Promise<void>;
+}
+
+const noBatch = new Uint8Array(0);
+const retryMs = 250;
+/** The members of a new cluster agree on their features a moment after the first election. */
+const featureWait = { times: 60, eachMs: 25 };
+
+export class StoreService {
+  readonly #host: StoreHost;
+  readonly #time: ClusterClock;
+  readonly #polls: LongPolls;
+  readonly #stopListening: () => void;
+  #loggedMs: number | undefined;
+  #tick: { readonly atMs: number; readonly cancel: Cancel } | 'running' | undefined;
+  #closed = false;
+
+  constructor(host: StoreHost) {
+    const { machine, clock, logger } = host;
+    this.#host = host;
+    this.#time = new ClusterClock(clock);
+    this.#polls = new LongPolls(clock);
+    machine.store.onBug = (err) =>
+      logger.error({ err }, 'a store operation failed unexpectedly; please report this bug');
+    machine.store.onApplied = (notified) => {
+      for (const channel of notified) this.#polls.notify(channel);
+      this.#advance();
+    };
+    this.#stopListening = machine.onReplaced(() => this.#advance());
+    this.#advance();
+  }
+
+  /** Queries are served by any member, and everything else by the leader. */
+  async handle(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
+    switch (request[0]) {
+      case messageKinds.commands:
+        return this.#execute(request, options);
+      case messageKinds.queries:
+        return this.#query(request, options);
+      case messageKinds.poll:
+        return this.#poll(request, options);
+      case messageKinds.status:
+        return this.#status('activate', options);
+      case messageKinds.finalize:
+        return this.#status('finalize', options);
+      default:
+        throw new QuorateError('malformed-message', `unknown store request kind ${request[0]}`);
+    }
+  }
+
+  leadershipChanged(): void {
+    this.#polls.endAll();
+    this.#advance();
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#stopListening();
+    this.#polls.endAll();
+    if (typeof this.#tick === 'object') this.#tick.cancel();
+  }
+
+  async #execute(batch: Uint8Array, options: CallOptions): Promise<Uint8Array> {
+    const { machine } = this.#host;
+    machine.rules.checkUser(options.caller);
+    if (batch.length > this.#host.requestBytesMax)
+      throw tooLarge(batch.length, this.#host.requestBytesMax);
+    // A client can outlive its cluster. This also keeps the entry away from members that lack it.
+    if (machine.store.format === undefined) return encodeResponse({ nowMs: 0, finalized: false });
+    const applied = await this.#propose('commands', options, batch);
+    this.#checkReadable(true);
+    return machine.store.respond(applied, this.#time.nowMs);
+  }
+
+  async #query(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
+    const { calls } = decodeMessage(request, queriesShape).header;
+    const { store } = this.#host.machine;
+    await this.#host.readIndex(options);
+    this.#checkReadable();
+    if (store.format === undefined) return encodeResponse({ nowMs: 0, finalized: false });
+    const { nowMs } = this.#time;
+    const { results, blobs } = store.query(calls, options.caller, nowMs);
+    return encodeResponse({ nowMs, results }, blobs);
+  }
+
+  async #poll(request: Uint8Array, { caller, signal }: CallOptions): Promise<Uint8Array> {
+    const { calls, waitMs = 0 } = decodeMessage(request, queriesShape).header;
+    const rule = calls.length === 1 ? ruleFor(calls[0]!, true) : undefined;
+    if (rule?.channel === undefined) {
+      throw new QuorateError('malformed-message', 'a long poll needs one query that can wait');
+    }
+    const { store } = this.#host.machine;
+    if (store.format === undefined) return encodeResponse({ nowMs: 0, finalized: false });
+    const response = await this.#polls.wait({
+      channel: rule.channel(calls[0]![1]),
+      wakesOne: rule.wakesOne === true,
+      waitMs: Math.min(waitMs, this.#host.tickMs.max, timerDelayMsMax),
+      signal,
+      check: () => {
+        this.#checkReadable();
+        const { nowMs } = this.#time;
+        const { results, blobs } = store.query(calls, caller, nowMs);
+        const isEmpty = !('code' in results[0]!) && results[0]![0] === null;
+        return isEmpty ? undefined : encodeResponse({ nowMs, results }, blobs);
+      },
+    });
+    return response ?? encodeResponse({ nowMs: this.#time.nowMs, results: [[null, 0, 0]] });
+  }
+
+  async #status(action: 'activate' | 'finalize', options: CallOptions): Promise<Uint8Array> {
+    const host = this.#host;
+    const { store, rules } = host.machine;
+    await host.readIndex(options);
+    this.#checkReadable();
+    rules.checkUser(options.caller);
+    if (store.format === undefined && (action === 'finalize' || store.isUnused)) {
+      for (let left = featureWait.times; left > 0 && !host.isSupported(); left--) {
+        await new Promise<void>((resolve) => void host.clock.after(featureWait.eachMs, resolve));
+        this.#checkReadable();
+      }
+      if (host.isSupported()) await this.#propose(action, options);
+      this.#checkReadable();
+    }
+    const { format } = store;
+    const status: Status = {
+      mode: format !== undefined ? 'native' : host.isSupported() ? 'finalizable' : 'upgrading',
+      nowMs: this.#time.nowMs,
+      requestBytesMax: host.requestBytesMax,
+      migrating: format?.migrating !== undefined,
+    };
+    return encodeResponse(status);
+  }
+
+  #propose(action: StoreCommand['action'], options: CallOptions, batch: Uint8Array = noBatch) {
+    const { nowMs } = this.#time;
+    return this.#host.propose(
+      { type: 'store', action, nowMs, space: this.#host.space(), batch },
+      options,
+    );
+  }
+
+  #checkReadable(maybeApplied = false): void {
+    if (this.#closed)
+      throw new QuorateError('server-stopped', 'the member is shutting down', { maybeApplied });
+    if (this.#host.machine.isWhole) return;
+    throw new QuorateError('leader-changed', 'the member is installing a snapshot', {
+      maybeApplied,
+    });
+  }
+
+  /** Follows the logged time and, on the leader, schedules the next tick. */
+  #advance(): void {
+    const { machine, clock, tickMs } = this.#host;
+    const format = this.#closed || !machine.isWhole ? undefined : machine.store.format;
+    if (format === undefined) return;
+    const isLeader = this.#host.isLeader();
+    if (format.nowMs !== this.#loggedMs) this.#time.observe(format.nowMs, isLeader);
+    this.#loggedMs = format.nowMs;
+    if (!isLeader || this.#tick === 'running') return;
+    const dueMs = format.migrating === undefined ? machine.store.nextTimerMs : 0;
+    if (dueMs === undefined) return;
+    // Regular ticks bound the time that a restart of the whole cluster can lose.
+    const atMs = Math.min(Math.max(dueMs, format.nowMs + tickMs.min), format.nowMs + tickMs.max);
+    const delayMs = atMs - this.#time.nowMs;
+    if (this.#tick !== undefined && this.#tick.atMs <= atMs) return;
+    this.#tick?.cancel();
+    // The timer only checks again: under load, commands advance the time and no tick is needed.
+    const cancel = clock.after(Math.min(Math.max(0, delayMs), timerDelayMsMax), () => {
+      this.#tick = undefined;
+      if (delayMs > 0) this.#advance();
+      else void this.#logTick();
+    });
+    this.#tick = { atMs, cancel };
+  }
+
+  async #logTick(): Promise<void> {
+    this.#tick = 'running';
+    try {
+      await this.#propose('tick', {});
+    } catch (err) {
+      this.#host.logger.debug({ err }, 'could not log cluster time; retrying');
+      await new Promise<void>((resolve) => void this.#host.clock.after(retryMs, resolve));
+    }
+    this.#tick = undefined;
+    this.#advance();
+  }
+}

@@ -1,0 +1,48 @@
+/** The rules of counters. A counter is a record that holds a safe integer. */
+import { QuorateError } from '../base/errors.ts';
+import { toText } from './byte-string.ts';
+import { counterPrefix } from './record-keys.ts';
+import * as is from './shape.ts';
+import { rule, type View } from './view.ts';
+
+export const getCounter = rule({
+  name: 'counter-get',
+  query: true,
+  args: is.name,
+  run: (view, name): number => read(view, counterPrefix + name),
+});
+
+export const addToCounter = rule({
+  name: 'counter-add',
+  args: is.object({ name: is.name, by: is.integer }),
+  run(view, { name, by }): number {
+    const key = counterPrefix + name;
+    const sum = read(view, key) + by;
+    if (Number.isSafeInteger(sum)) return store(view, key, sum);
+    throw new QuorateError(
+      'out-of-range',
+      `adding ${by} to "${toText(key)}" would exceed ±(2^53 − 1)`,
+    );
+  },
+});
+
+export const setCounter = rule({
+  name: 'counter-set',
+  args: is.object({ name: is.name, value: is.integer }),
+  run: (view, { name, value }): number => store(view, counterPrefix + name, value),
+});
+
+function read(view: View, key: string): number {
+  view.authorize('read', key);
+  const value = Number(view.record(key) ?? 0);
+  if (Number.isSafeInteger(value)) return value;
+  const text = `the value of "${toText(key)}" is not an integer: reset the counter with set()`;
+  throw new QuorateError('invalid-input', text, { details: { key: toText(key) } });
+}
+
+function store(view: View, key: string, value: number): number {
+  view.authorize('write', key);
+  view.requireSpace();
+  view.setRecord(key, value);
+  return value;
+}

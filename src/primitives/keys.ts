@@ -1,0 +1,58 @@
+/** The rules for reading and writing keys. Settings, `once` and schedules build on them. */
+import { applyChanges, changesShape } from './changes.ts';
+import { checkFence, fenceShape } from './fence.ts';
+import * as is from './shape.ts';
+import { rule } from './view.ts';
+
+/** Returns the revisions of a key and attaches its value. */
+export const getKey = rule({
+  name: 'get',
+  query: true,
+  args: is.key,
+  run(view, key): readonly [modRevision: number, createRevision: number] | null {
+    view.authorize('read', key);
+    const found = view.get(key);
+    if (found === undefined) return null;
+    view.attach(found.value);
+    return [found.modRevision, found.createRevision];
+  },
+});
+
+/** Applies changes if the conditions hold, and returns whether they did. */
+export const write = rule({
+  name: 'write',
+  args: is.object({
+    changes: changesShape,
+    holding: is.optional(fenceShape),
+    /** Keys with the revision at which they were last modified; 0 for an absent key. */
+    unchanged: is.optional(is.list(is.object({ key: is.key, revision: is.integer }))),
+    exists: is.optional(is.key),
+    /** Records the outcome of work done under `holding`. */
+    completion: is.optional(is.flag),
+  }),
+  run(view, { changes, holding, unchanged = [], exists, completion = false }, blobs): boolean {
+    checkFence(view, holding);
+    for (const { key, revision } of unchanged) {
+      view.authorize('read', key);
+      if (!view.matches(key, 'mod', revision)) return false;
+    }
+    if (exists !== undefined) {
+      view.authorize('read', exists);
+      if (!view.exists(exists)) return false;
+    }
+    applyChanges(view, changes, blobs, completion && holding !== undefined);
+    return true;
+  },
+});
+
+/** Deletes from `key` up to but excluding `end`. A single zero byte means no end. */
+export const deleteRange = rule({
+  name: 'delete-range',
+  args: is.object({ key: is.key, end: is.key, holding: is.optional(fenceShape) }),
+  run(view, { key, end, holding }): null {
+    view.authorize('write', key, end);
+    checkFence(view, holding);
+    view.delete(key, end);
+    return null;
+  },
+});

@@ -1,0 +1,59 @@
+/**
+ * The rules of locks and semaphores. Each contender puts a key under the lock's prefix, attached to its
+ * session lease. The oldest keys hold the permits, and a key's create revision is its fencing token.
+ * etcd's own locks and release 0.2 use the same layout, so all of them exclude each other.
+ */
+import { endOf } from './byte-string.ts';
+import { rejectRecordKey } from './record-keys.ts';
+import * as is from './shape.ts';
+import { native, requireBlobs, rule } from './view.ts';
+
+/** Joins the queue of a lock. Responds with true if the lock is known to be granted already. */
+export const acquireLock = rule({
+  name: 'lock',
+  args: is.object({ key: is.key, lease: is.lease, permits: is.between(0, 10_000) }),
+  run(view, { key, lease }, blobs): boolean {
+    requireBlobs(blobs, 1);
+    rejectRecordKey(key);
+    const prefix = prefixOf(key);
+    view.authorize('read', prefix, endOf(prefix));
+    view.authorize('write', key);
+    view.requireLease(lease);
+    view.requireSpace();
+    view.put(key, blobs[0]!, { lease });
+    return false;
+  },
+  respond(view, { key, permits }): boolean {
+    // A caller that already watches the lock passes 0 to skip the scan.
+    if (permits === 0) return false;
+    const prefix = prefixOf(key);
+    const contenders = view.keys(prefix, endOf(prefix), permits + 1);
+    return contenders.length <= permits && contenders.includes(key);
+  },
+});
+
+/** Hands the lock to the next waiter. Returns false if the key was already gone. */
+export const releaseLock = rule({
+  name: 'unlock',
+  args: is.object({ key: is.key, token: is.count }),
+  run(view, { key, token }): boolean {
+    view.authorize('write', key);
+    if (!view.matches(key, 'create', token)) return false;
+    view.delete(key);
+    return true;
+  },
+});
+
+/** Grants a session lease in a full store, where etcd's call fails: workers need one to drain it. */
+export const openSession = rule({
+  name: 'session',
+  args: is.object({ lease: is.lease, ttlSeconds: is.between(2, is.durationMsMax / 1000) }),
+  run(view, { lease, ttlSeconds }): null {
+    native(view, 'a new session in a full store').grantLease(lease, ttlSeconds);
+    return null;
+  },
+});
+
+function prefixOf(key: string): string {
+  return key.slice(0, key.lastIndexOf('/') + 1);
+}

@@ -1,0 +1,138 @@
+/** The transactional view over the state machine's keys and records. One instance serves all calls. */
+import { QuorateError } from '../../base/errors.ts';
+import { latin1 } from '../../base/latin1.ts';
+import type { Access } from '../../mvcc/auth-access.ts';
+import type { AuthIdentity, AuthStore } from '../../mvcc/auth-store.ts';
+import type { KeyChange, Model } from '../../mvcc/model.ts';
+import type { KeyEvents, KeyValue } from '../../mvcc/request.ts';
+import { type ByteString, toBytes } from '../byte-string.ts';
+import { setExpiry } from '../key-expiry.ts';
+import type { Records } from '../records/records.ts';
+import { Timers } from '../records/timers.ts';
+import type { Lifetime, NativeView } from '../view.ts';
+
+/** `full` rejects new data. `exhausted` also rejects data written by work that is finishing. */
+export const spaceLevels = { free: 0, full: 1, exhausted: 2 } as const;
+
+/** The key-value state that the store's commands extend. */
+export interface KeyState {
+  readonly model: Model;
+  readonly rules: AuthStore;
+  access(identity: AuthIdentity | undefined): Access;
+  /** Reports the events of the latest revision. */
+  keysChanged(events: KeyEvents): void;
+  leaseGranted(id: bigint, ttlSeconds: number): void;
+}
+
+export class MachineView implements NativeView {
+  readonly native = true;
+  readonly records: Records;
+  readonly timers: Timers;
+  nowMs = 0;
+  identity: AuthIdentity | undefined;
+  space: number = spaceLevels.free;
+  /** The current call's attachments. */
+  attached: Uint8Array[] = [];
+  notified = new Set<string>();
+  readonly #state: KeyState;
+  #changes: KeyChange[] = [];
+
+  constructor(state: KeyState, records: Records) {
+    this.#state = state;
+    this.records = records;
+    this.timers = new Timers(records);
+  }
+
+  get revision(): number {
+    return this.#state.model.revision;
+  }
+
+  get isFull(): boolean {
+    return this.space !== spaceLevels.free;
+  }
+
+  authorize(access: 'read' | 'write', key: ByteString, end: ByteString = ''): void {
+    const { rules } = this.#state;
+    if (!rules.enabled) return;
+    rules.checkRange(this.identity, access, { key: toBytes(key), rangeEnd: toBytes(end) });
+  }
+
+  requireLease(lease: string): void {
+    const id = leaseId(lease);
+    if (this.#state.model.lease(id) === undefined) {
+      throw new QuorateError('lease-not-found', `session lease ${lease} expired or was revoked`);
+    }
+    if (this.#state.rules.enabled) this.#state.access(this.identity).lease(id);
+  }
+
+  requireSpace(completion = false): void {
+    if (this.space <= (completion ? spaceLevels.full : spaceLevels.free)) return;
+    const text = 'the store is full: delete keys, drain queues, free disk space or raise the quota';
+    throw new QuorateError('no-space', text);
+  }
+
+  get(key: ByteString): KeyValue | undefined {
+    return this.#state.model.get(toBytes(key));
+  }
+
+  exists(key: ByteString): boolean {
+    return !this.matches(key, 'create', 0);
+  }
+
+  matches(key: ByteString, target: 'create' | 'mod', revision: number): boolean {
+    const entry = this.#state.model.entry(toBytes(key));
+    return ((target === 'create' ? entry?.createRevision : entry?.latest.main) ?? 0) === revision;
+  }
+
+  keys(from: ByteString, to: ByteString, limit: number): ByteString[] {
+    return this.#state.model.keys(toBytes(from), toBytes(to), limit).map((key) => latin1(key));
+  }
+
+  put(key: ByteString, value: Uint8Array, lifetime?: Lifetime): void {
+    const lease = lifetime?.lease === undefined ? 0n : leaseId(lifetime.lease);
+    this.#changes.push({ key: toBytes(key), value, lease });
+    const ttlMs = lifetime?.ttlMs ?? lifetime?.keepMs;
+    if (ttlMs !== undefined) setExpiry(this, key, ttlMs);
+  }
+
+  delete(key: ByteString, end: ByteString = ''): void {
+    this.#changes.push({ key: toBytes(key), rangeEnd: toBytes(end) });
+  }
+
+  record(key: ByteString): unknown {
+    return this.records.get(key);
+  }
+
+  setRecord(key: ByteString, value: unknown): void {
+    this.records.set(key, value);
+  }
+
+  attach(bytes: Uint8Array): number {
+    return this.attached.push(bytes) - 1;
+  }
+
+  grantLease(lease: string, ttlSeconds: number): void {
+    this.#state.model.grantLease(leaseId(lease), ttlSeconds);
+    this.#state.leaseGranted(leaseId(lease), ttlSeconds);
+  }
+
+  notify(channel: string): void {
+    this.notified.add(channel);
+  }
+
+  /** Writes the buffered key changes at one revision. */
+  commit(): void {
+    if (this.#changes.length === 0) return;
+    const events = this.#state.model.change(this.#changes);
+    this.#changes = [];
+    if (events.length > 0) this.#state.keysChanged(events);
+  }
+
+  rollback(): void {
+    this.#changes = [];
+  }
+}
+
+function leaseId(lease: string): bigint {
+  return BigInt(`0x${lease}`);
+}

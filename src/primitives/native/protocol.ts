@@ -1,0 +1,119 @@
+/**
+ * The messages between a store client and a member. Every transport carries the same bytes: a kind, a
+ * JSON header and binary values. The log stores a command batch as it was received.
+ */
+import { ByteReader, ByteWriter } from '../../base/binary.ts';
+import { type ErrorCode, QuorateError } from '../../base/errors.ts';
+import * as is from '../shape.ts';
+
+export const messageKinds = {
+  response: 0,
+  status: 1,
+  finalize: 2,
+  commands: 3,
+  queries: 4,
+  poll: 5,
+} as const;
+
+/** A call: the rule's name, its arguments, and how many of the message's blobs belong to it. */
+export type WireCall = readonly [name: string, args: unknown, blobs: number];
+
+const callShape = (value: unknown): value is WireCall =>
+  Array.isArray(value) && is.text(value[0]) && is.count(value[2]);
+
+/** The most calls in one batch, which bounds the time to apply a log entry. */
+export const batchCallsMax = 1_000;
+
+const callsShape = (value: unknown): value is readonly WireCall[] =>
+  Array.isArray(value) && value.length <= batchCallsMax && value.every(callShape);
+
+export const commandsShape = is.object({
+  client: is.name,
+  /** Grows with each batch. A client has one batch in flight, and a retry repeats its number. */
+  sequence: is.count,
+  /** A cluster time that the client saw before it first sent this batch. */
+  sinceMs: is.count,
+  calls: callsShape,
+});
+
+export const queriesShape = is.object({ calls: callsShape, waitMs: is.optional(is.duration) });
+
+export interface WireError {
+  readonly code: ErrorCode;
+  readonly message: string;
+  readonly details?: Readonly<Record<string, unknown>>;
+}
+
+export type WireResult = readonly [value: unknown, revision: number, blobs: number] | WireError;
+
+export interface Response {
+  /** False if the cluster was restored or recreated since the client checked. Nothing was applied. */
+  readonly finalized?: false;
+  readonly nowMs: number;
+  /**
+   * Absent if a command batch is too old to be checked for duplicates. Shorter than the request if the
+   * remaining queries did not fit.
+   */
+  readonly results?: readonly WireResult[];
+}
+
+export interface Status {
+  /** `upgrading`: a member lacks native commands. `finalizable`: all have them, but old clients may exist. */
+  readonly mode: 'upgrading' | 'finalizable' | 'native';
+  readonly nowMs: number;
+  readonly requestBytesMax: number;
+  /** Existing data is still being converted. */
+  readonly migrating: boolean;
+}
+
+const encoder = new TextEncoder();
+
+export function encodeMessage(
+  kind: number,
+  json: string,
+  blobs: readonly Uint8Array[] = [],
+): Uint8Array {
+  const header = encoder.encode(json);
+  let size = header.length + 16;
+  for (const blob of blobs) size += blob.length + 4;
+  const writer = new ByteWriter(size).byte(kind).bytes(header);
+  for (const blob of blobs) writer.bytes(blob);
+  return writer.finish();
+}
+
+export function encodeResponse(
+  header: Response | Status,
+  blobs?: readonly Uint8Array[],
+): Uint8Array {
+  return encodeMessage(messageKinds.response, JSON.stringify(header), blobs);
+}
+
+/** The blobs are views of `bytes`. @throws QuorateError `malformed-message` */
+export function decodeMessage<Header>(
+  bytes: Uint8Array,
+  shape?: is.Shape<Header>,
+): { readonly header: Header; readonly blobs: readonly Uint8Array[] } {
+  // A Buffer's slice() would not copy.
+  const reader = new ByteReader(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
+  reader.byte();
+  let header: unknown;
+  try {
+    header = JSON.parse(reader.text());
+  } catch (cause) {
+    throw new QuorateError('malformed-message', 'a store message has no JSON header', { cause });
+  }
+  if (shape !== undefined && !shape(header)) {
+    throw new QuorateError('malformed-message', 'a store message has an invalid header');
+  }
+  const blobs: Uint8Array[] = [];
+  while (reader.remaining > 0) blobs.push(reader.bytes());
+  return { header: header as Header, blobs };
+}
+
+/** The largest request to an embedded or in-memory store. Servers use `--max-request-bytes`. */
+export const embeddedRequestBytesMax = 6 * 2 ** 20;
+
+export function tooLarge(bytes: number, bytesMax: number): QuorateError {
+  const text = `the request has ${bytes} bytes, and the limit is ${bytesMax}: split it, or store large data elsewhere`;
+  return new QuorateError('request-too-large', text, { details: { bytes, bytesMax } });
+}

@@ -1,0 +1,207 @@
+/** Queries about queues and their items, for the API, metrics, the console and the CLI. */
+import { QuorateError } from '../../base/errors.ts';
+import { latin1 } from '../../base/latin1.ts';
+import { type ByteString, endOf, leadingNumber } from '../byte-string.ts';
+import { queuePrefix } from '../record-keys.ts';
+import * as is from '../shape.ts';
+import { type OptimisticView, rule, type View } from '../view.ts';
+import { dueMsOf, parseItem, placeAt } from './key-layout.ts';
+import { claimRefShape, type Item, type ItemState, itemStates } from './lifecycle.ts';
+import { authorizeQueue, openNativeQueue } from './open-queue.ts';
+import { emptyQueue, isFinished, type QueueState, type RecordItem } from './queue-state.ts';
+import { idOfEntry, queueNames, RecordLayout } from './record-layout.ts';
+import { type Step, stepsOf } from './steps.ts';
+
+export interface Stats extends Pick<QueueState, 'counts' | 'totals' | 'settings'> {
+  /** How long the oldest waiting item has been due. */
+  readonly oldestAgeMs: number;
+}
+
+/** An item with the index of its attached payload. */
+export interface Described extends Item, Partial<Omit<RecordItem, keyof Item>> {
+  readonly state: ItemState;
+  readonly blob: number | undefined;
+  readonly steps?: readonly Step[];
+}
+
+export interface Page {
+  readonly items: readonly Described[];
+  /** Continues the listing; absent at its end. */
+  readonly cursor?: string | undefined;
+}
+
+const pageBytesMax = 2 ** 20;
+const pageItemsMax = 100;
+
+export const queueStats = rule({
+  name: 'queue-stats',
+  query: true,
+  args: is.name,
+  run(view, queue): Stats {
+    authorizeQueue(view, 'read', queue);
+    if (!view.native) return statsOfKeys(view, `${queuePrefix}${queue}/`);
+    const layout = RecordLayout.of(view, queue);
+    const { counts, totals, settings } = layout.state;
+    const oldest = layout.index('waiting').first();
+    const oldestAgeMs = oldest === undefined ? 0 : Math.max(0, view.nowMs - leadingNumber(oldest));
+    return { counts, totals, settings, oldestAgeMs };
+  },
+});
+
+/** The next queues that the caller may read. An empty list ends the listing. */
+export const listQueues = rule({
+  name: 'queues',
+  query: true,
+  args: is.object({ after: is.optional(is.name) }),
+  run(view, { after }): readonly ByteString[] {
+    if (!view.native) {
+      const from = after === undefined ? queuePrefix : endOf(`${queuePrefix}${after}/`);
+      const { kvs } = view.scan(from, endOf(queuePrefix), { limit: 1, keysOnly: true });
+      return kvs.map(({ key }) => latin1(key, queuePrefix.length).split('/')[0]!);
+    }
+    for (let cursor = after ?? ''; ; ) {
+      const names = queueNames(view).slice(cursor, pageItemsMax);
+      const readable = names.filter((name) => mayRead(view, name));
+      if (readable.length > 0 || names.length === 0) return readable;
+      cursor = names.at(-1)!;
+    }
+  },
+});
+
+export const getItem = rule({
+  name: 'item',
+  query: true,
+  args: is.object({ queue: is.name, id: is.name }),
+  run(view, { queue, id }): Described | null {
+    const layout = openNativeQueue(view, 'read', queue, 'get() on a queue');
+    const item = layout.find(id);
+    return item === undefined ? null : describe(layout, item);
+  },
+});
+
+export const listItems = rule({
+  name: 'items',
+  query: true,
+  args: is.object({
+    queue: is.name,
+    state: is.oneOf(itemStates),
+    limit: is.between(1, pageItemsMax),
+    cursor: is.optional(is.text),
+    reverse: is.optional(is.flag),
+  }),
+  run(view, { queue, state, limit, cursor, reverse }): Page {
+    if (!view.native && state === 'failed' && !reverse) {
+      return failedKeys(view, `${queuePrefix}${queue}/failed/`, limit, cursor);
+    }
+    const layout = openNativeQueue(view, 'read', queue, 'list() on a queue');
+    const index = layout.index(state);
+    const entries = reverse
+      ? index.sliceBack(cursor ?? '\xff', limit)
+      : index.slice(cursor ?? '', limit);
+    const items: Described[] = [];
+    let bytes = 0;
+    for (const entry of entries) {
+      const item = layout.get(state, idOfEntry(entry))!;
+      items.push(describe(layout, item));
+      bytes += item.bytes;
+      if (bytes > pageBytesMax || items.length === limit) return { items, cursor: entry };
+    }
+    return { items };
+  },
+});
+
+export interface Outcome extends Pick<RecordItem, 'id' | 'result' | 'error'> {
+  /** Absent if there is no such item. */
+  readonly state?: ItemState | undefined;
+}
+
+/** The outcomes of those items that are finished or unknown, or null if all are still unfinished. */
+export const itemOutcomes = rule({
+  name: 'outcomes',
+  query: true,
+  args: is.object({ queue: is.name, ids: is.list(is.name) }),
+  run(view, { queue, ids }): { outcomes: Outcome[]; finished: number | null } {
+    const layout = openNativeQueue(view, 'read', queue, 'result()');
+    const outcomes: Outcome[] = [];
+    let bytes = 0;
+    for (const id of ids) {
+      if (bytes > pageBytesMax) return { outcomes, finished: null };
+      const item = layout.find(id);
+      if (item !== undefined && !isFinished(item.state)) continue;
+      outcomes.push({ id, state: item?.state, result: item?.result, error: item?.error });
+      bytes += item?.result?.length ?? 0;
+    }
+    return { outcomes, finished: finishedTotal(layout) };
+  },
+});
+
+/** Waits until the total of finished, or of cancelled, items differs from `known`, and returns it. */
+export const whenFinished = rule({
+  name: 'queue-finished',
+  query: true,
+  args: is.object({ queue: is.name, known: is.count, onlyCancelled: is.optional(is.flag) }),
+  channel: ({ queue }) => `finished/${queue}`,
+  run(view, { queue, known, onlyCancelled }): number | null {
+    const layout = openNativeQueue(view, 'read', queue, 'long polls');
+    const total = onlyCancelled ? layout.state.totals.cancelled : finishedTotal(layout);
+    return total === known ? null : total;
+  },
+});
+
+/** Whether a claim is still valid and, if not, whether its item was cancelled. */
+export const claimStatus = rule({
+  name: 'claim-status',
+  query: true,
+  args: is.object({ queue: is.name, claim: claimRefShape }),
+  run(view, { queue, claim }): 'held' | 'cancelled' | 'lost' {
+    const layout = openNativeQueue(view, 'read', queue, 'cancel()');
+    if (layout.claimed(claim) !== undefined) return 'held';
+    return (layout.find(claim.id)?.state ?? 'cancelled') === 'cancelled' ? 'cancelled' : 'lost';
+  },
+});
+
+function finishedTotal({ state: { totals } }: RecordLayout): number {
+  return totals.completed + totals.failed + totals.cancelled;
+}
+
+function describe(layout: RecordLayout, item: RecordItem): Described {
+  const body = layout.bodyOf(item);
+  return { ...item, blob: body && layout.view.attach(body), steps: stepsOf(layout, item) };
+}
+
+function mayRead(view: View, queue: ByteString): boolean {
+  try {
+    authorizeQueue(view, 'read', queue);
+    return true;
+  } catch (error) {
+    if (error instanceof QuorateError && error.code === 'access-denied') return false;
+    throw error;
+  }
+}
+
+function statsOfKeys(view: OptimisticView, prefix: ByteString): Stats {
+  const scan = (from: string, to: string) =>
+    view.scan(prefix + from, prefix + to, { limit: 1, keysOnly: true });
+  const now = `waiting/${placeAt(view.nowMs + 1, '')}`;
+  const due = scan('waiting/', now);
+  const { counts, totals, settings } = emptyQueue();
+  counts.running = Math.min(due.count, scan('worker/', endOf('worker/')).count);
+  counts.waiting = due.count - counts.running;
+  counts.delayed = scan(now, endOf('waiting/')).count;
+  counts.failed = scan('failed/', endOf('failed/')).count;
+  const oldestMs =
+    counts.waiting === 0
+      ? view.nowMs
+      : dueMsOf(latin1(due.kvs[0]!.key, `${prefix}waiting/`.length));
+  return { counts, totals, settings, oldestAgeMs: view.nowMs - oldestMs };
+}
+
+/** etcd cannot bound a response by size, so pages are short. */
+function failedKeys(view: OptimisticView, prefix: ByteString, limit: number, cursor = ''): Page {
+  const from = `${prefix}${cursor}\0`;
+  const { kvs, count } = view.scan(from, endOf(prefix), { limit: Math.min(limit, 16) });
+  const items = kvs.map(parseItem).map(({ place, attempts, error, body }): Described => {
+    return { id: place, state: 'failed', attempts, error, blob: view.attach(body) };
+  });
+  return { items, cursor: count > kvs.length ? items.at(-1)!.id : undefined };
+}

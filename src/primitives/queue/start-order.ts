@@ -1,0 +1,98 @@
+/**
+ * Which waiting item starts next: the lowest priority number first, groups in turn among equals, and
+ * push order within a group. Items without a group form one more group, which has no limit.
+ *
+ * Only groups that may start an item are in the rotation, so a claim never skips over blocked ones.
+ */
+import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
+import type { Records } from '../records/records.ts';
+import { SortedSet } from '../records/sorted-set.ts';
+import type { QueueState, RecordItem } from './queue-state.ts';
+
+interface Group {
+  running: number;
+  /** Items that have started and wait for a retry. They keep an ordered group's only slot. */
+  retrying: number;
+  turn: number;
+  /** Its entry in the rotation. */
+  entry?: string | undefined;
+}
+
+export const priorityMax = 2 ** 31 - 1;
+
+export class StartOrder {
+  readonly #records: Records;
+  readonly #groupPrefix: ByteString;
+  /** Entries: group, `/`, priority, sequence, id. */
+  readonly #ready: SortedSet;
+  /** Entries: priority of the group's first item, turn, group. */
+  readonly #rotation: SortedSet;
+
+  constructor(records: Records, queue: ByteString) {
+    this.#records = records;
+    this.#groupPrefix = `#group/${queue}/`;
+    this.#ready = new SortedSet(records, `#ready/${queue}`);
+    this.#rotation = new SortedSet(records, `#rotation/${queue}`);
+  }
+
+  nextId(): ByteString | undefined {
+    const name = this.#rotation.first()?.slice(2 * sortableLength);
+    return name === undefined ? undefined : this.#head(name)!.slice(2 * sortableLength);
+  }
+
+  /** Records that an item enters (1) or leaves (-1) its state. Follow it with `refresh`. */
+  count(queue: QueueState, item: RecordItem, change: 1 | -1): void {
+    const { state, group: name = '', priority = 0 } = item;
+    if (state === 'waiting') {
+      const entry = `${name}/${sortable(priority + priorityMax)}${sortable(item.sequence)}${item.id}`;
+      if (change === 1) this.#ready.add(entry);
+      else this.#ready.delete(entry);
+    } else if (state === 'running') {
+      const group = this.#edit(queue, name);
+      group.running += change;
+      if (change === 1) group.turn = ++queue.sequence;
+    } else if (state === 'delayed' && item.startedMs !== undefined) {
+      this.#edit(queue, name).retrying += change;
+    }
+  }
+
+  /** Puts the group into the rotation or takes it out. */
+  refresh(queue: QueueState, name: ByteString = ''): void {
+    const group = this.#edit(queue, name);
+    const head = this.#head(name);
+    const limit = name === '' ? undefined : queue.settings.groupConcurrency;
+    const used = group.running + (limit === 1 ? group.retrying : 0);
+    const entry =
+      head !== undefined && (limit === undefined || used < limit)
+        ? head.slice(0, sortableLength) + sortable(group.turn) + name
+        : undefined;
+    if (entry !== group.entry) {
+      if (entry !== undefined) this.#rotation.add(entry);
+      if (group.entry !== undefined) this.#rotation.delete(group.entry);
+      group.entry = entry;
+    }
+    if (head === undefined && group.running + group.retrying === 0) {
+      this.#records.delete(this.#groupPrefix + name);
+    }
+  }
+
+  /** The group's first ready entry, without the group. */
+  #head(name: ByteString): string | undefined {
+    const prefix = `${name}/`;
+    const entry = this.#ready.first(prefix);
+    return entry?.startsWith(prefix) ? entry.slice(prefix.length) : undefined;
+  }
+
+  #edit(queue: QueueState, name: ByteString): Group {
+    const key = this.#groupPrefix + name;
+    return (
+      this.#records.edit<Group | undefined>(key) ??
+      this.#records.set<Group>(key, {
+        running: 0,
+        retrying: 0,
+        turn: ++queue.sequence,
+        entry: undefined,
+      })
+    );
+  }
+}

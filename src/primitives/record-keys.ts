@@ -1,0 +1,23 @@
+/** The documented keys that a native store keeps as records instead of revisioned keys. */
+import { QuorateError } from '../base/errors.ts';
+import { type ByteString, toText } from './byte-string.ts';
+
+export const counterPrefix = 'quorate/counter/';
+export const limitPrefix = 'quorate/limit/';
+export const queuePrefix = 'quorate/queue/';
+
+/** In key order. */
+export const recordPrefixes: readonly string[] = [counterPrefix, limitPrefix, queuePrefix];
+
+export function isRecordKey(key: ByteString): boolean {
+  return key.startsWith('quorate/') && recordPrefixes.some((prefix) => key.startsWith(prefix));
+}
+
+/** An ordinary write to such a key would be lost. @throws QuorateError `reserved-key` */
+export function rejectRecordKey(key: ByteString): void {
+  if (!isRecordKey(key)) return;
+  throw new QuorateError(
+    'reserved-key',
+    `cannot write "${toText(key)}": this store is finalized, so counters, rate limits and queues change only through the current quorate library. Upgrade this process`,
+  );
+}

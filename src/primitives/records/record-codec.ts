@@ -1,0 +1,35 @@
+/** A record's bytes: a line of JSON, optionally followed by a newline and a binary body. */
+import { ByteSlab } from '../../base/byte-slab.ts';
+
+const newline = 10;
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+const slab = new ByteSlab();
+/** Saves allocating a buffer for each small record. */
+const scratch = new Uint8Array(32 * 1024);
+
+export function encodeRecord(value: unknown, body?: Uint8Array): Uint8Array {
+  const json = JSON.stringify(value);
+  const line =
+    3 * json.length <= scratch.length
+      ? scratch.subarray(0, encoder.encodeInto(json, scratch).written)
+      : encoder.encode(json);
+  if (body === undefined) return slab.copy(line);
+  const bytes = slab.take(line.length + 1 + body.length);
+  bytes.set(line);
+  bytes[line.length] = newline;
+  bytes.set(body, line.length + 1);
+  return bytes;
+}
+
+/** Operators can write anything with etcd's tools: a line that is not JSON is returned as a string. */
+export function decodeRecord(bytes: Uint8Array): { value: unknown; body: Uint8Array | undefined } {
+  const end = bytes.indexOf(newline);
+  const line = decoder.decode(end < 0 ? bytes : bytes.subarray(0, end));
+  const body = end < 0 ? undefined : bytes.subarray(end + 1);
+  try {
+    return { value: JSON.parse(line), body };
+  } catch {
+    return { value: line, body };
+  }
+}

@@ -1,0 +1,172 @@
+/**
+ * Replicated state without history: counters, rate limits, queue items and their indexes.
+ *
+ * Records are cached as objects and written back in bulk, so a counter that changes a thousand times
+ * between two flushes is encoded once. Replicas flush and evict at different times, so a value must
+ * mean the same after a JSON round trip, and every change goes through `set` or `edit`.
+ */
+import type { LayeredStore } from '../../storage/layered-store.ts';
+import type { ByteString } from '../byte-string.ts';
+import { decodeRecord, encodeRecord } from './record-codec.ts';
+import { readRow, writeRow } from './record-table.ts';
+
+interface Cached {
+  readonly key: ByteString;
+  /** Undefined if the record does not exist. */
+  value: unknown;
+  body: Uint8Array | undefined;
+  /** Approximate size. */
+  bytes: number;
+  dirty: boolean;
+  /** False if the store is known not to have it, so a short-lived record never reaches the disk. */
+  maybeStored: boolean;
+}
+
+export interface RecordLimits {
+  /** Changes are written back once they reach this size. */
+  readonly dirtyBytes: number;
+  /** The size of each of the cache's two generations. */
+  readonly generationBytes: number;
+}
+
+const defaultLimits: RecordLimits = { dirtyBytes: 3 * 2 ** 20, generationBytes: 8 * 2 ** 20 };
+const overheadBytes = 160;
+
+export class Records {
+  /** Counts changes. Replicas that applied the same commands count the same. */
+  changes = 0;
+  readonly #store: LayeredStore;
+  readonly #limits: RecordLimits;
+  #young = new Map<ByteString, Cached>();
+  #old = new Map<ByteString, Cached>();
+  #youngBytes = 0;
+  #dirty: Cached[] = [];
+  #dirtyBytes = 0;
+
+  constructor(store: LayeredStore, limits: RecordLimits = defaultLimits) {
+    this.#store = store;
+    this.#limits = limits;
+  }
+
+  /** Do not modify the result without calling {@link Records.edit}. */
+  get<Value>(key: ByteString): Value | undefined {
+    return this.#load(key).value as Value | undefined;
+  }
+
+  body(key: ByteString): Uint8Array | undefined {
+    return this.#load(key).body;
+  }
+
+  /** Returns an existing record for modification in place. */
+  edit<Value>(key: ByteString, addedBytes = 0): Value {
+    const cached = this.#load(key);
+    this.#changed(cached, addedBytes);
+    return cached.value as Value;
+  }
+
+  /** Takes ownership of `value` and `body`. */
+  set<Value>(key: ByteString, value: Value, body?: Uint8Array): Value {
+    return this.#replace(this.#cached(key) ?? this.#add(key, true), value, body);
+  }
+
+  /** Like {@link Records.set}, for a key that is known not to exist. */
+  create<Value>(key: ByteString, value: Value, body?: Uint8Array): Value {
+    return this.#replace(this.#cached(key) ?? this.#add(key, false), value, body);
+  }
+
+  delete(key: ByteString): void {
+    this.set(key, undefined);
+  }
+
+  /** Adds one to a numeric record and returns the sum. */
+  increment(key: ByteString): number {
+    return this.set(key, (this.get<number>(key) ?? 0) + 1);
+  }
+
+  /** Writes all changes to the store. Call it between commands, and before a flush or snapshot. */
+  save(): void {
+    for (const cached of this.#dirty) {
+      const { key, value, body } = cached;
+      const bytes = value === undefined ? undefined : encodeRecord(value, body);
+      if (bytes !== undefined || cached.maybeStored) writeRow(this.#store, key, bytes);
+      if (bytes === undefined) this.#young.delete(key);
+      cached.dirty = false;
+      cached.maybeStored = bytes !== undefined;
+      const size = overheadBytes + key.length + (bytes?.length ?? 0);
+      this.#youngBytes += size - cached.bytes;
+      cached.bytes = size;
+    }
+    this.#dirty = [];
+    this.#dirtyBytes = 0;
+    this.#store.commit();
+  }
+
+  /** Keeps memory bounded. Call it between commands. */
+  trim(): void {
+    const isFull = this.#youngBytes > this.#limits.generationBytes;
+    if (isFull || this.#dirtyBytes > this.#limits.dirtyBytes) this.save();
+    if (!isFull) return;
+    this.#old = this.#young;
+    this.#young = new Map();
+    this.#youngBytes = 0;
+  }
+
+  /** Drops the cache with its changes, because the store's content is being replaced. */
+  reset(): void {
+    this.#young = new Map();
+    this.#old = new Map();
+    this.#dirty = [];
+    this.#youngBytes = 0;
+    this.#dirtyBytes = 0;
+  }
+
+  #replace<Value>(cached: Cached, value: Value, body: Uint8Array | undefined): Value {
+    this.#changed(cached, (body?.length ?? 0) - (cached.body?.length ?? 0));
+    cached.value = value;
+    cached.body = body;
+    return value;
+  }
+
+  #changed(cached: Cached, addedBytes: number): void {
+    this.changes++;
+    if (!cached.dirty) {
+      cached.dirty = true;
+      this.#dirty.push(cached);
+      this.#dirtyBytes += cached.bytes;
+    }
+    cached.bytes += addedBytes;
+    this.#dirtyBytes += addedBytes;
+    this.#youngBytes += addedBytes;
+  }
+
+  #cached(key: ByteString): Cached | undefined {
+    const young = this.#young.get(key);
+    if (young !== undefined) return young;
+    const old = this.#old.get(key);
+    if (old === undefined) return undefined;
+    this.#old.delete(key);
+    this.#young.set(key, old);
+    this.#youngBytes += old.bytes;
+    return old;
+  }
+
+  #load(key: ByteString): Cached {
+    const known = this.#cached(key);
+    if (known !== undefined) return known;
+    const bytes = readRow(this.#store, key);
+    const cached = this.#add(key, bytes !== undefined, bytes?.length);
+    if (bytes === undefined) return cached;
+    const { value, body } = decodeRecord(bytes);
+    cached.value = value;
+    cached.body = body;
+    return cached;
+  }
+
+  #add(key: ByteString, maybeStored: boolean, size = 0): Cached {
+    const bytes = overheadBytes + key.length + size;
+    const cached = { key, value: undefined, body: undefined, bytes, dirty: false, maybeStored };
+    this.#young.set(key, cached);
+    this.#youngBytes += bytes;
+    return cached;
+  }
+}

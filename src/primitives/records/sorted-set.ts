@@ -1,0 +1,151 @@
+/**
+ * A persistent sorted set of strings: a B+ tree whose pages are records. Queues consume their indexes
+ * from the front; with one row per entry each claim would have to skip the tombstones of earlier ones.
+ *
+ * Pages are removed when they become empty and are never merged.
+ */
+import type { ByteString } from '../byte-string.ts';
+import type { Records } from './records.ts';
+
+interface Page {
+  /** In a branch, `keys[i]` is the lower bound of `children[i + 1]`. */
+  keys: string[];
+  children?: ByteString[] | undefined;
+}
+
+const pageKeysMax = 64;
+
+export class SortedSet {
+  readonly #records: Records;
+  readonly #root: ByteString;
+
+  /** @param root the record that holds the root page; an empty set has none */
+  constructor(records: Records, root: ByteString) {
+    this.#records = records;
+    this.#root = root;
+  }
+
+  /** The first entry greater than `after`. */
+  first(after = ''): string | undefined {
+    return this.slice(after, 1)[0];
+  }
+
+  /** Up to `limit` entries greater than `after`, in order. */
+  slice(after: string, limit: number): string[] {
+    const found: string[] = [];
+    this.#collect(this.#root, after, limit, found);
+    return found;
+  }
+
+  /** Up to `limit` entries less than `before`, greatest first. */
+  sliceBack(before: string, limit: number): string[] {
+    const found: string[] = [];
+    this.#collectBack(this.#root, before, limit, found);
+    return found;
+  }
+
+  add(entry: string): void {
+    const records = this.#records;
+    const root = records.get<Page>(this.#root) ?? records.set<Page>(this.#root, { keys: [] });
+    const split = this.#insert(this.#root, root, entry);
+    if (split === undefined) return;
+    records.set<Page>(this.#root, {
+      keys: [split.bound],
+      children: [this.#allocate(root), split.right],
+    });
+  }
+
+  delete(entry: string): void {
+    const records = this.#records;
+    const root = records.get<Page>(this.#root);
+    if (root === undefined) return;
+    this.#remove(this.#root, root, entry);
+    if (root.children?.length !== 1) return;
+    const only = root.children[0]!;
+    records.set(this.#root, records.get(only));
+    records.delete(only);
+  }
+
+  #collect(key: ByteString, after: string, limit: number, found: string[]): void {
+    const page = this.#records.get<Page>(key);
+    if (page === undefined) return;
+    const { keys, children } = page;
+    const { length } = children ?? keys;
+    for (let at = upperBound(keys, after); at < length && found.length < limit; at++) {
+      if (children === undefined) found.push(keys[at]!);
+      else this.#collect(children[at]!, after, limit, found);
+    }
+  }
+
+  #collectBack(key: ByteString, before: string, limit: number, found: string[]): void {
+    const page = this.#records.get<Page>(key);
+    if (page === undefined) return;
+    const { keys, children } = page;
+    for (let at = upperBound(keys, before); at >= 0 && found.length < limit; at--) {
+      if (children !== undefined) this.#collectBack(children[at]!, before, limit, found);
+      else if (at < keys.length && keys[at]! < before) found.push(keys[at]!);
+    }
+  }
+
+  /** Returns the new right sibling if the page was split. */
+  #insert(
+    key: ByteString,
+    { keys, children }: Page,
+    entry: string,
+  ): { bound: string; right: ByteString } | undefined {
+    const at = upperBound(keys, entry);
+    let added = entry;
+    if (children !== undefined) {
+      const split = this.#insert(children[at]!, this.#records.get(children[at]!)!, entry);
+      if (split === undefined) return undefined;
+      children.splice(at + 1, 0, split.right);
+      added = split.bound;
+    } else if (at > 0 && keys[at - 1] === entry) return undefined;
+    this.#records.edit(key, added.length);
+    if (at === keys.length) keys.push(added);
+    else keys.splice(at, 0, added);
+    if (keys.length <= pageKeysMax) return undefined;
+    // Most entries arrive in order. Splitting near the end keeps those pages nearly full.
+    const middle = at === pageKeysMax ? pageKeysMax - 8 : pageKeysMax / 2;
+    const right: Page = { keys: keys.splice(middle), children: children?.splice(middle + 1) };
+    const bound = children === undefined ? right.keys[0]! : right.keys.shift()!;
+    return { bound, right: this.#allocate(right) };
+  }
+
+  /** Returns whether the page became empty and was deleted. */
+  #remove(key: ByteString, { keys, children }: Page, entry: string): boolean {
+    const at = upperBound(keys, entry);
+    if (children !== undefined) {
+      if (!this.#remove(children[at]!, this.#records.get(children[at]!)!, entry)) return false;
+      children.splice(at, 1);
+    } else if (at === 0 || keys[at - 1] !== entry) return false;
+    this.#records.edit(key, -entry.length);
+    if (at <= 1) keys.shift();
+    else keys.splice(at - 1, 1);
+    if ((children ?? keys).length > 0) return false;
+    this.#records.delete(key);
+    return true;
+  }
+
+  #allocate(page: Page): ByteString {
+    const key = `#page/${this.#records.increment('#pages')}`;
+    this.#records.create(key, page);
+    return key;
+  }
+}
+
+/** The number of keys that are not greater than `entry`. */
+function upperBound(keys: readonly string[], entry: string): number {
+  let high = keys.length;
+  // Queues mostly work at the two ends.
+  if (high === 0 || entry < keys[0]!) return 0;
+  if (entry === keys[0]) return 1;
+  if (keys[high - 1]! <= entry) return high;
+  let low = 1;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (keys[middle]! <= entry) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

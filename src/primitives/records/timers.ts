@@ -1,0 +1,56 @@
+/** Replicated deadlines in cluster time. They use no heap and no CPU until they are due. */
+import { type ByteString, leadingNumber, sortable, sortableLength } from '../byte-string.ts';
+import type { Records } from './records.ts';
+import { SortedSet } from './sorted-set.ts';
+
+/** The letters are stored. */
+export const timerKinds = { key: 'k', limit: 'l', item: 'i', queue: 'q', topic: 't' } as const;
+export type TimerKind = (typeof timerKinds)[keyof typeof timerKinds];
+
+export class Timers {
+  readonly #set: SortedSet;
+
+  constructor(records: Records) {
+    this.#set = new SortedSet(records, '#timers');
+  }
+
+  /** When the earliest timer is due. */
+  get nextMs(): number | undefined {
+    const first = this.#set.first();
+    return first === undefined ? undefined : leadingNumber(first);
+  }
+
+  add(atMs: number, kind: TimerKind, subject: ByteString): void {
+    this.#set.add(sortable(atMs) + kind + subject);
+  }
+
+  delete(atMs: number, kind: TimerKind, subject: ByteString): void {
+    this.#set.delete(sortable(atMs) + kind + subject);
+  }
+
+  /**
+   * Makes sure that the owner's one timer fires by `atMs`. An earlier timer stays, and its handler
+   * arms the next: that is cheaper than moving a deadline that is extended again and again.
+   */
+  arm(
+    owner: { timerMs?: number | undefined },
+    atMs: number,
+    kind: TimerKind,
+    subject: ByteString,
+  ): void {
+    if (owner.timerMs !== undefined) {
+      if (owner.timerMs <= atMs) return;
+      this.delete(owner.timerMs, kind, subject);
+    }
+    owner.timerMs = atMs;
+    this.add(atMs, kind, subject);
+  }
+
+  /** Removes and returns the earliest timer if it is due. */
+  takeDue(nowMs: number): { kind: TimerKind; subject: ByteString } | undefined {
+    const first = this.#set.first();
+    if (first === undefined || leadingNumber(first) > nowMs) return undefined;
+    this.#set.delete(first);
+    return { kind: first[sortableLength] as TimerKind, subject: first.slice(sortableLength + 1) };
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * The transactional view that the rules of every store primitive are written against. The state
+ * machine implements it natively; on plain etcd the client implements it with reads and compares.
+ *
+ * A rule validates first and changes afterwards: records are not rolled back when it throws.
+ */
+import { QuorateError } from '../base/errors.ts';
+import type { KeyValue } from '../mvcc/request.ts';
+import type { ByteString } from './byte-string.ts';
+import type { Records } from './records/records.ts';
+import type { Timers } from './records/timers.ts';
+import type { Shape } from './shape.ts';
+
+/** What deletes a key. */
+export interface Lifetime {
+  readonly lease?: string | undefined;
+  readonly ttlMs?: number | undefined;
+  /** Like `ttlMs`, but the key may live longer if that is cheaper. */
+  readonly keepMs?: number | undefined;
+}
+
+interface CommonView {
+  /** Cluster time, or the caller's wall clock on plain etcd. */
+  readonly nowMs: number;
+  /** @throws QuorateError `access-denied` */
+  authorize(access: 'read' | 'write', key: ByteString, end?: ByteString): void;
+  /** @throws QuorateError `lease-not-found`, `access-denied` */
+  requireLease(lease: string): void;
+  /**
+   * @param completion the write records finished work, and may exceed the quota by a margin
+   * @throws QuorateError `no-space`
+   */
+  requireSpace(completion?: boolean): void;
+
+  /** Reads do not see the command's own key writes, which commit at one revision when it returns. */
+  get(key: ByteString): KeyValue | undefined;
+  exists(key: ByteString): boolean;
+  /** Whether the key was created or last modified at `revision`; 0 means that it does not exist. */
+  matches(key: ByteString, target: 'create' | 'mod', revision: number): boolean;
+  put(key: ByteString, value: Uint8Array, lifetime?: Lifetime): void;
+  delete(key: ByteString, end?: ByteString): void;
+
+  /** A record is a JSON value that needs no history. Text that is not JSON is returned as a string. */
+  record(key: ByteString): unknown;
+  /** @param value undefined deletes the record */
+  setRecord(key: ByteString, value: unknown, keepMs?: number): void;
+
+  /** Adds bytes to the response and returns their index. */
+  attach(bytes: Uint8Array): number;
+}
+
+/** The view inside the state machine. */
+export interface NativeView extends CommonView {
+  readonly native: true;
+  readonly records: Records;
+  readonly timers: Timers;
+  /** The latest revision. */
+  readonly revision: number;
+  /** Whether the store is at its quota. */
+  readonly isFull: boolean;
+  /** The first keys of a range. */
+  keys(from: ByteString, to: ByteString, limit: number): ByteString[];
+  grantLease(lease: string, ttlSeconds: number): void;
+  /** Re-evaluates the queries that wait on a channel. */
+  notify(channel: string): void;
+}
+
+export interface ScanOptions {
+  readonly limit?: number;
+  readonly keysOnly?: boolean;
+}
+
+/** The view of the optimistic executor. */
+export interface OptimisticView extends CommonView {
+  readonly native: false;
+  /** Unlike other reads, a scan is not validated at commit. */
+  scan(
+    from: ByteString,
+    to: ByteString,
+    options?: ScanOptions,
+  ): { readonly kvs: readonly KeyValue[]; readonly count: number };
+  /** Fetches keys in one request before they are read one by one. */
+  prefetch(keys: readonly ByteString[]): void;
+  /** Rejects the write unless `key` could later be rewritten with `bytes` more. */
+  reserve(key: ByteString, bytes: number): void;
+}
+
+export type View = NativeView | OptimisticView;
+
+/** One operation of the store. */
+export interface Rule<Args, Result, Response = Result> {
+  /** Stored in the log: a released name never changes its behaviour. */
+  readonly name: string;
+  readonly args: Shape<Args>;
+  /** A query changes nothing and is not logged. */
+  readonly query?: boolean;
+  /** The result is kept for retries, so it is small JSON that shares no object with a record. */
+  run(view: View, args: Args, blobs: readonly Uint8Array[]): Result;
+  /** Completes a native result from current state, only on the member that responds. */
+  respond?(view: NativeView, args: Args, result: Result): Response;
+  /** A query with a channel can be long-polled until it returns something other than null. */
+  channel?(args: Args): string;
+  /** One notification wakes one waiter instead of all. */
+  readonly wakesOne?: boolean;
+}
+
+export type AnyRule = Rule<unknown, unknown, unknown>;
+
+/** Infers a rule's types from its definition. */
+export function rule<Args, Result, Response = Result>(
+  definition: Rule<Args, Result, Response>,
+): Rule<Args, Result, Response> {
+  return definition;
+}
+
+/** The error for a feature that the optimistic executor lacks. */
+export function nativeRequired(feature: string): QuorateError {
+  return new QuorateError(
+    'native-store-required',
+    `cannot use ${feature} on plain etcd or before an upgrade is finalized: use Quorate members, upgrade all of them and run \`quorate finalize\``,
+    { details: { feature } },
+  );
+}
+
+/** @throws QuorateError `native-store-required` */
+export function native(view: View, feature: string): NativeView {
+  if (view.native) return view;
+  throw nativeRequired(feature);
+}
+
+/** @throws QuorateError `malformed-message` */
+export function requireBlobs(blobs: readonly Uint8Array[], count: number): void {
+  if (blobs.length >= count) return;
+  throw new QuorateError('malformed-message', `a command has ${blobs.length} of ${count} values`);
+}

@@ -1,0 +1,108 @@
+/**
+ * A backend connects a store to its cluster: a member in this process, remote members, etcd or memory.
+ * It makes one attempt per call. Its errors say with `maybeApplied` whether a write may have taken
+ * effect, and the layers above decide whether to retry.
+ */
+import type { Registry } from 'prom-client';
+import type { CancelSignal } from '../../base/cancel-signal.ts';
+import type { QuorateError } from '../../base/errors.ts';
+import type { Kv } from '../../kv/api.ts';
+import type { Member } from '../../member/member.ts';
+import type {
+  KeyEvent,
+  RangeRequest,
+  RangeResponse,
+  TxnRequest,
+  TxnResponse,
+} from '../../mvcc/request.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
+import type { Random } from '../../ports/random.ts';
+
+/** How long an attempt may take, and what ends it before that. */
+export interface AttemptLimits {
+  readonly signal: CancelSignal;
+  readonly timeoutMs: number;
+}
+
+/** Which keys are watched, as in a range, and from when on. */
+export interface WatchedRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+  /** The first revision to be told of; 0: what comes from now on. */
+  readonly startRevision: number;
+}
+
+/** Takes what a watch tells. */
+export interface WatchReceiver {
+  /**
+   * Everything up to `revision`, that one included, has been told with this. False asks to wait for
+   * {@link BackendWatch.resume}; the events are taken all the same.
+   */
+  told(events: readonly KeyEvent[], revision: number): boolean;
+  /** The watch is over: `compacted` where its history is gone, anything else where it broke. */
+  ended(error: QuorateError): void;
+}
+
+/** A watch under way. */
+export interface BackendWatch {
+  resume(): void;
+  /** Nothing is told any more. */
+  close(): void;
+}
+
+/** A lease as it was granted. */
+export interface Lease {
+  readonly id: bigint;
+  readonly ttlSeconds: number;
+}
+
+/** A member of the cluster that keeps the store. */
+export interface StoreMember {
+  /** Unsigned 64 bits, as hexadecimal digits. */
+  readonly id: string;
+  /** Empty for one that was added and has never started. */
+  readonly name: string;
+  /** Whether it can be reached from here at present. */
+  readonly reachable: boolean;
+  readonly leader: boolean;
+  /** Whether its vote counts; a learner only follows. */
+  readonly voter: boolean;
+}
+
+/** A member of this process, with the key-value service on it. */
+export interface Served {
+  readonly kv: Kv;
+  readonly member: Member;
+}
+
+export interface Backend {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** What this process serves of it, where it is a member itself. */
+  readonly served?: Served | undefined;
+  /** The current revision, if the backend knows it without a request. */
+  readonly currentRevision?: number | undefined;
+  /** How long `close()` waits for each of its last requests. Default 1,000. */
+  readonly farewellMs?: number;
+  /** How long a long poll may wait on this transport. Default 4,000. */
+  readonly pollMs?: number;
+  /** Sends an encoded native request. @throws QuorateError `native-store-required` if the server has none */
+  native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array>;
+  transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse>;
+  range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse>;
+  watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch;
+  grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease>;
+  /** @returns the seconds it has again; 0: there is no such lease */
+  keepLease(id: bigint, limits: AttemptLimits): Promise<number>;
+  revokeLease(id: bigint, limits: AttemptLimits): Promise<void>;
+  /** Why nothing is decided at present, as the end of a sentence; empty if nothing is known. */
+  readonly obstacle?: string;
+  members(limits: AttemptLimits): Promise<readonly StoreMember[]>;
+  /** Figures of its own for Prometheus, if it has any. */
+  readonly metricsRegistry?: Registry;
+  /** Calls `listener` once if the backend ends by itself; returns how to stop that. */
+  onEnd(listener: (error: QuorateError) => void): () => void;
+  close(): Promise<void>;
+}

@@ -1,0 +1,172 @@
+/** The backend of a store whose process is a member itself: its key-value service, without a socket. */
+import type { Registry } from 'prom-client';
+import { QuorateError } from '../../base/errors.ts';
+import type { CallOptions, Kv, WatchResponse } from '../../kv/api.ts';
+import type { Member } from '../../member/member.ts';
+import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
+import type { Random } from '../../ports/random.ts';
+import type {
+  AttemptLimits,
+  Backend,
+  BackendWatch,
+  Lease,
+  Served,
+  StoreMember,
+  WatchedRange,
+  WatchReceiver,
+} from './backend.ts';
+
+/** What it stands on; all of it is closed with the backend. */
+export interface KvBackendInit {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly kv: Kv;
+  readonly member: Member;
+}
+
+export class KvBackend implements Backend {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly served: Served;
+  readonly #kv: Kv;
+  readonly #member: Member;
+  #leaderChanges = 0;
+  /** Whether this member has caught up with its current leader. */
+  #isCurrent = false;
+
+  constructor({ clock, random, logger, kv, member }: KvBackendInit) {
+    this.clock = clock;
+    this.random = random;
+    this.logger = logger;
+    this.served = { kv, member };
+    this.#kv = kv;
+    this.#member = member;
+    kv.onLeadership(({ leaderId }) => {
+      const changes = ++this.#leaderChanges;
+      this.#isCurrent = false;
+      if (leaderId === 0n) return;
+      void kv.health({ excludeAlarms: true }).then((health) => {
+        if (changes === this.#leaderChanges) this.#isCurrent = health === 'healthy';
+      });
+    });
+  }
+
+  get currentRevision(): number | undefined {
+    return this.#isCurrent ? this.#kv.header().revision : undefined;
+  }
+
+  native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
+    return this.#kv.storeRequest(request, limits);
+  }
+
+  transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse> {
+    return this.#kv.txn(request, limits);
+  }
+
+  range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse> {
+    return this.#kv.range(request, limits);
+  }
+
+  watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
+    return watchKv(this.#kv, range, receiver);
+  }
+
+  async grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease> {
+    return this.#kv.leaseGrant({ id: 0n, ttlSeconds }, limits);
+  }
+
+  async keepLease(id: bigint, limits: AttemptLimits): Promise<number> {
+    return (await this.#kv.leaseKeepAlive(id, limits)).ttlSeconds;
+  }
+
+  async revokeLease(id: bigint, limits: AttemptLimits): Promise<void> {
+    await this.#kv.leaseRevoke(id, limits);
+  }
+
+  get obstacle(): string {
+    return this.#member.isClosing ? '' : this.#member.engine.obstacle;
+  }
+
+  async members(limits: CallOptions): Promise<readonly StoreMember[]> {
+    const members = await this.#kv.memberList({ ...limits, linearizable: true });
+    const { leader, members: states = [] } = await this.#kv.status(limits);
+    return members.map(({ id, name }) => {
+      const { reachable = false, voter = false } = states.find((each) => each.id === id) ?? {};
+      return { id: id.toString(16), name, reachable, leader: id === leader, voter };
+    });
+  }
+
+  get metricsRegistry(): Registry {
+    return this.#member.metricsRegistry;
+  }
+
+  onEnd(listener: (error: QuorateError) => void): () => void {
+    let wanted = true;
+    void this.#member.closed.then((error) => {
+      if (wanted) listener(error ?? new QuorateError('closing', 'the member has closed'));
+    });
+    return () => {
+      wanted = false;
+    };
+  }
+
+  async close(): Promise<void> {
+    await this.#kv.close();
+    await this.#member.close();
+  }
+}
+
+/** One watch on a key-value service. */
+export function watchKv(
+  kv: Pick<Kv, 'watch'>,
+  { key, rangeEnd, startRevision }: WatchedRange,
+  receiver: WatchReceiver,
+): BackendWatch {
+  let over = false;
+  const end = (error: QuorateError): void => {
+    if (over) return;
+    over = true;
+    receiver.ended(error);
+  };
+  const send = (response: WatchResponse): boolean => {
+    const { events, revision, created, canceled, compactRevision, cancelReason } = response;
+    if (over) return true;
+    if (canceled) {
+      const broken = cancelReason ?? new QuorateError('watch-canceled', 'the watch was canceled');
+      end(compactRevision === 0 ? broken : historyGone(compactRevision));
+      return true;
+    }
+    // The answer to the creation may be ahead of what a watch of the past has been told.
+    if (created && startRevision > 0) return receiver.told([], startRevision - 1);
+    return receiver.told(events, events.at(-1)?.kv.modRevision ?? revision);
+  };
+  const stream = kv.watch({ send, ended: end }, { requireLeader: true });
+  stream.create({
+    key,
+    rangeEnd,
+    startRevision,
+    progressNotify: true,
+    noPut: false,
+    noDelete: false,
+    prevKv: false,
+    watchId: 0n,
+    fragment: false,
+  });
+  return {
+    resume: () => stream.resume(),
+    close: () => {
+      over = true;
+      stream.close();
+    },
+  };
+}
+
+/** For a watch that asked for what was compacted away. */
+export function historyGone(compactRevision: number): QuorateError {
+  const text = `changes before revision ${compactRevision} are gone: read the present state, and go on from there`;
+  return new QuorateError('compacted', text, { details: { compactRevision } });
+}

@@ -1,0 +1,147 @@
+/** One instance's connection to an in-memory cluster, which a test can cut. */
+import { FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { SeededRandom } from '../../base/seeded-random.ts';
+import type { Kv } from '../../kv/api.ts';
+import { coversRecords, withRecords } from '../../kv/store/record-range.ts';
+import { onlyReads } from '../../mvcc/check-request.ts';
+import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
+import type { Logger } from '../../ports/logger.ts';
+import { messageKinds } from '../../primitives/native/protocol.ts';
+import type {
+  AttemptLimits,
+  Backend,
+  BackendWatch,
+  Lease,
+  StoreMember,
+  WatchedRange,
+  WatchReceiver,
+} from './backend.ts';
+import { watchKv } from './kv-backend.ts';
+import type { ManualClock } from './manual-clock.ts';
+import type { MemoryCluster } from './memory-cluster.ts';
+
+export class MemoryBackend implements Backend {
+  readonly clock: ManualClock;
+  readonly random: SeededRandom;
+  readonly logger: Logger;
+  readonly pollMs = 86_400_000;
+  readonly #memory: MemoryCluster;
+  readonly #watches = new Set<(error: QuorateError) => void>();
+  #closed = false;
+  #connected = true;
+
+  constructor(memory: MemoryCluster, seed: number) {
+    this.#memory = memory;
+    this.clock = memory.clock;
+    this.logger = memory.logger;
+    this.random = new SeededRandom(seed);
+  }
+
+  /** The clock stands still, so a disconnected store would wait forever. */
+  get farewellMs(): number {
+    return this.#connected ? 1_000 : 0;
+  }
+
+  get currentRevision(): number | undefined {
+    return this.#connected ? this.#memory.machine.model.revision : undefined;
+  }
+
+  async native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
+    this.#check();
+    if (request[0] !== messageKinds.poll) return this.#memory.service.handle(request, {});
+    const signal = new FiredSignal();
+    const end = (): void => signal.fire(undefined);
+    const unlisten = whenFired([limits.signal], end);
+    this.#watches.add(end);
+    try {
+      return await this.#memory.service.handle(request, { signal });
+    } finally {
+      unlisten();
+      this.#watches.delete(end);
+    }
+  }
+
+  async transact(request: TxnRequest): Promise<TxnResponse> {
+    this.#check();
+    if (onlyReads(request)) return this.#memory.machine.model.read(request);
+    return this.#memory.apply(request) as TxnResponse;
+  }
+
+  async range(request: RangeRequest): Promise<RangeResponse> {
+    this.#check();
+    const { machine } = this.#memory;
+    const keys = machine.model.range(request);
+    return coversRecords(machine, request)
+      ? withRecords(machine, request, keys, async () => {})
+      : keys;
+  }
+
+  watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
+    const { hub } = this.#memory;
+    if (!this.#connected) {
+      this.clock.endOfTurn(() => receiver.ended(cutOff()));
+      return { resume: () => {}, close: () => {} };
+    }
+    const kv = {
+      watch: (...[sink, options = {}]: Parameters<Kv['watch']>) => hub.open(sink, options),
+    };
+    const ended = (error: QuorateError): void => {
+      this.#watches.delete(end);
+      receiver.ended(error);
+    };
+    const watch = watchKv(kv, range, { told: receiver.told.bind(receiver), ended });
+    const end = (error: QuorateError): void => {
+      watch.close();
+      ended(error);
+    };
+    this.#watches.add(end);
+    const close = (): void => {
+      this.#watches.delete(end);
+      watch.close();
+    };
+    return { resume: () => watch.resume(), close };
+  }
+
+  /** Whether this one reaches the memory: where not, all that is asked fails as it does in a network. */
+  set connected(connected: boolean) {
+    this.#connected = connected;
+    if (!connected) for (const end of [...this.#watches]) end(cutOff());
+  }
+
+  async grantLease(ttlSeconds: number): Promise<Lease> {
+    this.#check();
+    return this.#memory.grant(ttlSeconds);
+  }
+
+  async keepLease(id: bigint): Promise<number> {
+    this.#check();
+    return this.#memory.renew(id);
+  }
+
+  async revokeLease(id: bigint): Promise<void> {
+    this.#check();
+    this.#memory.revoke(id);
+  }
+
+  async members(): Promise<readonly StoreMember[]> {
+    return [{ id: '1', name: 'memory', reachable: true, leader: true, voter: true }];
+  }
+
+  onEnd(): () => void {
+    return () => {};
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+  }
+
+  #check(): void {
+    if (this.#closed) throw new QuorateError('closing', 'the store has closed');
+    if (!this.#connected) throw cutOff();
+  }
+}
+
+function cutOff(): QuorateError {
+  return new QuorateError('unreachable', 'this store was disconnected');
+}

@@ -1,0 +1,101 @@
+/** The cluster behind `memoryStore`: the state machine that members replicate, without the replication. */
+import { SeededRandom } from '../../base/seeded-random.ts';
+import { type Command, encodeCommand } from '../../kv/command.ts';
+import { KvMachine, type KvMachineOptions } from '../../kv/machine.ts';
+import { StoreService } from '../../kv/store/store-service.ts';
+import { WatchHub } from '../../kv/watch/watch-hub.ts';
+import type { LeaseRevokeResponse } from '../../mvcc/request.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+import { type Logger, silentLogger } from '../../ports/logger.ts';
+import { spaceLevels } from '../../primitives/native/machine-view.ts';
+import { embeddedRequestBytesMax } from '../../primitives/native/protocol.ts';
+import { LayeredStore } from '../../storage/layered-store.ts';
+import { MemoryOrderedStore } from '../../storage/memory-ordered-store.ts';
+import type { Lease } from './backend.ts';
+import type { ManualClock } from './manual-clock.ts';
+
+export class MemoryCluster {
+  readonly clock: ManualClock;
+  readonly logger: Logger;
+  readonly machine: KvMachine;
+  readonly hub: WatchHub;
+  readonly service: StoreService;
+  readonly #leases = new Map<bigint, Cancel>();
+  #lastLease = 0n;
+  #index = 0;
+
+  constructor(clock: ManualClock, logger: Logger = silentLogger, options: KvMachineOptions = {}) {
+    const store = new MemoryOrderedStore((callback) => clock.endOfTurn(callback));
+    const machine = new KvMachine(new LayeredStore(store), options);
+    const { model } = machine;
+    this.clock = clock;
+    this.logger = logger;
+    this.machine = machine;
+    this.hub = new WatchHub({
+      source: {
+        get revision() {
+          return model.revision;
+        },
+        get compactRevision() {
+          return model.compactRevision;
+        },
+        isWhole: true,
+        history: (request) => model.history(request),
+        check: () => {},
+      },
+      clock,
+      random: new SeededRandom(1),
+      progressIntervalMs: 600_000,
+    });
+    machine.onApplied(({ command, revision, events }) => {
+      if (events.length > 0) this.hub.applied(revision, events);
+      if (command.type === 'lease-grant') this.renew(command.id);
+    });
+    this.service = new StoreService({
+      machine,
+      clock,
+      logger,
+      requestBytesMax: embeddedRequestBytesMax,
+      tickMs: { min: 0, max: Number.POSITIVE_INFINITY },
+      isLeader: () => true,
+      isSupported: () => true,
+      space: () => spaceLevels.free,
+      propose: async (command) => this.apply(command),
+      readIndex: async () => {},
+    });
+  }
+
+  apply<Value>(command: Command): Value {
+    const outcome = this.machine.apply(encodeCommand(command, undefined), {
+      index: ++this.#index,
+      term: 1,
+      timeMs: 0,
+    });
+    if (!outcome.ok) throw outcome.error;
+    return outcome.value as Value;
+  }
+
+  grant(ttlSeconds: number): Lease {
+    const id = ++this.#lastLease;
+    this.apply({ type: 'lease-grant', id, ttlSeconds });
+    return { id, ttlSeconds };
+  }
+
+  /** Returns the lease's TTL, or 0 if it is gone. */
+  renew(id: bigint): number {
+    const lease = this.machine.model.lease(id);
+    if (lease === undefined) return 0;
+    this.#leases.get(id)?.();
+    this.#leases.set(
+      id,
+      this.clock.after(lease.ttlSeconds * 1000, () => this.revoke(id)),
+    );
+    return lease.ttlSeconds;
+  }
+
+  revoke(id: bigint): void {
+    this.#leases.get(id)?.();
+    this.#leases.delete(id);
+    while (this.apply<LeaseRevokeResponse>({ type: 'lease-revoke', id }).remaining);
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * Tells waiters when a lock is theirs. One watch per contended lock mirrors its queue, so a release
+ * grants the lock to the next waiter without another request.
+ */
+import { type CancelSignal, FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { latin1 } from '../../base/latin1.ts';
+import { rangeRequest } from '../../mvcc/make-request.ts';
+import type { KeyEvent } from '../../mvcc/request.ts';
+import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
+import { after } from '../runtime/deadline.ts';
+import { hasCode } from '../runtime/failures.ts';
+import type { RetryingClient } from '../runtime/retrying-client.ts';
+
+/** `gone`: the contender's key was deleted, or a signal fired. */
+export type Turn = 'granted' | 'taken' | 'gone';
+
+export interface Contender {
+  readonly prefix: ByteString;
+  readonly key: ByteString;
+  readonly token: number;
+  readonly permits: number;
+}
+
+interface Waiter extends Contender {
+  /** Its `waitMs` has passed. */
+  expired: boolean;
+  settle(turn: Turn | Promise<never>): void;
+}
+
+export class LockWatches {
+  readonly #client: RetryingClient;
+  readonly #watches = new Map<ByteString, LockWatch>();
+
+  constructor(client: RetryingClient) {
+    this.#client = client;
+  }
+
+  has(prefix: ByteString): boolean {
+    return this.#watches.has(prefix);
+  }
+
+  /** @throws QuorateError `access-denied` */
+  turnOf(
+    { prefix, key, token, permits }: Contender,
+    waitMs: number,
+    signals: readonly CancelSignal[],
+  ): Promise<Turn> {
+    return new Promise((resolve) => {
+      if (signals.some(({ aborted }) => aborted)) return resolve('gone');
+      const watch = this.#watches.get(prefix) ?? new LockWatch(this.#client, prefix);
+      this.#watches.set(prefix, watch);
+      const settle: Waiter['settle'] = (turn) => {
+        cancel();
+        unlisten();
+        if (watch.remove(waiter)) this.#watches.delete(prefix);
+        resolve(turn);
+      };
+      const waiter: Waiter = { prefix, key, token, permits, expired: waitMs <= 0, settle };
+      const unlisten = whenFired(signals, () => settle('gone'));
+      const cancel = after(this.#client.clock, waitMs, () => {
+        waiter.expired = true;
+        watch.decide([key]);
+      });
+      watch.add(waiter);
+    });
+  }
+}
+
+class LockWatch {
+  readonly #waiters = new Map<ByteString, Waiter>();
+  readonly #stopped = new FiredSignal();
+  /** Keys and their tokens, oldest first, as of `#revision`. */
+  #contenders = new Map<ByteString, number>();
+  #revision = 0;
+  #permitsMax = 1;
+
+  constructor(client: RetryingClient, prefix: ByteString) {
+    const task = {
+      action: 'watch a lock',
+      fields: { key: toText(prefix) },
+      signal: this.#stopped,
+      isFinal: (error: unknown) => hasCode(error, 'access-denied'),
+    };
+    client
+      .supervise(task, () => this.#follow(client, prefix))
+      .catch((error: unknown) => {
+        for (const waiter of this.#waiters.values()) waiter.settle(Promise.reject(error));
+      });
+  }
+
+  add(waiter: Waiter): void {
+    this.#waiters.set(waiter.key, waiter);
+    this.#permitsMax = Math.max(this.#permitsMax, waiter.permits);
+    this.decide([waiter.key]);
+  }
+
+  /** Returns whether that was the last waiter, which stops the watch. */
+  remove({ key }: Waiter): boolean {
+    this.#waiters.delete(key);
+    if (this.#waiters.size === 0) this.#stopped.fire(undefined);
+    return this.#stopped.aborted;
+  }
+
+  /** Grants the lock to the oldest contenders, and settles those of `keys` that cannot get it. */
+  decide(keys: Iterable<ByteString>): void {
+    let position = 0;
+    for (const [key, token] of this.#contenders) {
+      const waiter = this.#waiters.get(key);
+      if (waiter?.token === token && position < waiter.permits) waiter.settle('granted');
+      if (++position >= this.#permitsMax) break;
+    }
+    for (const key of keys) {
+      const waiter = this.#waiters.get(key);
+      if (waiter === undefined || waiter.token > this.#revision) continue;
+      if (this.#contenders.get(key) !== waiter.token) waiter.settle('gone');
+      else if (waiter.expired) waiter.settle('taken');
+    }
+  }
+
+  async #follow(client: RetryingClient, prefix: ByteString): Promise<void> {
+    const request = rangeRequest(toBytes(prefix), { prefix: true, keysOnly: true });
+    const { kvs, revision } = await client.range(request, { signal: this.#stopped });
+    const oldestFirst = kvs.toSorted((a, b) => a.createRevision - b.createRevision);
+    this.#contenders = new Map(
+      oldestFirst.map(({ key, createRevision }) => [latin1(key), createRevision]),
+    );
+    this.#revision = revision;
+    this.decide(this.#waiters.keys());
+    if (this.#stopped.aborted) return;
+    const ended = new FiredSignal();
+    const watch = client.backend.watch(
+      { key: request.key, rangeEnd: request.rangeEnd, startRevision: revision + 1 },
+      { told: (events) => this.#apply(events), ended: (error) => ended.fire(error) },
+    );
+    await new Promise((resolve) => whenFired([this.#stopped, ended], resolve));
+    watch.close();
+    if (!this.#stopped.aborted) throw ended.reason;
+  }
+
+  /** Decides only after all events: a revoked lease deletes a holder and its waiters together. */
+  #apply(events: readonly KeyEvent[]): true {
+    const keys = events.map(({ type, kv }) => {
+      const key = latin1(kv.key);
+      if (type === 'put') this.#contenders.set(key, kv.createRevision);
+      else this.#contenders.delete(key);
+      this.#revision = kv.modRevision;
+      return key;
+    });
+    this.decide(keys);
+    return true;
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * Fairness on a contended key of plain etcd. The process nearest to the leader would win every race, so
+ * one that keeps losing leaves a yield request with its round-trip time. The next winner removes the
+ * request and pauses long enough for the loser to commit.
+ */
+import { deleteRequest, putRequest } from '../../mvcc/make-request.ts';
+import type { DeleteRangeRequest, KeyValue, TxnOperation } from '../../mvcc/request.ts';
+import { keyText, ownPrefix } from '../key-layout.ts';
+import type { RetryingClient } from '../runtime/retrying-client.ts';
+import type { Session } from '../runtime/session.ts';
+
+const roundTripMsMax = 500;
+
+export class ContentionBackoff {
+  readonly #client: RetryingClient;
+  readonly #prefix: string;
+  /** How long the last attempt took if it lost; otherwise 0. */
+  #roundTripMs = 0;
+  #lease = 0n;
+  #freeAtMs = 0;
+
+  constructor(client: RetryingClient, key: string) {
+    this.#client = client;
+    this.#prefix = `${ownPrefix}turn/${key.slice(ownPrefix.length)}/`;
+  }
+
+  /** Part of every write's success branch. */
+  get takeRequests(): DeleteRangeRequest {
+    return deleteRequest(this.#prefix, { prefix: true, prevKv: true });
+  }
+
+  /** Part of the failure branch. Empty on the first conflict, which usually means a stale cache. */
+  yieldRequest({ lease, id }: Session): readonly TxnOperation[] {
+    this.#lease = lease;
+    return this.#roundTripMs === 0
+      ? []
+      : [putRequest(this.#prefix + id, String(this.#roundTripMs), { lease })];
+  }
+
+  lost(tookMs: number): void {
+    this.#roundTripMs = Math.min(Math.ceil(tookMs), roundTripMsMax);
+  }
+
+  /** @param requests what {@link ContentionBackoff.takeRequests} deleted */
+  won(requests: readonly KeyValue[]): void {
+    this.#roundTripMs = 0;
+    const others = requests.filter(({ lease }) => lease !== this.#lease);
+    const neededMs = Math.max(0, ...others.map(({ value }) => Number(keyText(value)) || 0));
+    // The loser's attempt in flight will fail too; only its next one knows this write.
+    this.#freeAtMs = this.#client.clock.monotonicMs() + 2 * Math.min(neededMs, roundTripMsMax);
+  }
+
+  /** Resolves when this process may write again; usually undefined. */
+  get free(): Promise<void> | undefined {
+    const leftMs = this.#freeAtMs - this.#client.clock.monotonicMs();
+    return leftMs <= 0 ? undefined : this.#client.rest(leftMs);
+  }
+}

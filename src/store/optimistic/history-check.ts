@@ -1,0 +1,35 @@
+/** Warns if etcd is never compacted: there every rate limit and queue operation adds history. */
+import { rangeRequest } from '../../mvcc/make-request.ts';
+import { ownPrefix } from '../key-layout.ts';
+import { hasCode } from '../runtime/failures.ts';
+import type { RetryingClient } from '../runtime/retrying-client.ts';
+
+/** About 1 % of what fits into etcd's default quota. */
+const firstCheckRevision = 50_000;
+
+export class HistoryCheck {
+  readonly #client: RetryingClient;
+  #nextRevision = firstCheckRevision;
+
+  constructor(client: RetryingClient) {
+    this.#client = client;
+  }
+
+  /** Checks each time the revision has doubled. */
+  observe(revision: number): void {
+    const { logger, served } = this.#client.backend;
+    // An embedded store always compacts.
+    if (revision < this.#nextRevision || served !== undefined) return;
+    this.#nextRevision = 2 * revision;
+    this.#client.range(rangeRequest(`${ownPrefix}receipt/`, { revision: 1 })).then(
+      () =>
+        logger.warn(
+          { revision },
+          'this etcd has never been compacted, and history will fill its quota: start it with --auto-compaction-retention=1h',
+        ),
+      (err: unknown) => {
+        if (!hasCode(err, 'compacted')) logger.debug({ err }, 'could not check for compaction');
+      },
+    );
+  }
+}

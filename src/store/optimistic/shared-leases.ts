@@ -1,0 +1,43 @@
+/** Leases for keys that shall go some time after they are of no more use: many keys share one. */
+import type { RetryingClient } from '../runtime/retrying-client.ts';
+
+/** A lease that many keys hang on. */
+interface Shared {
+  readonly id: Promise<bigint>;
+  /** Until when it lives in any case, by the monotonic clock. */
+  readonly livesUntilMs: number;
+}
+
+const ttlSecondsMin = 8;
+
+export class SharedLeases {
+  readonly #client: RetryingClient;
+  /** The newest lease of each length, which are powers of two. */
+  readonly #leases = new Map<number, Shared>();
+
+  constructor(client: RetryingClient) {
+    this.#client = client;
+  }
+
+  /** Drops the cached leases after one turned out to be revoked. Returns whether there were any. */
+  forget(): boolean {
+    const { size } = this.#leases;
+    this.#leases.clear();
+    return size > 0;
+  }
+
+  /** A lease that lives for so long at least, and some four times as long at most. */
+  async atLeast(durationMs: number): Promise<bigint> {
+    const { clock, backend } = this.#client;
+    const wanted = (2 * durationMs) / 1000;
+    const ttlSeconds = Math.max(ttlSecondsMin, 2 ** Math.ceil(Math.log2(Math.max(wanted, 1))));
+    const nowMs = clock.monotonicMs();
+    const known = this.#leases.get(ttlSeconds);
+    if (known !== undefined && known.livesUntilMs - nowMs >= durationMs) return known.id;
+    const granted = this.#client.retry({}, (limits) => backend.grantLease(ttlSeconds, limits));
+    const shared = { id: granted.then(({ id }) => id), livesUntilMs: nowMs + ttlSeconds * 1000 };
+    this.#leases.set(ttlSeconds, shared);
+    shared.id.catch(() => this.#leases.delete(ttlSeconds));
+    return shared.id;
+  }
+}

@@ -1,0 +1,315 @@
+/** One attempt at one item: it runs the handler and reports exactly one outcome to the store. */
+import { QuorateError } from '../../base/errors.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+import { toText } from '../../primitives/byte-string.ts';
+import { tooLarge } from '../../primitives/native/protocol.ts';
+import {
+  type ClaimRef,
+  type GrantDetails,
+  timeoutMessage,
+} from '../../primitives/queue/lifecycle.ts';
+import {
+  readSteps,
+  type StepRef,
+  stepResultSizeMax,
+  suspendItem,
+} from '../../primitives/queue/steps.ts';
+import {
+  completeItem,
+  failItem,
+  releaseItem,
+  reportProgress,
+} from '../../primitives/queue/work.ts';
+import { queuePrefix } from '../../primitives/record-keys.ts';
+import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
+import { nameOfWire } from '../key-layout.ts';
+import { decoded, jsonText } from '../keys/formats.ts';
+import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
+import { after } from '../runtime/deadline.ts';
+import { describeError, hasCode, isRejection } from '../runtime/failures.ts';
+import { LazySignal } from '../runtime/lazy-signal.ts';
+import type { Session } from '../runtime/session.ts';
+import { type ItemRun, PermanentError } from './item-run.ts';
+import type { QueueContext } from './queue-context.ts';
+import { type StepHost, StepRunner } from './step-runner.ts';
+
+export type ItemHandler<Value> = (value: Value, run: ItemRun) => unknown;
+
+/** The worker, as its attempts see it. */
+export interface AttemptOwner {
+  readonly context: QueueContext;
+  readonly handler: ItemHandler<unknown>;
+  readonly stopping: boolean;
+  /** The handler has settled or is suspended. */
+  handlerEnded(): void;
+  /** The outcome has committed, or the store has closed. */
+  reported(attempt: ItemAttempt): void;
+}
+
+const progressSizeMax = 16 * 1024;
+/** Stored in place of a result that is too large or not JSON. */
+export const resultNotKept = '';
+
+export class ItemAttempt implements StepHost {
+  readonly context: QueueContext;
+  readonly id: string;
+  readonly claim: ClaimRef;
+  readonly session: Session;
+  aborted = false;
+  /** The queue's count of cancellations when this claim was last known to be valid. */
+  cancellations = 0;
+  readonly #owner: AttemptOwner;
+  readonly #details: GrantDetails;
+  readonly #signal = new LazySignal();
+  readonly #writes: WriteBuffer;
+  #steps: StepRunner | undefined;
+  #postponeMs: number | undefined;
+  #cancelTimeout: Cancel = () => {};
+  #handlerEnded = false;
+  #report: Promise<void> | undefined;
+
+  constructor(owner: AttemptOwner, session: Session, claim: ClaimRef, details: GrantDetails) {
+    this.#owner = owner;
+    this.context = owner.context;
+    this.session = session;
+    this.claim = claim;
+    this.id = nameOfWire(claim.id);
+    this.#details = details;
+    this.#writes = new WriteBuffer(owner.context.core, 2);
+  }
+
+  get signal(): AbortSignal {
+    return this.#signal.signal;
+  }
+
+  /** Whether the outcome is still open. */
+  get undecided(): boolean {
+    return this.#report === undefined;
+  }
+
+  /** Never rejects. It stays pending if the handler suspends. */
+  async run(body: Uint8Array): Promise<void> {
+    const { queue, format } = this.context;
+    this.#armTimeout(this.#details.leftMs);
+    let report: () => Promise<unknown>;
+    try {
+      const value = await decoded(
+        format,
+        toText(`${queuePrefix}${queue}/waiting/${this.claim.id}`),
+        body,
+      );
+      if (this.#details.hasSteps) await this.#loadSteps();
+      if (this.#owner.stopping || this.aborted || !this.session.alive)
+        report = () => this.#release(0);
+      else {
+        const { handler } = this.#owner;
+        const result = await handler(value, this.#itemRun());
+        const postponeMs = this.#postponeMs;
+        const writes = this.#writes.size === 0 ? undefined : await this.#writes.encode();
+        report =
+          postponeMs === undefined
+            ? () => this.#complete(result, writes)
+            : () => this.#release(postponeMs);
+      }
+    } catch (error) {
+      report = () => this.#interruptedOrFailed(error);
+    }
+    if (this.#steps !== undefined) await this.#steps.close();
+    this.#endHandler();
+    void this.#decide(report);
+  }
+
+  abort(reason: unknown): void {
+    this.aborted = true;
+    this.#signal.abort(() => reason);
+  }
+
+  lose(reason: unknown): void {
+    void this.#decide(async () => {});
+    this.abort(reason);
+  }
+
+  /** Returns the item at the end of the grace period, while its handler may still run. */
+  handBack(): Promise<void> {
+    return this.#decide(() => this.#release(0));
+  }
+
+  renewed(): void {
+    if (this.undecided) this.#armTimeout(this.context.policy.visibilityMs);
+  }
+
+  suspend(pending: readonly StepRef[]): void {
+    const { core, queue } = this.context;
+    this.#endHandler();
+    void this.#decide(() =>
+      pending.length === 0
+        ? this.#interruptedOrFailed(this.signal.reason)
+        : core.client.persist(this.#task('suspend a queue item'), () =>
+            core.executor.run(suspendItem, { queue, claim: this.claim, pending }),
+          ),
+    );
+  }
+
+  #itemRun(): ItemRun {
+    const lazy = this.#signal;
+    const steps = (): StepRunner => {
+      this.#steps ??= new StepRunner(this, []);
+      return this.#steps;
+    };
+    return {
+      id: this.id,
+      attempt: this.#details.attempt,
+      key: toText(this.claim.key),
+      fencingToken: this.claim.token,
+      writes: this.#writes.root(),
+      progress: (value) => this.#progress(value),
+      postpone: (delayMs) => {
+        checkNumber('delayMs', delayMs ?? Number.NaN, { max: durationMsMax });
+        this.#postponeMs = Math.max(1, wireDuration(delayMs));
+      },
+      step: (name, work) => steps().step(name, work) as Promise<never>,
+      sleep: (name, durationMs) => steps().sleep(name, durationMs),
+      waitFor: (name, options) => steps().waitFor(name, options) as Promise<never>,
+      get signal() {
+        return lazy.signal;
+      },
+    };
+  }
+
+  async #loadSteps(): Promise<void> {
+    const { core, queue } = this.context;
+    const task = { ...this.#task('load the steps of a queue item'), isFinal: isRejection };
+    const { value } = await core.client.supervise(task, () =>
+      core.executor.run(readSteps, { queue, claim: this.claim }),
+    );
+    this.#steps = new StepRunner(this, value);
+  }
+
+  #progress(value: unknown): Promise<void> {
+    const { core, queue } = this.context;
+    const progress = value === undefined ? undefined : jsonText(value);
+    if (progress !== undefined && progress.length > progressSizeMax)
+      throw tooLarge(progress.length, progressSizeMax);
+    const sent = core.executor
+      .run(reportProgress, { queue, claim: this.claim, progress })
+      .then(() => this.renewed());
+    sent.catch((err: unknown) => {
+      if (this.undecided)
+        core.logger.warn({ ...this.#fields, err }, 'could not report the progress of a queue item');
+    });
+    return sent;
+  }
+
+  #armTimeout(delayMs: number): void {
+    const { core, policy } = this.context;
+    this.#cancelTimeout();
+    this.#cancelTimeout = after(core.clock, delayMs, () => {
+      const error = new QuorateError('timeout', timeoutMessage(policy));
+      void this.#decide(() => this.#fail(error));
+      this.abort(error);
+    });
+  }
+
+  #endHandler(): void {
+    if (!this.#handlerEnded) this.#owner.handlerEnded();
+    this.#handlerEnded = true;
+  }
+
+  /** Only the first outcome counts. */
+  #decide(report: () => Promise<unknown>): Promise<void> {
+    this.#cancelTimeout();
+    this.#report ??= report().then(() => this.#owner.reported(this));
+    return this.#report;
+  }
+
+  async #complete(
+    value: unknown,
+    writes: EncodedWrites | undefined,
+    result = this.#resultOf(value),
+  ): Promise<void> {
+    const { core, queue } = this.context;
+    const args = { queue, claim: this.claim, result, changes: writes?.changes };
+    let attempts = 0;
+    const isFinal = (error: unknown): boolean =>
+      isRejection(error) && (writes !== undefined || !hasCode(error, 'access-denied'));
+    try {
+      const reply = await core.client.supervise(
+        { action: 'complete a queue item', fields: this.#fields, isFinal },
+        () => {
+          attempts++;
+          return core.executor.run(completeItem, args, {}, writes?.blobs);
+        },
+      );
+      if (reply.value || attempts > 1) return;
+      core.logger.warn(
+        this.#fields,
+        'a queue handler finished after its claim had ended; its result and writes were discarded',
+      );
+    } catch (error) {
+      if (core.client.closed.aborted) return;
+      if (result && hasCode(error, 'request-too-large'))
+        return this.#complete(value, writes, resultNotKept);
+      await this.#fail(error);
+    }
+  }
+
+  /** Handlers often return something by accident, so an unusable result does not fail the item. */
+  #resultOf(value: unknown): string | undefined {
+    if (value === undefined) return undefined;
+    try {
+      const result = jsonText(value);
+      return result.length <= stepResultSizeMax ? result : resultNotKept;
+    } catch (err) {
+      this.context.core.logger.debug(
+        { ...this.#fields, err },
+        'the result of a queue item is not JSON',
+      );
+      return resultNotKept;
+    }
+  }
+
+  #interruptedOrFailed(err: unknown): Promise<unknown> {
+    if (!this.#owner.stopping || err instanceof PermanentError) return this.#fail(err);
+    this.context.core.logger.info(
+      { ...this.#fields, err },
+      'a queue item was interrupted by a shutdown and will run again',
+    );
+    return this.#release(0);
+  }
+
+  #fail(err: unknown): Promise<unknown> {
+    const { core, queue, policy, jitter, name } = this.context;
+    const permanent = err instanceof PermanentError || hasCode(err, 'step-limit');
+    const fields = { ...this.#fields, err };
+    if (permanent || this.#details.attempt >= policy.attempts)
+      core.logger.error(fields, 'a queue item failed and was dead-lettered');
+    else core.logger.warn(fields, 'a queue item failed and will be retried');
+    core.failedAttempts.set(name, (core.failedAttempts.get(name) ?? 0) + 1);
+    const args = {
+      queue,
+      claim: this.claim,
+      policy,
+      ...describeError(err),
+      permanent,
+      jitter: jitter * core.client.backend.random.fraction(),
+    };
+    return core.client.persist(this.#task('record a failed attempt'), () =>
+      core.executor.run(failItem, args),
+    );
+  }
+
+  #release(delayMs: number): Promise<unknown> {
+    const { core, queue } = this.context;
+    return core.client.persist(this.#task('return an item to its queue'), () =>
+      core.executor.run(releaseItem, { queue, claim: this.claim, delayMs }),
+    );
+  }
+
+  #task(action: string) {
+    return { action, fields: this.#fields };
+  }
+
+  get #fields(): Record<string, unknown> {
+    return { queue: this.context.name, id: this.id, attempt: this.#details.attempt };
+  }
+}

@@ -1,0 +1,141 @@
+/** Items and queues as the API reports them. */
+import { toText } from '../../primitives/byte-string.ts';
+import { type Described, listQueues, queueStats } from '../../primitives/queue/inspect.ts';
+import type { ItemState } from '../../primitives/queue/lifecycle.ts';
+import { isFinished } from '../../primitives/queue/queue-state.ts';
+import { nameOfWire } from '../key-layout.ts';
+import { decoded, type Json } from '../keys/formats.ts';
+import type { Reply } from '../runtime/calls.ts';
+import type { Core } from '../runtime/core.ts';
+import type { CallOptions } from '../runtime/options.ts';
+import type { QueueContext } from './queue-context.ts';
+
+/** A dead-lettered item. */
+export interface FailedItem<Value> {
+  readonly id: string;
+  /** Undefined if the payload does not match the queue's format. */
+  readonly value: Value | undefined;
+  readonly attempts: number;
+  /** The message of the last failure. */
+  readonly error: string;
+}
+
+/** A recorded step, sleep or wait. */
+export interface StepInfo {
+  readonly name: string;
+  readonly kind: 'step' | 'sleep' | 'wait';
+  /** The instance that ran the step. */
+  readonly by: string | undefined;
+  readonly startedAt: Date;
+  /** Undefined while it sleeps or waits. */
+  readonly endedAt: Date | undefined;
+  /** When the sleep ends or the wait times out. */
+  readonly wakeAt: Date | undefined;
+  readonly result: Json | undefined;
+}
+
+/** An item in any state. Its dates are derived from cluster time and this process's clock. */
+export interface ItemInfo<Value> {
+  readonly id: string;
+  readonly state: ItemState;
+  /** Undefined if the payload does not match the queue's format, or was dropped in a full store. */
+  readonly value: Value | undefined;
+  readonly attempts: number;
+  readonly priority: number;
+  readonly group: string | undefined;
+  /** The instance that ran the latest attempt. */
+  readonly by: string | undefined;
+  readonly progress: Json | undefined;
+  readonly result: Json | undefined;
+  /** The message and stack of the last failure. */
+  readonly error: string | undefined;
+  readonly stack: string | undefined;
+  readonly steps: readonly StepInfo[];
+  /** Undefined on plain etcd. */
+  readonly pushedAt: Date | undefined;
+  readonly startedAt: Date | undefined;
+  readonly finishedAt: Date | undefined;
+  /** When a delayed or sleeping item becomes due. */
+  readonly dueAt: Date | undefined;
+}
+
+/** The state of a whole queue. */
+export interface QueueInfo {
+  readonly name: string;
+  /** Retained items by state. */
+  readonly counts: Readonly<Record<ItemState, number>>;
+  /** Items that ever reached each final state. Always 0 on plain etcd. */
+  readonly totals: Readonly<Record<'completed' | 'failed' | 'cancelled', number>>;
+  /** How long the oldest waiting item has been due. */
+  readonly oldestAgeMs: number;
+  readonly paused: boolean;
+}
+
+export async function queueInfo(
+  { executor }: Core,
+  queue: string,
+  options: CallOptions,
+): Promise<QueueInfo> {
+  const { counts, totals, oldestAgeMs, settings } = (await executor.run(queueStats, queue, options))
+    .value;
+  return { name: nameOfWire(queue), counts, totals, oldestAgeMs, paused: settings.paused === true };
+}
+
+export async function allQueues(core: Core, options: CallOptions): Promise<QueueInfo[]> {
+  const queues: QueueInfo[] = [];
+  for (let after: string | undefined; ; ) {
+    const names: readonly string[] = (await core.executor.run(listQueues, { after }, options))
+      .value;
+    if (names.length === 0) return queues;
+    queues.push(...(await Promise.all(names.map((name) => queueInfo(core, name, options)))));
+    after = names.at(-1);
+  }
+}
+
+export async function itemInfo<Value>(
+  { core, format, name }: QueueContext<Value>,
+  item: Described,
+  reply: Reply<unknown>,
+): Promise<ItemInfo<Value>> {
+  const offsetMs = core.clock.wallMs() - reply.nowMs;
+  const dateOf = (timeMs: number | undefined): Date | undefined =>
+    timeMs === undefined ? undefined : new Date(timeMs + offsetMs);
+  const { state, attempts, priority = 0, by, error, stack, blob, steps = [] } = item;
+  const value =
+    blob === undefined
+      ? undefined
+      : await decoded(format, toText(item.id), reply.blobs[blob]!).catch((err: unknown) => {
+          core.logger.debug({ err, queue: name }, 'an item is listed without its payload');
+          return undefined;
+        });
+  return {
+    id: nameOfWire(item.id),
+    state,
+    value,
+    attempts,
+    priority,
+    group: item.group && nameOfWire(item.group),
+    by,
+    progress: parsed(item.progress),
+    result: parsed(item.result),
+    error,
+    stack,
+    steps: steps.map((step) => ({
+      name: step.name,
+      kind: step.kind,
+      by: step.by,
+      startedAt: dateOf(step.startedMs)!,
+      endedAt: dateOf(step.endedMs),
+      wakeAt: dateOf(step.wakeMs),
+      result: parsed(step.result),
+    })),
+    pushedAt: dateOf(item.pushedMs),
+    startedAt: dateOf(item.startedMs),
+    finishedAt: isFinished(state) ? dateOf(item.sinceMs) : undefined,
+    dueAt: state === 'running' ? undefined : dateOf(item.timerMs),
+  };
+}
+
+function parsed(json: string | undefined): Json | undefined {
+  return json ? (JSON.parse(json) as Json) : undefined;
+}

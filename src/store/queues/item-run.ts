@@ -1,0 +1,75 @@
+/** The public types of a queue handler's second argument. */
+import type { Json } from '../keys/formats.ts';
+import type { Writes } from '../keys/write-buffer.ts';
+import type { Run } from '../locks/once.ts';
+
+type NotJson = undefined | symbol | ((...args: never[]) => unknown);
+type Element<Value> = Value extends NotJson ? null : Jsonified<Value>;
+
+/** The type of a value after a round trip through JSON: a `Date` becomes a string, and methods are gone. */
+export type Jsonified<Value> = unknown extends Value
+  ? Value
+  : Value extends Json
+    ? Value
+    : Value extends { toJSON(): infer Converted }
+      ? Jsonified<Converted>
+      : Value extends bigint
+        ? never
+        : Value extends NotJson
+          ? undefined
+          : Value extends ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
+            ? Record<string, never>
+            : Value extends readonly unknown[]
+              ? { [Index in keyof Value]: Element<Value[Index]> }
+              : Value extends object
+                ? {
+                    [Name in keyof Value as Value[Name] extends NotJson ? never : Name]: Jsonified<
+                      Value[Name]
+                    >;
+                  }
+                : undefined;
+
+/** What the callback of a durable step receives. */
+export interface StepRun {
+  /** The same on every attempt of this step. Use it as an idempotency key. */
+  readonly id: string;
+  /** The signal of the item's run. */
+  readonly signal: AbortSignal;
+  /** Committed together with the step's result. */
+  readonly writes: Writes<string>;
+}
+
+/** What a queue handler receives besides the payload. */
+export interface ItemRun extends Run {
+  /** The id that `push()` returned. It is the same on every attempt. */
+  readonly id: string;
+  /** 1 for the first attempt. */
+  readonly attempt: number;
+  /**
+   * Publishes progress, as JSON of up to 16 KiB, and restarts the visibility timeout. It need not be
+   * awaited: a failure is also logged.
+   */
+  progress(value?: unknown): Promise<void>;
+  /** When the handler returns, runs the item again after `delayMs`. It uses no attempt and drops `writes`. */
+  postpone(delayMs: number): void;
+  /**
+   * Runs `work` unless this step is already recorded, and returns its result as JSON keeps it. Steps are
+   * matched by name and occurrence; parallel steps need distinct names.
+   */
+  step<Result>(
+    name: string,
+    work: (step: StepRun) => Result | Promise<Result>,
+  ): Promise<Jsonified<Result>>;
+  /** Suspends the run. The handler later starts from the top, and recorded steps return at once. */
+  sleep(name: string, durationMs: number): Promise<void>;
+  /** Suspends the run until `queue.send()` delivers the event. Returns undefined after `timeoutMs`. */
+  waitFor<Event = Json>(
+    name: string,
+    options?: { readonly timeoutMs?: number },
+  ): Promise<Jsonified<Event> | undefined>;
+}
+
+/** Throw this from a queue handler to dead-letter the item without using its remaining attempts. */
+export class PermanentError extends Error {
+  override readonly name = 'PermanentError';
+}

@@ -1,0 +1,206 @@
+/**
+ * A worker claims as many items as it has free slots, in one command. On a native backend that command
+ * shares a log entry with the completions that freed the slots. An idle worker writes nothing.
+ */
+import { type FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { type Claimed, claimItems, whenReady } from '../../primitives/queue/work.ts';
+import { nameOfWire } from '../key-layout.ts';
+import type { Reply } from '../runtime/calls.ts';
+import type { Session } from '../runtime/session.ts';
+import { CancelWatch } from './cancel-watch.ts';
+import { type AttemptOwner, ItemAttempt, type ItemHandler } from './item-attempt.ts';
+import { KeyScan } from './key-scan.ts';
+import type { QueueContext } from './queue-context.ts';
+
+const claimMax = 256;
+/** How often a busy worker checks whether another one has taken the item that must run alone. */
+const isolationPollMs = 250;
+
+export class Worker implements AttemptOwner {
+  readonly context: QueueContext;
+  readonly handler: ItemHandler<unknown>;
+  readonly #concurrency: number;
+  readonly #stop: FiredSignal;
+  /** Attempts whose outcome has not committed. */
+  readonly #attempts = new Set<ItemAttempt>();
+  readonly #cancels: CancelWatch;
+  readonly #scan: KeyScan;
+  /** Handlers that have not settled, even if their attempt has timed out. */
+  #handlers = 0;
+  /** The isolation of the running item, or 0. */
+  #isolation = 0;
+  /** The isolation that the queue's next item needs. */
+  #needed = 0;
+  #session: Session | undefined;
+  #unlistenSession = (): void => {};
+  #onChange: (() => void) | undefined;
+
+  constructor(
+    context: QueueContext,
+    handler: ItemHandler<unknown>,
+    concurrency: number,
+    stop: FiredSignal,
+  ) {
+    this.context = context;
+    this.handler = handler;
+    this.#concurrency = concurrency;
+    this.#stop = stop;
+    this.#cancels = new CancelWatch(context, this.#attempts, stop);
+    this.#scan = new KeyScan(context, stop);
+  }
+
+  get stopping(): boolean {
+    return this.#stop.aborted;
+  }
+
+  /** Resolves after the stop signal, once every attempt is reported. */
+  async run(): Promise<void> {
+    const { core, name } = this.context;
+    whenFired([this.#stop], (reason) => {
+      for (const attempt of this.#attempts) if (attempt.undecided) attempt.abort(reason);
+      this.#changed();
+    });
+    const unregister = core.tasks.onGraceEnd(() =>
+      Promise.all([...this.#attempts].map((attempt) => attempt.handBack())),
+    );
+    const task = { action: 'claim queue items', fields: { queue: name }, signal: this.#stop };
+    while (!this.stopping) {
+      if (this.#freeSlots() > 0) await core.client.persist(task, () => this.#round());
+      else await this.#nextChange();
+    }
+    // During an outage the reports go on in the background.
+    const isBusy = ({ undecided, session }: ItemAttempt): boolean => undecided || session.alive;
+    while ([...this.#attempts].some(isBusy)) await this.#nextChange();
+    unregister();
+    this.#unlistenSession();
+  }
+
+  handlerEnded(): void {
+    this.#handlers--;
+    this.#changed();
+  }
+
+  reported(attempt: ItemAttempt): void {
+    this.#attempts.delete(attempt);
+    if (this.#isolation === 2) this.context.core.quarantine.taken = false;
+    this.#isolation = 0;
+    this.#changed();
+  }
+
+  #freeSlots(): number {
+    if (this.#isolation > 0) return 0;
+    // Native commands apply in order, so a claim may follow completions that have not committed yet.
+    const claimsMax = this.#concurrency * (this.context.core.executor.cluster.isNative ? 2 : 1);
+    return Math.min(this.#concurrency - this.#handlers, claimsMax - this.#attempts.size, claimMax);
+  }
+
+  async #round(): Promise<void> {
+    const { core, queue } = this.context;
+    const session =
+      core.sessions.live ??
+      (await core.client.retry({ signal: this.#stop }, () => core.sessions.current()));
+    if (this.stopping || this.#freeSlots() <= 0) return;
+    const offered = this.#offer();
+    if (offered === 2) core.quarantine.taken = true;
+    let reply: Reply<Claimed>;
+    try {
+      reply = await this.#claim(session, offered);
+      this.#start(session, reply);
+    } finally {
+      if (offered === 2 && this.#isolation < 2) core.quarantine.taken = false;
+    }
+    const { grants, isolation, drained } = reply.value;
+    this.#needed = grants.length === 0 ? isolation : 0;
+    if (this.#needed > this.#offer()) await this.#nextChange(isolationPollMs);
+    else if (drained && reply.value.cancelled === undefined) await this.#scan.whenReady(reply);
+    else if (drained)
+      while ((await core.executor.poll(whenReady, queue, this.#stop)).value === null);
+  }
+
+  /** The isolation that this worker can provide now. */
+  #offer(): number {
+    if (this.#attempts.size > 0) return 0;
+    return this.#needed === 2 && !this.context.core.quarantine.taken ? 2 : 1;
+  }
+
+  /** A claim has no timeout: items granted to a caller that stopped waiting would be stuck. */
+  async #claim(session: Session, isolation: number): Promise<Reply<Claimed>> {
+    const { core, queue, policy } = this.context;
+    const fromMs = this.#scan.fromMs();
+    const args = {
+      queue,
+      lease: session.id,
+      by: core.instance,
+      max: this.#freeSlots(),
+      policy,
+      isolation,
+      fromMs,
+    };
+    try {
+      const reply = await core.executor.run(claimItems, args, {
+        signal: session.lost,
+        timeoutMs: Number.POSITIVE_INFINITY,
+      });
+      this.#scan.observe(reply);
+      return reply;
+    } catch (error) {
+      session.failedToAcquire(error);
+      throw error;
+    }
+  }
+
+  #start(session: Session, { value, revision, blobs }: Reply<Claimed>): void {
+    const { core, name } = this.context;
+    for (const { id, error } of value.failed) {
+      core.logger.error(
+        { queue: name, id: nameOfWire(id), error },
+        'a queue item has no attempts left and was dead-lettered',
+      );
+    }
+    for (const { id, key, token, place, details } of value.grants) {
+      if (details === undefined) continue;
+      const attempt = new ItemAttempt(
+        this,
+        session,
+        { id, key, token: token || revision, place },
+        details,
+      );
+      attempt.cancellations = value.cancelled ?? 0;
+      this.#attempts.add(attempt);
+      this.#handlers++;
+      this.#isolation = value.isolation;
+      if (value.isolation > 0) {
+        core.logger.warn(
+          { queue: name, id: attempt.id, attempt: details.attempt },
+          'a queue item was running when its worker died; retrying it alone',
+        );
+      }
+      void attempt.run(blobs[details.blob]!);
+    }
+    this.#cancels.start();
+    if (session === this.#session) return;
+    this.#session = session;
+    this.#unlistenSession = whenFired([session.lost], (reason) => {
+      for (const attempt of this.#attempts) if (attempt.session === session) attempt.abort(reason);
+      this.#changed();
+    });
+  }
+
+  #nextChange(timeoutMs?: number): Promise<void> {
+    const { clock } = this.context.core;
+    const cancel =
+      timeoutMs === undefined ? undefined : clock.after(timeoutMs, () => this.#changed());
+    return new Promise((resolve) => {
+      this.#onChange = () => {
+        cancel?.();
+        // Waiting for the end of the turn lets one claim refill all slots that it frees.
+        clock.endOfTurn(resolve);
+      };
+    });
+  }
+
+  #changed(): void {
+    this.#onChange?.();
+    this.#onChange = undefined;
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * Calls that wait for their result. All share one timer and one list, because a timer and two signal
+ * listeners per call would cost more than the call itself.
+ */
+import { whenFired } from '../../base/cancel-signal.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+import type { AnyRule } from '../../primitives/view.ts';
+import { checkNumber } from '../check-number.ts';
+import { aborted, after, type Limits, storeClosed, timedOut } from './deadline.ts';
+import { withOutcome } from './failures.ts';
+import type { RetryingClient } from './retrying-client.ts';
+
+export interface Reply<Value> {
+  readonly value: Value;
+  /** The store's revision after the call. */
+  readonly revision: number;
+  readonly blobs: readonly Uint8Array[];
+  /** The store's time, on the scale of the times in `value`. */
+  readonly nowMs: number;
+}
+
+export class Call {
+  readonly rule: AnyRule;
+  readonly args: unknown;
+  readonly blobs: readonly Uint8Array[];
+  readonly promise: Promise<Reply<unknown>>;
+  settled = false;
+  /** Whether any attempt so far may have taken effect, or may still. */
+  maybeApplied = false;
+  onSettled: (() => void) | undefined;
+  timeoutMs = 0;
+  deadlineMs = 0;
+  unlisten: Cancel | undefined;
+  previous: { next: Call | undefined } | undefined;
+  next: Call | undefined;
+  #resolve!: (reply: Reply<unknown>) => void;
+  #reject!: (error: unknown) => void;
+
+  constructor(rule: AnyRule, args: unknown, blobs: readonly Uint8Array[]) {
+    this.rule = rule;
+    this.args = args;
+    this.blobs = blobs;
+    this.promise = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
+  }
+
+  resolve(reply: Reply<unknown>): void {
+    if (this.#settle()) this.#resolve(reply);
+  }
+
+  reject(error: unknown): void {
+    if (this.#settle()) this.#reject(withOutcome(error, this.maybeApplied));
+  }
+
+  #settle(): boolean {
+    if (this.settled) return false;
+    this.settled = true;
+    if (this.previous !== undefined) this.previous.next = this.next;
+    if (this.next !== undefined) this.next.previous = this.previous;
+    this.previous = undefined;
+    this.next = undefined;
+    this.unlisten?.();
+    this.onSettled?.();
+    return true;
+  }
+}
+
+export class PendingCalls {
+  /** Why the latest attempt failed, for the message of a timeout. */
+  lastFailure: unknown;
+  readonly #client: RetryingClient;
+  readonly #head: { next: Call | undefined } = { next: undefined };
+  #timerAtMs = Number.POSITIVE_INFINITY;
+  #cancelTimer: Cancel = () => {};
+
+  constructor(client: RetryingClient) {
+    this.#client = client;
+    client.closed.addEventListener('abort', () => {
+      this.#cancelTimer();
+      while (this.#head.next !== undefined) this.#head.next.reject(storeClosed());
+    });
+  }
+
+  /** Enforces the call's limits. Returns false if they are exceeded already. */
+  track(call: Call, { signal, timeoutMs = this.#client.timeoutMs }: Limits): boolean {
+    const { clock, closed } = this.#client;
+    if (!(timeoutMs > 0) || signal?.aborted || closed.aborted) {
+      checkNumber('timeoutMs', timeoutMs, { min: Number.NEGATIVE_INFINITY });
+      const error = signal?.aborted
+        ? aborted(signal.reason)
+        : closed.aborted
+          ? storeClosed()
+          : timedOut(timeoutMs);
+      // A caller that retries at once must not starve the event loop.
+      clock.endOfTurn(() => call.reject(error));
+      return false;
+    }
+    call.timeoutMs = timeoutMs;
+    call.deadlineMs = clock.monotonicMs() + timeoutMs;
+    call.previous = this.#head;
+    call.next = this.#head.next;
+    if (call.next !== undefined) call.next.previous = call;
+    this.#head.next = call;
+    if (signal) call.unlisten = whenFired([signal], (reason) => call.reject(aborted(reason)));
+    if (call.deadlineMs < this.#timerAtMs) this.#arm(call.deadlineMs);
+    return true;
+  }
+
+  #arm(atMs: number): void {
+    const { clock } = this.#client;
+    this.#cancelTimer();
+    this.#timerAtMs = atMs;
+    this.#cancelTimer = after(clock, atMs - clock.monotonicMs(), () => this.#expire(atMs));
+  }
+
+  #expire(dueMs: number): void {
+    const nowMs = Math.max(dueMs, this.#client.clock.monotonicMs());
+    const expired: Call[] = [];
+    let earliestMs = Number.POSITIVE_INFINITY;
+    for (let call = this.#head.next; call !== undefined; call = call.next) {
+      if (call.deadlineMs <= nowMs) expired.push(call);
+      else earliestMs = Math.min(earliestMs, call.deadlineMs);
+    }
+    this.#arm(earliestMs);
+    for (const call of expired.reverse()) {
+      call.reject(this.#client.explain(timedOut(call.timeoutMs), this.lastFailure));
+    }
+  }
+}

@@ -1,0 +1,106 @@
+/** How long a caller waits: until its signal fires, its timeout passes or the store closes. */
+import { type CancelSignal, FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
+import { checkNumber } from '../check-number.ts';
+
+/** Call options as the store passes them internally. */
+export interface Limits {
+  readonly signal?: CancelSignal | undefined;
+  readonly timeoutMs?: number | undefined;
+}
+
+export const timedOut = (timeoutMs: number): QuorateError =>
+  new QuorateError('timeout', `the store did not respond within ${Math.round(timeoutMs)} ms`);
+export const aborted = (cause: unknown): QuorateError =>
+  new QuorateError('aborted', 'the call was aborted by its signal', { cause });
+export const storeClosed = (): QuorateError => new QuorateError('closing', 'the store is closed');
+
+/** Like `clock.after`, for a delay of any length, including Infinity. */
+export function after(clock: Clock, delayMs: number, callback: () => void): Cancel {
+  if (delayMs <= timerDelayMsMax) return clock.after(Math.max(0, delayMs), callback);
+  if (delayMs === Number.POSITIVE_INFINITY) return () => {};
+  let cancel = clock.after(timerDelayMsMax, () => {
+    cancel = after(clock, delayMs - timerDelayMsMax, callback);
+  });
+  return () => cancel();
+}
+
+export class Deadline {
+  /** Fires when it has passed. */
+  readonly signal = new FiredSignal();
+  /** Why it has passed. */
+  over: QuorateError | undefined;
+  readonly #clock: Clock;
+  readonly #endsMs: number;
+  readonly #cleanUp: Cancel[] = [];
+
+  /** Without `timeoutMs` only the signals end it. */
+  constructor(
+    { clock, closed }: { readonly clock: Clock; readonly closed: CancelSignal },
+    limits: Limits = {},
+  ) {
+    const { signal, timeoutMs = Number.POSITIVE_INFINITY } = limits;
+    // The remainder of a longer timeout may be negative.
+    checkNumber('timeoutMs', timeoutMs, { min: Number.NEGATIVE_INFINITY });
+    this.#clock = clock;
+    this.#endsMs = clock.monotonicMs() + timeoutMs;
+    if (timeoutMs <= 0) this.#finish(timedOut(timeoutMs));
+    else this.#cleanUp.push(after(clock, timeoutMs, () => this.#finish(timedOut(timeoutMs))));
+    this.#cleanUp.push(
+      whenFired([signal, closed], (reason) =>
+        this.#finish(signal?.aborted ? aborted(reason) : storeClosed()),
+      ),
+    );
+  }
+
+  get leftMs(): number {
+    return Math.max(0, this.#endsMs - this.#clock.monotonicMs());
+  }
+
+  /** Rejects in a later turn, so that a caller that retries at once cannot starve the event loop. */
+  fail(): Promise<never> {
+    return new Promise((_, reject) => this.#clock.endOfTurn(() => reject(this.over)));
+  }
+
+  /** Settles like `promise`, or rejects with {@link Deadline.over} if that comes first. */
+  for<T>(promise: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const stop = (): void => reject(this.over);
+      if (this.over !== undefined) resolve(this.fail());
+      this.signal.addEventListener('abort', stop);
+      promise.then(
+        (value) => {
+          this.signal.removeEventListener('abort', stop);
+          resolve(value);
+        },
+        (error: unknown) => {
+          this.signal.removeEventListener('abort', stop);
+          reject(error);
+        },
+      );
+    });
+  }
+
+  /** Sleeps, and rejects if the deadline passes meanwhile. */
+  pause(delayMs: number): Promise<void> {
+    let cancel: Cancel = () => {};
+    const slept = new Promise<void>((resolve) => {
+      cancel = after(this.#clock, delayMs, resolve);
+    });
+    return this.for(slept).finally(() => cancel());
+  }
+
+  /** Releases its timer and listeners. */
+  end(): void {
+    for (const clean of this.#cleanUp.splice(0)) clean();
+  }
+
+  #finish(error: QuorateError): void {
+    if (this.over !== undefined) return;
+    this.over = error;
+    this.end();
+    this.signal.fire(error);
+  }
+}

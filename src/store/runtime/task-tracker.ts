@@ -1,0 +1,86 @@
+/** Tracks the handlers that the store runs, so that `close()` can stop them and wait for them. */
+import { FiredSignal } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { storeClosed } from './deadline.ts';
+import { hasCode } from './failures.ts';
+import type { RetryingClient } from './retrying-client.ts';
+
+/** @throws QuorateError `invalid-config` */
+export function checkWork(work: unknown): void {
+  if (typeof work === 'function') return;
+  throw new QuorateError('invalid-config', `the handler must be a function, not ${typeof work}`);
+}
+
+export class TaskTracker {
+  /** Fires when the store starts to close. No handler starts after that. */
+  readonly ending = new FiredSignal();
+  readonly #client: RetryingClient;
+  readonly #running = new Set<(error: unknown) => void>();
+  readonly #handBacks = new Set<() => Promise<unknown>>();
+  readonly #idle = new FiredSignal();
+
+  constructor(client: RetryingClient) {
+    this.#client = client;
+    client.closed.addEventListener('abort', () => {
+      for (const fail of this.#running) fail(storeClosed());
+    });
+  }
+
+  /**
+   * Settles like the task, or rejects once the store has closed. A rejection caused by `close()` is
+   * marked as handled: shutting down must not crash a program that never awaited `lead()`.
+   */
+  run<Result>(task: () => Promise<Result>): Promise<Result> {
+    const promise = new Promise<Result>((resolve, reject) => {
+      const fail = (error: unknown): void => {
+        this.#done(fail);
+        if (hasCode(error, 'closing') || hasCode(Object(error).cause, 'closing'))
+          promise.catch(() => {});
+        reject(error);
+      };
+      this.#running.add(fail);
+      task().then((result) => {
+        this.#done(fail);
+        resolve(result);
+      }, fail);
+    });
+    return promise;
+  }
+
+  /** Call it right before a handler. @throws QuorateError `closing` */
+  throwIfEnding(): void {
+    if (this.ending.aborted) throw this.ending.reason;
+  }
+
+  /**
+   * Registers how to return work that outlasts the grace period, so that it uses no attempt.
+   * @returns a function that unregisters it
+   */
+  onGraceEnd(handBack: () => Promise<unknown>): () => void {
+    this.#handBacks.add(handBack);
+    return () => this.#handBacks.delete(handBack);
+  }
+
+  /** Signals all handlers, waits up to `graceMs` for them, and returns the work of those that remain. */
+  async end(graceMs: number, handBackMs: number): Promise<void> {
+    this.ending.fire(new QuorateError('closing', 'the store is closing'));
+    if (this.#running.size > 0 && graceMs > 0) await this.#client.rest(graceMs, this.#idle);
+    if (this.#handBacks.size === 0) return;
+    const handedBack = new FiredSignal();
+    const results = [...this.#handBacks].map((handBack) =>
+      handBack().catch((err: unknown) => {
+        this.#client.backend.logger.warn(
+          { err },
+          'could not return unfinished work at shutdown; it will use an attempt',
+        );
+      }),
+    );
+    void Promise.all(results).then(() => handedBack.fire(undefined));
+    await this.#client.rest(handBackMs, handedBack);
+  }
+
+  #done(fail: (error: unknown) => void): void {
+    this.#running.delete(fail);
+    if (this.#running.size === 0 && this.ending.aborted) this.#idle.fire(undefined);
+  }
+}
