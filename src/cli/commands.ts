@@ -25,6 +25,10 @@ export const commands: Readonly<Record<string, () => Promise<Command>>> = {
     const { membersUsage: usage, membersCommand: run } = await import('./members.ts');
     return { usage, run };
   },
+  async finalize() {
+    const { finalizeUsage: usage, finalizeCommand: run } = await import('./finalize.ts');
+    return { usage, run };
+  },
   async get() {
     const { getUsage: usage, getCommand: run } = await import('./keys.ts');
     return { usage, run };

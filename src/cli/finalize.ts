@@ -1,0 +1,30 @@
+/** `quorate finalize`: the last step of upgrading a cluster that `quorate/store` uses. */
+import { QuorateError } from '../store.ts';
+import { asOperator, operatorUsage } from './operator-access.ts';
+
+export const finalizeUsage = `quorate finalize [flags]     switches an upgraded store to native commands
+
+${operatorUsage}
+
+  Run it once every member and every process that uses the store is upgraded. It cannot be undone:
+  processes with the old library can no longer change counters, rate limits or queues.
+  It returns when the data is converted, and is safe to repeat. New clusters start finalized.
+
+  Examples: quorate finalize --endpoints http://127.0.0.1:2379
+            quorate finalize --member 127.0.0.1:7001 --secret-file secret.txt`;
+
+/** Runs the command. Throws `native-store-required` on plain etcd, or while a member runs an older release. */
+export function finalizeCommand(args: readonly string[]): Promise<number> {
+  return asOperator(args, {}, async (operator, { flags, words }) => {
+    // An address without its flag would irreversibly finalize the default cluster instead.
+    if (words.length > 0) {
+      throw new QuorateError(
+        'invalid-config',
+        `unexpected argument "${words[0]}": name the cluster with --endpoints or --member`,
+      );
+    }
+    await operator.store.finalize();
+    console.log(flags.json ? JSON.stringify({ finalized: true }) : 'The store is finalized.');
+    return 0;
+  });
+}
