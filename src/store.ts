@@ -87,11 +87,8 @@ export type { ListOptions, Queue } from './store/queues/queue.ts';
 export type { Retention } from './store/retention.ts';
 export type { CallOptions, Fence, WriteOptions } from './store/runtime/options.ts';
 export type { Job, RunRecord } from './store/schedules/jobs.ts';
-export type {
-  Schedule,
-  ScheduledRun,
-  ScheduleOptions,
-} from './store/schedules/schedule.ts';
+export type { ScheduledRun, ScheduleOptions } from './store/schedules/options.ts';
+export type { Schedule } from './store/schedules/schedule.ts';
 export type { Store, StoreOptions } from './store/store.ts';
 export type {
   Message,

@@ -2,8 +2,9 @@
  * Jobs that `quorate/store` runs at set times. They are written down under `quorate/schedule/NAME`, the
  * name with `%XX` for what would be taken for a part of the key.
  */
-import { Cron } from 'croner';
+
 import { prefixEnd } from '../base/compare-bytes.ts';
+import { nextTimeOf } from '../kv/store/timetable.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
 import type { StoreCalls } from './call.ts';
 import { itemsMax, type Listed, type ScheduledJob } from './protocol.ts';
@@ -30,11 +31,10 @@ function jobOf(part: string, text: string): ScheduledJob | undefined {
   try {
     const name = decodeURIComponent(part);
     const { after, cron, timeZone, running, last } = JSON.parse(text);
-    const next = new Cron(cron, { timezone: timeZone, paused: true }).nextRun(new Date(after));
-    return {
-      ...{ name, cron, timeZone, running, last },
-      ...(next === null ? {} : { next: next.toISOString() }),
-    };
+    if ([after, cron, timeZone].some((field) => typeof field !== 'string')) return undefined;
+    const job = { name, cron, timeZone, running, last };
+    const next = nextTimeOf(cron, timeZone, after);
+    return next === undefined ? job : { ...job, next };
   } catch {
     return undefined;
   }

@@ -22,8 +22,9 @@ import type { QueueOptions } from './queues/options.ts';
 import { Queue } from './queues/queue.ts';
 import { Core } from './runtime/core.ts';
 import { type CallOptions, callOptionNames } from './runtime/options.ts';
-import { type Job, jobsOf } from './schedules/jobs.ts';
-import { Schedule, type ScheduledRun, type ScheduleOptions } from './schedules/schedule.ts';
+import { deleteJob, type Job, jobsOf } from './schedules/jobs.ts';
+import type { ScheduledRun, ScheduleOptions } from './schedules/options.ts';
+import { Schedule } from './schedules/schedule.ts';
 import { Topic, type TopicOptions } from './topics/topic.ts';
 
 /** What all stores may be told, wherever their backend is. */
@@ -320,6 +321,16 @@ export class Store extends Keyspace<string> {
   /** The jobs of the whole fleet: what runs, what ran last and how that ended, and what is next. */
   jobs(options: CallOptions = {}): Promise<readonly Job[]> {
     return jobsOf(this.#core, options);
+  }
+
+  /**
+   * Deletes the state and run history of a job that is no longer scheduled, which removes it from
+   * `jobs()` and the metrics. Does nothing if there is no such job.
+   *
+   * @throws QuorateError `lock-taken` if an instance still schedules it
+   */
+  deleteSchedule(name: string, options: CallOptions = {}): Promise<void> {
+    return deleteJob(this.#core, name, options);
   }
 
   /**

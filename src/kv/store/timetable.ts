@@ -1,0 +1,102 @@
+/** The times of a cron pattern or a single date in a time zone, in milliseconds since the epoch. */
+import { Cron } from 'croner';
+import { QuorateError } from '../../base/errors.ts';
+
+const dayMs = 86_400_000;
+const explicitOffset = /(Z|[+-]\d\d:?\d\d)$/i;
+
+/**
+ * A local time is due at the first instant at which the zone's clock has reached it. So skipped times
+ * are due right after the gap, and repeated times are due once. Croner's own handling depends on the
+ * form of the pattern, so it only matches local times here.
+ */
+export class Timetable {
+  /** The pattern with nicknames expanded, or the date. */
+  readonly pattern: string;
+  readonly timeZone: string;
+  readonly #cron: Cron;
+  readonly #zone: Intl.DateTimeFormat | undefined;
+  readonly #dateMs: number | undefined;
+
+  /** @throws QuorateError `invalid-config` */
+  constructor(pattern: string | Date, timeZone: string) {
+    this.timeZone = timeZone;
+    try {
+      const text = pattern instanceof Date ? pattern.toISOString() : pattern;
+      this.#cron = new Cron(text, { utcOffset: 0, paused: true });
+      this.pattern = this.#cron.getPattern() ?? text;
+      // An empty name stands for the system's zone.
+      const format = { timeZone: timeZone || undefined, timeZoneName: 'longOffset' } as const;
+      this.#zone = timeZone === 'UTC' ? undefined : new Intl.DateTimeFormat('en-US', format);
+      const dateMs = this.#cron.getOnce()?.getTime();
+      this.#dateMs =
+        dateMs === undefined || explicitOffset.test(text) ? dateMs : this.#instantOf(dateMs);
+      this.next(0);
+    } catch (cause) {
+      const reason = cause instanceof Error ? cause.message : String(cause);
+      throw new QuorateError('invalid-config', `"${pattern}" in ${timeZone}: ${reason}`, { cause });
+    }
+  }
+
+  get isSingleDate(): boolean {
+    return this.#dateMs !== undefined;
+  }
+
+  /** The first time later than `afterMs`, if there is one. */
+  next(afterMs: number): number | undefined {
+    if (this.#dateMs !== undefined) return this.#dateMs > afterMs ? this.#dateMs : undefined;
+    const local = this.#cron.nextRun(new Date(this.#reachedAt(Math.floor(afterMs))));
+    return local === null ? undefined : this.#instantOf(local.getTime());
+  }
+
+  /** The last time up to `untilMs`, given that `firstMs` is such a time. */
+  latest(firstMs: number, untilMs: number): number {
+    return bisect(firstMs - 1, Math.floor(untilMs), (ms) => (this.next(ms) ?? Infinity) > untilMs);
+  }
+
+  /** The highest local time that the zone's clock has shown up to an instant. */
+  #reachedAt(ms: number): number {
+    const before = this.#offsetAt(ms - dayMs);
+    const offset = this.#offsetAt(ms);
+    if (offset >= before) return ms + offset;
+    const changeMs = bisect(ms - dayMs, ms, (at) => this.#offsetAt(at) !== before);
+    return Math.max(ms + offset, changeMs - 1 + before);
+  }
+
+  #instantOf(localMs: number): number {
+    const before = this.#offsetAt(localMs - dayMs);
+    if (this.#offsetAt(localMs - before) === before) return localMs - before;
+    const after = this.#offsetAt(localMs + dayMs);
+    if (this.#offsetAt(localMs - after) === after) return localMs - after;
+    return bisect(localMs - after, localMs - before, (at) => this.#offsetAt(at) !== before);
+  }
+
+  #offsetAt(ms: number): number {
+    const match = this.#zone?.format(ms).match(/GMT(.)(\d+):(\d+)/);
+    if (!match) return 0;
+    return (match[1] === '+' ? 1 : -1) * (Number(match[2]) * 60 + Number(match[3])) * 60_000;
+  }
+}
+
+/** The next time of a stored job; undefined if there is none or its pattern is empty or invalid. */
+export function nextTimeOf(pattern: string, timeZone: string, after: string): string | undefined {
+  try {
+    const nextMs = new Timetable(pattern, timeZone).next(Date.parse(after));
+    return nextMs === undefined ? undefined : new Date(nextMs).toISOString();
+  } catch (error) {
+    if (error instanceof QuorateError) return undefined;
+    throw error;
+  }
+}
+
+/** The first integer in (`from`, `to`] from which on `holds` is true. */
+function bisect(from: number, to: number, holds: (value: number) => boolean): number {
+  let low = from;
+  let high = to;
+  while (high - low > 1) {
+    const middle = Math.floor((low + high) / 2);
+    if (holds(middle)) high = middle;
+    else low = middle;
+  }
+  return high;
+}

@@ -1,0 +1,139 @@
+/** Runs a job's times for as long as this instance leads it. An attempt is stored before it starts. */
+import { WriteBuffer } from '../keys/write-buffer.ts';
+import type { HeldLock } from '../locks/lock.ts';
+import type { Core } from '../runtime/core.ts';
+import { describeError } from '../runtime/failures.ts';
+import { DueTimes } from './due-times.ts';
+import { JobRecord } from './job-record.ts';
+import type { JobState, RunRecord } from './jobs.ts';
+import type { JobDefinition } from './options.ts';
+
+type Attempt = NonNullable<JobState['running']>;
+
+const backoff = { firstMs: 1_000, maxMs: 60_000 };
+/** A completion also writes the job's record and an entry of its history. */
+const ownOperations = 2;
+
+export class JobRunner {
+  readonly #core: Core;
+  readonly #held: HeldLock;
+  readonly #job: JobDefinition;
+  readonly #record: JobRecord;
+
+  constructor(core: Core, held: HeldLock, job: JobDefinition) {
+    this.#core = core;
+    this.#held = held;
+    this.#job = job;
+    this.#record = new JobRecord(core, held, job.name);
+  }
+
+  /** Rejects when the lock's signal fires or the record cannot be updated. */
+  async run(): Promise<never> {
+    const dueTimes = new DueTimes(this.#core, this.#job);
+    let state = await this.#load();
+    for (;;) {
+      const time =
+        state.running?.time ?? (await dueTimes.waitForNext(state.after, this.#held.signal));
+      state = await this.#runTime(state, time);
+      await this.#record.trimHistory();
+    }
+  }
+
+  /** A new or changed pattern applies from now on. A run that has started is still finished. */
+  async #load(): Promise<JobState> {
+    const { pattern: cron, timeZone, isSingleDate } = this.#job.times;
+    const known = await this.#record.load();
+    if (known?.timeZone === timeZone) {
+      if (known.cron === cron) return known;
+      // Earlier releases stored a single date as an empty pattern.
+      if (known.cron === '' && isSingleDate) return { ...known, cron };
+    }
+    const now = this.#now();
+    const after = known !== undefined && known.after > now ? known.after : now;
+    const state = { ...known, cron, timeZone, after };
+    await this.#record.save(state);
+    return state;
+  }
+
+  async #runTime(state: JobState, time: string): Promise<JobState> {
+    const { client, instance: by } = this.#core;
+    const { signal } = this.#held;
+    const startedAt = this.#now();
+    let running = state.running ?? { time, by, attempt: 0 };
+    let error =
+      'the last attempt did not finish: its instance crashed, was blocked or lost its session';
+    while (running.attempt < this.#job.attempts) {
+      signal.throwIfAborted();
+      running = { time, by, attempt: running.attempt + 1 };
+      const outcome = await this.#attempt(state, running, startedAt);
+      if ('completed' in outcome) return outcome.completed;
+      error = outcome.error;
+      if (running.attempt < this.#job.attempts)
+        await client.rest(
+          Math.min(backoff.firstMs * 10 ** (running.attempt - 1), backoff.maxMs),
+          signal,
+        );
+    }
+    const givenUp = await this.#record.finish(state, { ...this.#ended(running, startedAt), error });
+    this.#core.logger.warn(
+      { job: this.#job.name, due: time, attempts: running.attempt, reason: error },
+      'a job used all its attempts; skipping to its next time',
+    );
+    return givenUp;
+  }
+
+  async #attempt(
+    state: JobState,
+    running: Attempt,
+    startedAt: string,
+  ): Promise<{ completed: JobState } | { error: string }> {
+    const { tasks, logger } = this.#core;
+    const { key, signal, fencingToken } = this.#held;
+    const { name, work } = this.#job;
+    const { time, attempt } = running;
+    const starting = this.#record.save({ ...state, running });
+    const handBack = async (): Promise<void> => {
+      await starting;
+      await this.#record.handBack({ ...state, running: { ...running, attempt: attempt - 1 } });
+    };
+    const unregister = tasks.onGraceEnd(handBack);
+    try {
+      await starting;
+      try {
+        signal.throwIfAborted();
+        const buffer = new WriteBuffer(this.#core, ownOperations);
+        await work({
+          key,
+          signal,
+          fencingToken,
+          writes: buffer.root(),
+          time: new Date(time),
+          attempt,
+        });
+        const writes = await buffer.encode();
+        return {
+          completed: await this.#record.finish(state, this.#ended(running, startedAt), writes),
+        };
+      } catch (err) {
+        if (signal.aborted && !this.#held.lost) {
+          await handBack();
+          throw err;
+        }
+        tasks.throwIfEnding();
+        // Not `time`: loggers use that field for the timestamp.
+        logger.warn({ err, job: name, due: time, attempt }, 'a run of a job has failed');
+        return { error: describeError(err).error };
+      }
+    } finally {
+      unregister();
+    }
+  }
+
+  #ended({ time, by, attempt }: Attempt, startedAt: string): RunRecord {
+    return { time, startedAt, endedAt: this.#now(), by, attempts: attempt };
+  }
+
+  #now(): string {
+    return new Date(this.#core.clock.wallMs()).toISOString();
+  }
+}

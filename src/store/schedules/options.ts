@@ -1,0 +1,44 @@
+/** The options of a scheduled job, and what its handler receives. */
+import type { NamesOf } from '../../base/known-options.ts';
+import type { Timetable } from '../../kv/store/timetable.ts';
+import type { Run } from '../locks/once.ts';
+
+/** Options of `schedule()`. */
+export interface ScheduleOptions {
+  /** The time zone of the pattern, such as `Europe/Berlin`. Default UTC. */
+  readonly timeZone?: string;
+  /**
+   * Which times to make up for when no instance could run the job: the `latest`, `each` or `none`.
+   * A time that is less than a minute late is never missed. Default `latest`.
+   */
+  readonly missed?: 'latest' | 'each' | 'none';
+  /**
+   * How often a run may start before its time is given up. A crash uses an attempt; a graceful
+   * shutdown does not. Default 3.
+   */
+  readonly attempts?: number;
+  /** Takes this instance out of the schedule. */
+  readonly signal?: AbortSignal;
+}
+
+export const scheduleOptionNames: NamesOf<ScheduleOptions> = {
+  timeZone: 'text',
+  missed: ['latest', 'each', 'none'],
+  attempts: true,
+  signal: 'signal',
+};
+
+/** What a job's handler receives. */
+export interface ScheduledRun extends Run {
+  /** The time that this run is for; it may be later now. */
+  readonly time: Date;
+  /** 1 for the first try. */
+  readonly attempt: number;
+}
+
+/** A job with its options checked and the defaults applied. */
+export interface JobDefinition extends Required<Pick<ScheduleOptions, 'missed' | 'attempts'>> {
+  readonly name: string;
+  readonly times: Timetable;
+  readonly work: (run: ScheduledRun) => unknown;
+}
