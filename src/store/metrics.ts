@@ -1,62 +1,124 @@
-/**
- * Jobs as figures for Prometheus, read when somebody asks. Names and labels are part of the interface.
- */
-import { Gauge, Registry } from '../member/monitoring/prometheus.ts';
-import type { Job } from './schedules/jobs.ts';
+/** Prometheus metrics of schedules, queues and space, read on each scrape. Names and labels are public. */
+import { Counter, Gauge, Registry } from '../member/monitoring/prometheus.ts';
+import { allQueues } from './queues/item-info.ts';
+import type { Core } from './runtime/core.ts';
+import type { CallOptions } from './runtime/options.ts';
+import { type Job, jobsOf } from './schedules/jobs.ts';
 
-type Labels = Record<string, string>;
-type Figure = (job: Job) => readonly [labels: Labels, value: number] | undefined;
+type Sample = readonly [labels: Record<string, string>, value: number];
+type Add<Subject> = (
+  name: string,
+  help: string,
+  labels: string[],
+  samples: (of: Subject) => Sample[],
+) => void;
 
+/** Prometheus waits for 10 s by default. */
+const scrapeMsMax = 3_000;
 const seconds = (time: string): number => Date.parse(time) / 1000;
 
-const figures: Readonly<Record<string, readonly [help: string, labels: string[], Figure]>> = {
-  running: [
-    'Always 1; which instance is at a run of the job.',
-    ['instance'],
-    ({ running }) => running && [{ instance: running.by }, 1],
-  ],
-  last_run_timestamp_seconds: [
-    'When the last run ended, and which instance ran it.',
-    ['instance'],
-    ({ last }) => last && [{ instance: last.by }, seconds(last.endedAt)],
-  ],
-  last_run_failed: [
-    'Whether the last run was given up.',
-    [],
-    ({ last }) => last && [{}, last.error === undefined ? 0 : 1],
-  ],
-  next_run_timestamp_seconds: [
-    'The time that comes next; one that has long passed was missed by all instances.',
-    [],
-    ({ next }) => (next === undefined ? undefined : [{}, seconds(next)]),
-  ],
-};
-
-/** @param jobs asked once for all figures that are wanted at a time; fails never */
-export function jobRegistry(jobs: () => Promise<readonly Job[]>): Registry {
+export function storeRegistry(core: Core): Registry {
   const registry = new Registry();
-  let asked: Promise<readonly Job[]> | undefined;
-  const ask = (): Promise<readonly Job[]> => {
-    asked ??= jobs().finally(() => {
-      asked = undefined;
-    });
-    return asked;
-  };
-  for (const [name, [help, labels, figure]] of Object.entries(figures)) {
-    new Gauge({
-      name: `quorate_job_${name}`,
-      help,
-      labelNames: ['job', ...labels],
-      registers: [registry],
-      async collect() {
-        const found = await ask();
-        this.reset();
-        for (const job of found) {
-          const [more, value] = figure(job) ?? [];
-          if (value !== undefined) this.set({ job: job.name, ...more }, value);
-        }
-      },
-    });
+  const { served, metricsRegistry: ofMember } = core.client.backend;
+
+  const ofJobs = source(core, registry, (options) => jobsOf(core, options));
+  addSchedules(ofJobs, 'schedule', 'runner');
+  // The released names. Prometheus overwrites both of their labels.
+  addSchedules(ofJobs, 'job', 'instance');
+
+  const ofQueues = source(core, registry, (options) => allQueues(core, options));
+  const byState = (queue: string, counts: object): Sample[] =>
+    Object.entries(counts).map(([state, count]) => [{ queue, state }, count]);
+  ofQueues('queue_items', 'Retained items by state.', ['queue', 'state'], ({ name, counts }) =>
+    byState(name, counts),
+  );
+  ofQueues(
+    'queue_finished_total',
+    'Items that reached a final state.',
+    ['queue', 'state'],
+    ({ name, totals }) => byState(name, totals),
+  );
+  ofQueues(
+    'queue_oldest_age_seconds',
+    'How long the oldest waiting item has been due.',
+    ['queue'],
+    ({ name, oldestAgeMs }) => [[{ queue: name }, oldestAgeMs / 1000]],
+  );
+  const ofFailures = source(core, registry, async () => [...core.failedAttempts]);
+  ofFailures(
+    'queue_failed_attempts_total',
+    'Attempts that failed on this instance.',
+    ['queue'],
+    ([queue, count]) => [[{ queue }, count]],
+  );
+
+  if (served !== undefined) {
+    const ofSpace = source(core, registry, async () => [served.kv.figures]);
+    ofSpace('store_used_bytes', 'Bytes that count towards the quota.', [], (kv) => [
+      [{}, kv.dbSizeInUseBytes],
+    ]);
+    ofSpace('store_quota_bytes', 'The size at which new data is rejected.', [], (kv) => [
+      [{}, kv.dbSizeQuotaBytes],
+    ]);
   }
-  return registry;
+  return ofMember === undefined ? registry : Registry.merge([ofMember, registry]);
+}
+
+function addSchedules(add: Add<Job>, job: string, runner: string): void {
+  add(
+    `${job}_running`,
+    'Always 1; names the instance that is running the schedule.',
+    [job, runner],
+    ({ name, running }) => (running ? [[{ [job]: name, [runner]: running.by }, 1]] : []),
+  );
+  add(
+    `${job}_last_run_timestamp_seconds`,
+    'When the last run ended.',
+    [job, runner],
+    ({ name, last }) => (last ? [[{ [job]: name, [runner]: last.by }, seconds(last.endedAt)]] : []),
+  );
+  add(
+    `${job}_last_run_failed`,
+    'Whether the last run failed on all attempts.',
+    [job],
+    ({ name, last }) => (last ? [[{ [job]: name }, last.error === undefined ? 0 : 1]] : []),
+  );
+  add(
+    `${job}_next_run_timestamp_seconds`,
+    'The next scheduled time. One long past was missed by all instances.',
+    [job],
+    ({ name, next }) => (next ? [[{ [job]: name }, seconds(next)]] : []),
+  );
+}
+
+/** Metrics that share one read per scrape. They are left out while the cluster does not respond. */
+function source<Subject>(
+  core: Core,
+  registry: Registry,
+  read: (options: CallOptions) => Promise<readonly Subject[]>,
+): Add<Subject> {
+  let reading: Promise<readonly Subject[]> | undefined;
+  const readOnce = (): Promise<readonly Subject[]> => {
+    reading ??= read({ timeoutMs: scrapeMsMax })
+      .catch((err: unknown) => {
+        core.logger.debug({ err }, 'some store metrics were left out of this scrape');
+        return [];
+      })
+      .finally(() => {
+        reading = undefined;
+      });
+    return reading;
+  };
+  return (name, help, labelNames, samples) => {
+    const collect = async (): Promise<void> => {
+      const subjects = await readOnce();
+      metric.reset();
+      for (const [labels, value] of subjects.flatMap(samples)) {
+        if (metric instanceof Gauge) metric.set(labels, value);
+        else metric.inc(labels, value);
+      }
+    };
+    const config = { name: `quorate_${name}`, help, labelNames, registers: [registry], collect };
+    const metric = name.endsWith('_total') ? new Counter(config) : new Gauge(config);
+  };
 }

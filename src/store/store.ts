@@ -3,8 +3,8 @@
  * call. It is the same wherever its backend is.
  */
 
+import type { Registry } from 'prom-client';
 import { checkOptions, type NamesOf } from '../base/known-options.ts';
-import { Registry } from '../member/monitoring/prometheus.ts';
 import type { Backend, Served, StoreMember } from './backends/backend.ts';
 import { checkNumber, durationMsMax } from './check-number.ts';
 import { Counter } from './counters/counter.ts';
@@ -16,7 +16,7 @@ import { Setting, type SettingOptions } from './keys/setting.ts';
 import { lead } from './locks/lead.ts';
 import { type Held, type SemaphoreOptions, withLock } from './locks/lock.ts';
 import { type OnceOptions, once, type Run } from './locks/once.ts';
-import { jobRegistry } from './metrics.ts';
+import { storeRegistry } from './metrics.ts';
 import { allQueues, type QueueInfo } from './queues/item-info.ts';
 import type { QueueOptions } from './queues/options.ts';
 import { Queue } from './queues/queue.ts';
@@ -46,8 +46,6 @@ const sessionTtlMsDefault = 10_000;
 /** Leases are counted in seconds. */
 const sessionTtlMsMin = 1_000;
 const graceMsDefault = 5_000;
-/** Prometheus waits for 10 s by default. */
-const scrapeMsMax = 3_000;
 
 /** Keys and values that a fleet of processes shares, and what such a fleet needs. */
 export class Store extends Keyspace<string> {
@@ -343,7 +341,7 @@ export class Store extends Keyspace<string> {
 
   /** The same as a registry of prom-client's, to be merged with an application's own. */
   get metricsRegistry(): Registry {
-    this.#registry ??= this.#makeRegistry();
+    this.#registry ??= storeRegistry(this.#core);
     return this.#registry;
   }
 
@@ -378,18 +376,6 @@ export class Store extends Keyspace<string> {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
-  }
-
-  #makeRegistry(): Registry {
-    const { backend } = this.#core.client;
-    const jobs = jobRegistry(() =>
-      this.jobs({ timeoutMs: scrapeMsMax }).catch((error: unknown) => {
-        backend.logger.debug({ err: error }, 'the metrics are told without the jobs');
-        return [];
-      }),
-    );
-    const { metricsRegistry: own } = backend;
-    return own === undefined ? jobs : Registry.merge([own, jobs]);
   }
 
   async #close(graceMs: number): Promise<void> {
