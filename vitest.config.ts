@@ -61,6 +61,8 @@ export default defineConfig({
             project('others', { include: [all], exclude: [...left, ...computing, ...serving] }),
           ],
     pool: 'forks',
+    // Built releases are loaded as users load them.
+    server: { deps: { external: [/\.cache[\\/]released/] } },
     // Many tests wait for processes and clocks: one worker more than the two cores leaves none idle.
     maxWorkers: 3,
     // What a test prints helps where it fails, and is in the way where it passes.

@@ -1,0 +1,46 @@
+import { expect, it } from 'vitest';
+import { SeededRandom } from '../../base/seeded-random.ts';
+import { LayeredStore } from '../../storage/layered-store.ts';
+import { MemoryOrderedStore } from '../../storage/memory-ordered-store.ts';
+import { sortable } from '../byte-string.ts';
+import { scanRows } from './record-table.ts';
+import { Records } from './records.ts';
+import { SortedSet } from './sorted-set.ts';
+
+const newStore = (): LayeredStore => new LayeredStore(new MemoryOrderedStore(() => {}));
+
+it('matches a sorted array through splits and evictions, and leaves no page behind', () => {
+  const store = newStore();
+  const records = new Records(store, { dirtyBytes: 20_000, generationBytes: 60_000 });
+  const set = new SortedSet(records, '#set');
+  const random = new SeededRandom(1);
+  const model = new Set<string>();
+  for (let step = 0; step < 15_000; step++) {
+    const entry = sortable(step < 5_000 ? step * 2 : random.below(12_000));
+    const action = step >= 5_000 && random.below(3) === 0 ? 'delete' : 'add';
+    set[action](entry);
+    model[action](entry);
+    records.trim();
+  }
+  const sorted = [...model].sort();
+  expect(set.slice('', Number.POSITIVE_INFINITY)).toEqual(sorted);
+  expect(set.slice(sorted[999]!, 200)).toEqual(sorted.slice(1_000, 1_200));
+  expect(set.sliceBack(sorted[1_000]!, 200)).toEqual(sorted.slice(800, 1_000).reverse());
+  for (const entry of model) {
+    set.delete(entry);
+    records.trim();
+  }
+  records.save();
+  expect(Array.from(scanRows(store, '', '\xff', false), ([key]) => key)).toEqual(['#pages']);
+});
+
+it('stores records whose keys are longer than the ordered store allows', () => {
+  const records = new Records(newStore());
+  const keys = ['a', 'b', ''].map((end) => 'k'.repeat(1_800) + end.repeat(1_000));
+  for (const [at, key] of keys.entries()) records.set(key, at);
+  records.save();
+  records.delete(keys[1]!);
+  records.save();
+  records.reset();
+  expect(keys.map((key) => records.get(key))).toEqual([0, undefined, 2]);
+});

@@ -1,0 +1,130 @@
+/** Native commands on real members: access control, etcd's tools, snapshots and the quota. */
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
+import { silentLogger as logger } from '../../src/ports/logger.ts';
+import {
+  openServer,
+  putRequest,
+  rangeRequest,
+  readServerSettings,
+  restoreSnapshot,
+  saveSnapshot,
+} from '../../src/server.ts';
+import { connectStore, openStore } from '../../src/store.ts';
+import { startServer } from '../etcd/own-server.ts';
+import { freePorts } from '../processes/ports.ts';
+import { until } from '../processes/waiting.ts';
+
+function closing<Resource extends { close(): Promise<unknown> }>(resource: Resource): Resource {
+  onTestFinished(async () => void (await resource.close()));
+  return resource;
+}
+
+async function directory(): Promise<string> {
+  const { path, remove } = await temporaryDirectory();
+  onTestFinished(remove);
+  return path;
+}
+
+it('authorizes each call of a batch by itself', async () => {
+  const { server, endpoint, stop } = await startServer();
+  onTestFinished(stop);
+  const { kv } = server;
+  for (const name of ['root', 'app']) {
+    await kv.userAdd({ name, password: 'test', noPassword: false, hashedPassword: '' });
+    await kv.roleAdd(name);
+    await kv.userGrantRole({ user: name, role: name });
+  }
+  const { key, rangeEnd } = rangeRequest('quorate/queue/mine/', { prefix: true });
+  await kv.roleGrantPermission({ role: 'app', permission: { type: 'read-write', key, rangeEnd } });
+  await kv.authEnable();
+  const login = (name: string) =>
+    closing(
+      connectStore({
+        endpoints: endpoint,
+        logger,
+        timeoutMs: 60_000,
+        user: { name, password: 'test' },
+      }),
+    );
+  const id = await login('root').queue('theirs').push(1);
+  const store = login('app');
+  const theirs = store.queue('theirs');
+  const allowed = store.queue('mine').push(1);
+  const denied = [
+    store.put('k', ''),
+    store.get('k'),
+    store.counter('c').add(),
+    store.limit('k', { points: 1, perMs: 1 }),
+    store.lock('l', () => {}),
+    store.topic('t').publish(1),
+    theirs.push(1),
+    theirs.get(id),
+    theirs.cancel(id),
+  ];
+  await Promise.all(
+    denied.map((call) =>
+      expect(call).rejects.toMatchObject({ code: 'access-denied', maybeApplied: false }),
+    ),
+  );
+  await allowed;
+  expect(await store.queues()).toMatchObject([{ name: 'mine', counts: { waiting: 1 } }]);
+});
+
+it("shows records to etcd's API, and keeps them through a snapshot", async () => {
+  const folder = await directory();
+  const { server, endpoint, stop } = await startServer();
+  onTestFinished(stop);
+  const store = closing(connectStore({ endpoints: endpoint, logger }));
+  await store.counter('c').add(41);
+  const id = await store.queue('q').push('payload');
+  const file = join(folder, 'saved.db');
+  await saveSnapshot(file, { url: `http://${endpoint}` });
+  const { kvs } = await server.kv.range(rangeRequest('quorate/', { prefix: true }));
+  expect(kvs.map(({ value }) => Buffer.from(value).toString())).toEqual([
+    '41',
+    expect.stringMatching(/^\{.*\}\n"payload"$/),
+  ]);
+  await expect(server.kv.put(putRequest('quorate/counter/c', '0'))).rejects.toMatchObject({
+    code: 'reserved-key',
+  });
+
+  const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
+  const settings = await readServerSettings([
+    `--data-dir=${join(folder, 'restored')}`,
+    '--log-level=error',
+    `--listen-client-urls=${client}`,
+    `--advertise-client-urls=${client}`,
+    `--listen-peer-urls=${peer}`,
+    `--initial-advertise-peer-urls=${peer}`,
+    `--initial-cluster=default=${peer}`,
+  ]);
+  await restoreSnapshot(file, settings);
+  closing(await openServer(settings));
+  const restored = closing(connectStore({ endpoints: client!, logger }));
+  expect(await restored.counter('c').add()).toBe(42);
+  void restored.queue('q').work((value) => value);
+  expect(await restored.queue('q').result(id)).toBe('payload');
+});
+
+it('recovers from its quota when a restarted instance drains the queue', async () => {
+  const options = { name: 'a', dataDir: await directory(), logger, quotaBytes: 8 * 2 ** 20 };
+  let store = closing(await openStore(options));
+  let pushed = 0;
+  const push = (): Promise<string> =>
+    store
+      .queue('q')
+      .push('x'.repeat(200_000))
+      .then(
+        () => `pushed ${++pushed}`,
+        (error) => error.code,
+      );
+  await until('the quota', async () => (await push()) === 'no-space');
+  expect(await store.metrics()).toContain(`quorate_store_quota_bytes ${options.quotaBytes}`);
+  await store.close();
+  store = closing(await openStore(options));
+  expect(await store.queue('q').size()).toBe(pushed);
+  void store.queue('q').work(() => {}, { concurrency: 4 });
+  await until('free space', async () => (await push()).startsWith('pushed'));
+});
