@@ -1,11 +1,15 @@
 /** `quorate/express-rate-limit`: limits that hold for all instances of a service together. */
 import { checkOptions } from './base/known-options.ts';
+import { callOptionsOf } from './store/adapters/options.ts';
+import type { CallOptions } from './store/runtime/options.ts';
 import type { Store } from './store/store.ts';
 
 /** How a {@link RateLimitStore} is made. */
 export interface RateLimitStoreOptions {
   /** Keeps the limits of one limiter apart from those of others. Default `rate/`. */
   readonly prefix?: string;
+  /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
+  readonly timeoutMs?: number;
 }
 
 /** What a client has used, and until when that counts. */
@@ -35,13 +39,15 @@ export class RateLimitStore {
   /** The hits are not this instance's alone. */
   readonly localKeys = false;
   readonly #store: Store;
+  readonly #call: CallOptions;
   #windowMs = windowMsDefault;
 
   /** @param store stays yours */
   constructor(store: Store, options: RateLimitStoreOptions = {}) {
-    checkOptions(options, { prefix: true });
+    checkOptions(options, { prefix: true, timeoutMs: true });
     const { prefix = 'rate/' } = options;
     this.#store = store;
+    this.#call = callOptionsOf(options);
     this.prefix = prefix;
   }
 
@@ -67,12 +73,12 @@ export class RateLimitStore {
 
   /** Forgets what a client has used. */
   resetKey(key: string): Promise<void> {
-    return this.#store.resetLimit(this.prefix + key);
+    return this.#store.resetLimit(this.prefix + key, this.#call);
   }
 
   /** The library compares with its limit, and wants to know of those beyond it, too. */
   async #count(key: string, cost: number): Promise<ClientHits> {
-    const limit = { points: Number.POSITIVE_INFINITY, perMs: this.#windowMs, cost };
+    const limit = { ...this.#call, points: Number.POSITIVE_INFINITY, perMs: this.#windowMs, cost };
     const { used, resetAt } = await this.#store.limit(this.prefix + key, limit);
     return { totalHits: used, resetTime: resetAt };
   }

@@ -1,5 +1,6 @@
 /** `quorate/express-session`: sessions that every instance of a service knows. */
 import { checkOptions } from './base/known-options.ts';
+import { callOptionsOf } from './store/adapters/options.ts';
 import { TtlMap } from './store/adapters/ttl-map.ts';
 import type { Store } from './store/store.ts';
 
@@ -7,6 +8,8 @@ import type { Store } from './store/store.ts';
 export interface SessionStoreOptions {
   /** What the keys begin with in the store. Default `sessions/`. */
   readonly prefix?: string;
+  /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
+  readonly timeoutMs?: number;
   /** How long sessions live whose cookies name no end, in ms. Default: a day. */
   readonly ttlMs?: number;
 }
@@ -55,9 +58,9 @@ export function sessionStore<Base extends object>(
   store: Store,
   options: SessionStoreOptions = {},
 ): Base {
-  checkOptions(options, { prefix: true, ttlMs: true });
+  checkOptions(options, { prefix: true, timeoutMs: true, ttlMs: true });
   const { prefix = 'sessions/', ttlMs = dayMs } = options;
-  const sessions = new TtlMap<SessionContent>(store, prefix);
+  const sessions = new TtlMap<SessionContent>(store, prefix, callOptionsOf(options));
   const timeOf = ({ cookie }: SessionContent): number => {
     const expires = cookie?.expires ?? undefined;
     return expires === undefined ? ttlMs : new Date(expires).getTime() - Date.now();
@@ -72,7 +75,7 @@ export function sessionStore<Base extends object>(
     // Only the cookie has changed, with which the library begins anew.
     touch: (id, session, answer) => {
       const { cookie } = session;
-      const touched = sessions.prolong(id, timeOf(session), (before) =>
+      const touched = sessions.touch(id, timeOf(session), (before) =>
         cookie === undefined ? before : { ...before, cookie },
       );
       settle(touched, answer);

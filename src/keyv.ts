@@ -1,5 +1,6 @@
 /** `quorate/keyv`: Keyv on a store, so that all instances of a service have one cache. */
 import { checkOptions } from './base/known-options.ts';
+import { callOptionsOf } from './store/adapters/options.ts';
 import { TtlMap } from './store/adapters/ttl-map.ts';
 import type { Store } from './store/store.ts';
 
@@ -7,7 +8,12 @@ import type { Store } from './store/store.ts';
 export interface KeyvStorageOptions {
   /** What the keys begin with in the store. Default `keyv/`. */
   readonly prefix?: string;
+  /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
+  readonly timeoutMs?: number;
 }
+
+/** Follows a namespace that the adapter added, so that iteration can remove it. */
+const unprefixedMark = '\u001f';
 
 /** One of several entries that are written together. */
 export interface KeyvEntry {
@@ -40,9 +46,9 @@ export class KeyvStorage {
 
   /** @param store stays yours: Keyv's `disconnect` does not close it */
   constructor(store: Store, options: KeyvStorageOptions = {}) {
-    checkOptions(options, { prefix: true });
+    checkOptions(options, { prefix: true, timeoutMs: true });
     const { prefix = 'keyv/' } = options;
-    this.#values = new TtlMap(store, prefix);
+    this.#values = new TtlMap(store, prefix, callOptionsOf(options));
   }
 
   /** For Keyv's sake: what fails rejects the call that it belongs to, and is told by no event. */
@@ -52,7 +58,11 @@ export class KeyvStorage {
 
   /** The value, or undefined where there is none whose time is not up. */
   async get<Value>(key: string): Promise<Value | undefined> {
-    return (await this.#values.get(key)) as Value | undefined;
+    for (const place of this.#placesOf(key)) {
+      const value = await this.#values.get(place);
+      if (value !== undefined) return value as Value;
+    }
+    return undefined;
   }
 
   /** The values in the order of the keys. */
@@ -62,7 +72,9 @@ export class KeyvStorage {
 
   /** Writes a value. @param ttlMs how long it shall live; by default for good */
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
-    await this.#values.put(key, value, ttlMs);
+    const [place, legacy] = this.#placesOf(key);
+    await this.#values.put(place, value, ttlMs || undefined);
+    if (legacy !== undefined) await this.#values.delete(legacy);
     return true;
   }
 
@@ -73,7 +85,8 @@ export class KeyvStorage {
 
   /** Deletes a key. @returns whether there was one */
   async delete(key: string): Promise<boolean> {
-    return this.#values.delete(key);
+    const deletes = this.#placesOf(key).map((place) => this.#values.delete(place));
+    return (await Promise.all(deletes)).includes(true);
   }
 
   /** Deletes several. @returns whether there was any of them */
@@ -98,9 +111,16 @@ export class KeyvStorage {
 
   /** All keys and values of a namespace, or of all. */
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: unknown], void> {
+    const added = beginningOf(namespace) + unprefixedMark;
     for await (const [key, value] of this.#values.entries(beginningOf(namespace))) {
-      yield [key, value];
+      yield [key.startsWith(added) ? key.slice(added.length) : key, value];
     }
+  }
+
+  /** With `useKeyPrefix: false` the adapter adds the namespace. Release 0.2 stored such keys without it. */
+  #placesOf(key: string): [place: string] | [place: string, legacy: string] {
+    const beginning = beginningOf(this.namespace);
+    return String(key).startsWith(beginning) ? [key] : [beginning + unprefixedMark + key, key];
   }
 }
 

@@ -1,5 +1,6 @@
 /** `quorate/node-cron`: each time of a job is run by one instance of all. */
 import { checkOptions } from './base/known-options.ts';
+import { callOptionsOf } from './store/adapters/options.ts';
 import { text } from './store/keys/formats.ts';
 import type { Store } from './store/store.ts';
 
@@ -7,6 +8,8 @@ import type { Store } from './store/store.ts';
 export interface RunCoordinatorOptions {
   /** What the keys begin with in the store. Default `node-cron/`. */
   readonly prefix?: string;
+  /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
+  readonly timeoutMs?: number;
   /**
    * For how long a time counts as taken, in ms: an instance whose clock is behind, or that stood still,
    * must not run it again. Default: a day.
@@ -39,15 +42,16 @@ const dayMs = 86_400_000;
  * ```
  */
 export function runCoordinator(store: Store, options: RunCoordinatorOptions = {}): RunCoordinator {
-  checkOptions(options, { prefix: true, keepMs: true });
+  checkOptions(options, { prefix: true, timeoutMs: true, keepMs: true });
   const { prefix = 'node-cron/', keepMs = dayMs } = options;
+  const call = callOptionsOf(options);
   const taken = store.keyspace(prefix, text);
   return {
     shouldRun: (key, ttlMs) =>
       taken.compareAndSet(
         key,
         { expected: undefined, value: store.now().toISOString() },
-        { keepMs: Math.max(ttlMs, keepMs) },
+        { ...call, keepMs: Math.max(ttlMs, keepMs) },
       ),
   };
 }

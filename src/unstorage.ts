@@ -1,6 +1,7 @@
 /** `quorate/unstorage`: a driver for unstorage, and so for Nitro and Nuxt, on a store. */
 import { QuorateError } from './base/errors.ts';
 import { checkOptions } from './base/known-options.ts';
+import { callOptionsOf } from './store/adapters/options.ts';
 import { bytes } from './store/keys/formats.ts';
 import type { Keyspace, PutOptions } from './store/keys/keyspace.ts';
 import type { Store } from './store/store.ts';
@@ -9,6 +10,8 @@ import type { Store } from './store/store.ts';
 export interface StorageDriverOptions {
   /** What the keys begin with in the store. Default `unstorage/`. */
   readonly prefix?: string;
+  /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
+  readonly timeoutMs?: number;
   /** How long items live that do not say so themselves, in seconds. Default: for good. */
   readonly ttl?: number;
   /** Told why a watch has ended, if nobody ended it: the store refuses it, or the watcher has thrown. */
@@ -17,7 +20,7 @@ export interface StorageDriverOptions {
 
 /** What may be said of an item that is written. */
 export interface StorageItemOptions {
-  /** How long it shall live, in seconds. */
+  /** How long it shall live, in seconds. 0 means no expiry. */
   readonly ttl?: number;
 }
 
@@ -46,7 +49,7 @@ export interface StorageDriver {
 }
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder();
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
  * A driver for unstorage. Items are plain text or bytes in the store, where other programs can read them.
@@ -64,12 +67,13 @@ const decoder = new TextDecoder();
  * ```
  */
 export function storageDriver(store: Store, options: StorageDriverOptions = {}): StorageDriver {
-  checkOptions(options, { prefix: true, ttl: true, watchFailed: true });
+  checkOptions(options, { prefix: true, timeoutMs: true, ttl: true, watchFailed: true });
   const { prefix = 'unstorage/' } = options;
   const items: Keyspace<Uint8Array> = store.keyspace(prefix, bytes);
+  const call = callOptionsOf(options);
   const watches = new Set<AbortController>();
   const timesOf = ({ ttl = options.ttl }: StorageItemOptions = {}): PutOptions =>
-    ttl === undefined ? {} : { ttlMs: 1000 * ttl };
+    ttl ? { ...call, ttlMs: 1000 * ttl } : call;
   const setItemRaw: StorageDriver['setItemRaw'] = async (key, value, given) => {
     await items.put(key, bytesOf(key, value), timesOf(given));
   };
@@ -78,21 +82,21 @@ export function storageDriver(store: Store, options: StorageDriverOptions = {}):
     flags: { ttl: true },
     options,
     getInstance: () => store,
-    hasItem: async (key) => (await items.get(key)) !== undefined,
+    hasItem: async (key) => (await items.get(key, call)) !== undefined,
     getItem: async (key) => {
-      const value = await items.get(key);
+      const value = await items.get(key, call);
       return value === undefined ? null : decoder.decode(value);
     },
-    getItemRaw: async (key) => (await items.get(key)) ?? null,
+    getItemRaw: async (key) => (await items.get(key, call)) ?? null,
     setItem: setItemRaw,
     setItemRaw,
-    removeItem: async (key) => void (await items.delete(key)),
+    removeItem: async (key) => void (await items.delete(key, call)),
     getKeys: async (base = '') => {
       const keys: string[] = [];
-      for await (const { key } of items.entries({ prefix: base })) keys.push(key);
+      for await (const { key } of items.entries({ ...call, prefix: base })) keys.push(key);
       return keys;
     },
-    clear: (base = '') => items.deleteAll({ prefix: base }),
+    clear: (base = '') => items.deleteAll({ ...call, prefix: base }),
     watch: async (watcher) => {
       const controller = new AbortController();
       watches.add(controller);
@@ -122,6 +126,7 @@ async function tell(
       }
       return;
     } catch (error) {
+      if (signal.aborted) return;
       if (!(error instanceof QuorateError) || error.code !== 'compacted') throw error;
     }
   }

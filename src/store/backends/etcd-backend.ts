@@ -1,12 +1,9 @@
 /** The backend of a store whose keys are in an etcd cluster, or one of `quorate serve`. */
 
 import { create } from '@bufbuild/protobuf';
-import { QuorateError } from '../../base/errors.ts';
-import { codeOfText } from '../../etcd/errors.ts';
 import { methodOf } from '../../etcd/methods.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { Store, StoreMessageSchema } from '../../etcd/proto/gen/quoratepb/store_pb.ts';
-import type { ClientStream } from '../../grpc/client.ts';
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -22,8 +19,8 @@ import type {
 } from './backend.ts';
 import { EtcdConnections, type EtcdPorts, type EtcdTarget } from './etcd-connections.ts';
 import { probeMembers } from './etcd-members.ts';
-import { eventAnswer, rangeAnswer, rangeMessage, txnAnswer, txnMessage } from './etcd-messages.ts';
-import { historyGone } from './kv-backend.ts';
+import { rangeAnswer, rangeMessage, txnAnswer, txnMessage } from './etcd-messages.ts';
+import { EtcdWatch } from './etcd-watch.ts';
 
 /** Etcd ends a call after 7 s by itself; nothing is gained by waiting much longer. */
 const attemptMsMax = 10_000;
@@ -32,7 +29,6 @@ const methods = {
   native: methodOf(Store.method.call),
   range: methodOf(pb.KV.method.range),
   txn: methodOf(pb.KV.method.txn),
-  watch: methodOf(pb.Watch.method.watch),
   leaseGrant: methodOf(pb.Lease.method.leaseGrant),
   leaseKeepAlive: methodOf(pb.Lease.method.leaseKeepAlive),
   leaseRevoke: methodOf(pb.Lease.method.leaseRevoke),
@@ -44,6 +40,7 @@ export class EtcdBackend implements Backend {
   readonly random: Random;
   readonly logger: Logger;
   readonly #connections: EtcdConnections;
+  #isQuorate = false;
 
   constructor(
     ports: EtcdPorts & { readonly random: Random; readonly logger: Logger },
@@ -57,7 +54,9 @@ export class EtcdBackend implements Backend {
 
   async native(payload: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
     const request = create(StoreMessageSchema, { payload });
-    return (await this.#connections.unary(methods.native, request, callOf(limits))).payload;
+    const response = await this.#connections.unary(methods.native, request, callOf(limits));
+    this.#isQuorate = true;
+    return response.payload;
   }
 
   async transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse> {
@@ -72,37 +71,12 @@ export class EtcdBackend implements Backend {
   }
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
-    let over = false;
-    let call: ClientStream<pb.WatchRequest> | undefined;
-    const end = (error: QuorateError): void => {
-      if (over) return;
-      over = true;
-      receiver.ended(error);
-      call?.cancel();
+    const source = {
+      connections: this.#connections,
+      clock: this.clock,
+      isQuorate: () => this.#isQuorate,
     };
-    const received = (response: pb.WatchResponse): void => {
-      if (over) return;
-      if (response.canceled) return end(canceled(response));
-      if (!told(range, response, receiver)) call?.pause();
-    };
-    this.#connections.stream(methods.watch, { received, ended: end }).then(
-      (opened) => {
-        call = opened;
-        if (over) return opened.cancel();
-        opened.send(createRequest(range));
-      },
-      (error: unknown) => {
-        if (error instanceof QuorateError) end(error);
-        else end(new QuorateError('rpc-failed', String(error), { cause: error }));
-      },
-    );
-    return {
-      resume: () => call?.resume(),
-      close: () => {
-        over = true;
-        call?.cancel();
-      },
-    };
+    return new EtcdWatch(source, range, receiver);
   }
 
   async grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease> {
@@ -151,23 +125,4 @@ function callOf({ signal, timeoutMs }: AttemptLimits) {
 
 function revisionOf({ header }: { readonly header?: pb.ResponseHeader | undefined }): number {
   return Number(header?.revision ?? 0n);
-}
-
-function createRequest({ key, rangeEnd, startRevision }: WatchedRange): pb.WatchRequest {
-  const value = { key, rangeEnd, startRevision: BigInt(startRevision), progressNotify: true };
-  return create(pb.WatchRequestSchema, { requestUnion: { case: 'createRequest', value } });
-}
-
-function told(range: WatchedRange, response: pb.WatchResponse, receiver: WatchReceiver): boolean {
-  const { startRevision } = range;
-  // The answer to the creation may be ahead of what a watch of the past has been told.
-  if (response.created && startRevision > 0) return receiver.told([], startRevision - 1);
-  const events = response.events.map(eventAnswer);
-  return receiver.told(events, events.at(-1)?.kv.modRevision ?? revisionOf(response));
-}
-
-function canceled({ compactRevision, cancelReason }: pb.WatchResponse): QuorateError {
-  if (compactRevision > 0n) return historyGone(Number(compactRevision));
-  const text = cancelReason === '' ? 'the watch was canceled' : cancelReason;
-  return new QuorateError(codeOfText(text) ?? 'watch-canceled', text);
 }

@@ -1,24 +1,17 @@
 /**
  * Connections to the members of an etcd cluster: one at a time is used, and when it breaks or its
- * member cannot help, the next one is asked. It also brings the token, where users log in.
+ * member cannot help, the next one is asked.
  */
 import { QuorateError } from '../../base/errors.ts';
-import { methodOf } from '../../etcd/methods.ts';
-import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Endpoint } from '../../etcd/urls.ts';
-import {
-  type CallOptions,
-  type ClientStream,
-  GrpcClient,
-  type StreamReceiver,
-} from '../../grpc/client.ts';
+import type { CallOptions, ClientStream } from '../../grpc/client.ts';
 import type { Method } from '../../grpc/method.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Compression } from '../../ports/compression.ts';
 import type { Http, HttpConnection } from '../../ports/http.ts';
 import { settled } from '../../ports/settled.ts';
 import type { ConnectTls } from '../../ports/streams.ts';
-import { codedError } from './etcd-errors.ts';
+import { EtcdChannel, type EtcdStreamReceiver, type EtcdUser } from './etcd-channel.ts';
 
 /** What connecting takes. */
 export interface EtcdPorts {
@@ -31,31 +24,25 @@ export interface EtcdPorts {
 export interface EtcdTarget {
   readonly endpoints: readonly Endpoint[];
   readonly tls: ConnectTls;
-  readonly user: { readonly name: string; readonly password: string } | undefined;
+  readonly user: EtcdUser | undefined;
 }
 
 const connectMsMax = 3_000;
-/** A member that answers no ping for so long is as good as gone. */
-const keepAlive = { keepAliveIntervalMs: 2_000, keepAliveTimeoutMs: 3_000 };
+/** A member without a leader rejects the call at once, so that another can be tried. */
+const metadata = { hasleader: 'true' };
 /** Codes after which another member may do better. */
 const moving: ReadonlySet<string> = new Set([
   ...['rpc-unavailable', 'no-leader', 'server-stopped', 'learner-unsupported', 'timeout'],
   ...['request-timed-out', 'request-timed-out-connection-lost', 'unhealthy-cluster'],
 ]);
 
-interface Connected {
-  readonly client: GrpcClient;
-  readonly connection: HttpConnection;
-  readonly token: string | undefined;
-}
-
 export class EtcdConnections {
   readonly #ports: EtcdPorts;
   readonly #target: EtcdTarget;
   #at = 0;
-  #current: Promise<Connected> | undefined;
+  #current: Promise<EtcdChannel> | undefined;
   /** Also those that others have taken the place of, while something is under way on them. */
-  readonly #open = new Set<HttpConnection>();
+  readonly #open = new Set<EtcdChannel>();
   #closed = false;
 
   constructor(ports: EtcdPorts, target: EtcdTarget) {
@@ -75,35 +62,39 @@ export class EtcdConnections {
     options: CallOptions,
   ): Promise<Response> {
     const connected = this.#connected();
-    const { client, token } = await connected;
     try {
-      return await client.unary(method, request, { ...options, metadata: metadataOf(token) });
+      return await (await connected).unary(method, request, { ...options, metadata });
     } catch (error) {
-      const coded = codedError(error);
-      if (coded instanceof QuorateError) this.#failed(coded, connected);
-      throw coded;
+      this.#failed(error, connected);
+      throw error;
     }
   }
 
   /** A call that streams; what it ends with is told as an error, in the words of the service. */
   async stream<Request, Response>(
     method: Method<Request, Response>,
-    receiver: Pick<StreamReceiver<Response>, 'received'> & { ended(error: QuorateError): void },
+    receiver: EtcdStreamReceiver<Response>,
+    { renewToken = false } = {},
   ): Promise<ClientStream<Request>> {
     const connected = this.#connected();
-    const { client, token } = await connected;
-    return client.stream(
-      method,
-      { metadata: metadataOf(token) },
-      {
-        received: (response) => receiver.received(response),
-        ended: (status) => {
-          const error = codedError(status);
-          this.#failed(error, connected);
-          receiver.ended(error);
+    try {
+      const channel = await connected;
+      if (renewToken) channel.dropToken();
+      return await channel.stream(
+        method,
+        { metadata },
+        {
+          received: (response) => receiver.received(response),
+          ended: (error) => {
+            this.#failed(error, connected);
+            receiver.ended(error);
+          },
         },
-      },
-    );
+      );
+    } catch (error) {
+      this.#failed(error, connected);
+      throw error;
+    }
   }
 
   /** Asks one endpoint by itself, on a connection of its own. */
@@ -112,23 +103,20 @@ export class EtcdConnections {
     method: Method<Request, Response>,
     request: Request,
   ): Promise<Response> {
-    const { client, connection, token } = await this.#connect(endpoint);
+    const channel = await this.#connect(endpoint);
     try {
-      // Also one that knows of no leader can say how it is.
-      const metadata = token === undefined ? {} : { token };
-      const options = { timeoutMs: connectMsMax, metadata };
-      return await client.unary(method, request, options);
+      return await channel.unary(method, request, { timeoutMs: connectMsMax });
     } finally {
-      connection.destroy();
+      channel.destroy();
     }
   }
 
   close(): void {
     this.#closed = true;
-    for (const connection of this.#open) connection.destroy();
+    for (const channel of this.#open) channel.destroy();
   }
 
-  #connected(): Promise<Connected> {
+  #connected(): Promise<EtcdChannel> {
     if (this.#closed) throw new QuorateError('closing', 'the store has closed');
     if (this.#current !== undefined) return this.#current;
     const { endpoints } = this.#target;
@@ -139,57 +127,38 @@ export class EtcdConnections {
     return connecting;
   }
 
-  async #connect(endpoint: Endpoint, closed: () => void = () => {}): Promise<Connected> {
+  async #connect(endpoint: Endpoint, closed: () => void = () => {}): Promise<EtcdChannel> {
     const { address, secure } = endpoint;
     const { tls, user } = this.#target;
-    const options = { address, ...(secure ? { tls } : {}), timeoutMs: connectMsMax, ...keepAlive };
-    let connection: HttpConnection | undefined;
+    const options = { address, ...(secure ? { tls } : {}), timeoutMs: connectMsMax };
+    let channel: EtcdChannel | undefined;
     const ended = (): void => {
-      if (connection !== undefined) this.#open.delete(connection);
+      if (channel !== undefined) this.#open.delete(channel);
+      channel?.destroy();
       closed();
     };
-    connection = await settled<HttpConnection>((answer) =>
+    const connection = await settled<HttpConnection>((answer) =>
       this.#ports.http.connect(options, ended, answer),
     );
-    if (this.#closed) connection.destroy();
-    else this.#open.add(connection);
-    const client = new GrpcClient(connection, this.#ports);
-    if (user === undefined) return { client, connection, token: undefined };
-    try {
-      const request = { $typeName: 'etcdserverpb.AuthenticateRequest', ...user } as const;
-      const method = methodOf(pb.Auth.method.authenticate);
-      const { token } = await client.unary(method, request, { timeoutMs: connectMsMax });
-      return { client, connection, token };
-    } catch (error) {
-      connection.destroy();
-      throw unapplied(codedError(error));
-    }
+    channel = new EtcdChannel(connection, this.#ports, user);
+    if (this.#closed) channel.destroy();
+    else this.#open.add(channel);
+    return channel;
   }
 
-  /** ContentionBackoff to the next member, if that may help; a token that is refused is asked for anew. */
-  #failed({ code }: QuorateError, connected: Promise<Connected>): void {
-    if (moving.has(code) || code === 'invalid-auth-token') this.#forget(connected);
+  /** Moves to the next member, if that may help. */
+  #failed(error: unknown, connected: Promise<EtcdChannel>): void {
+    if (error instanceof QuorateError && moving.has(error.code)) this.#forget(connected);
   }
 
-  #forget(connected: Promise<Connected>): void {
+  #forget(connected: Promise<EtcdChannel>): void {
     if (this.#current !== connected) return;
     this.#current = undefined;
     this.#at++;
     // What is under way on it may still be answered.
     connected.then(
-      ({ connection }) => connection.close(),
+      (channel) => channel.retire(),
       () => {},
     );
   }
-}
-
-function metadataOf(token: string | undefined): Record<string, string> {
-  // A member that knows of no leader says so at once, and another is asked.
-  return { hasleader: 'true', ...(token === undefined ? {} : { token }) };
-}
-
-/** Whoever could not log in has written nothing. */
-function unapplied(error: unknown): unknown {
-  if (!(error instanceof QuorateError) || !error.maybeApplied) return error;
-  return new QuorateError(error.code, error.message, { details: error.details, cause: error });
 }

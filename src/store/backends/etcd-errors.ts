@@ -18,6 +18,26 @@ const codes: Readonly<Record<number, ErrorCode>> = {
   [statusCodes.unauthenticated]: 'invalid-auth-token',
 };
 
+/** Errors that etcd passes on without a gRPC status of their own. */
+const internalTexts = new Map<string, ErrorCode>([
+  ['auth: revision in header is old', 'auth-revision-old'],
+  ['raft proposal dropped', 'rpc-unavailable'],
+  ['raft: stopped', 'server-stopped'],
+  ['context canceled', 'request-canceled'],
+  ['context deadline exceeded', 'timeout'],
+]);
+
+const staleToken = new Set<ErrorCode>([
+  'invalid-auth-token',
+  'auth-revision-old',
+  'user-name-empty',
+]);
+
+/** The request was rejected, and may succeed after a new login. */
+export function isStaleToken(error: unknown): boolean {
+  return error instanceof QuorateError && staleToken.has(error.code);
+}
+
 /** The error that a status means, or the error that carries one; what is no status stays. */
 export function codedError(ended: Status): QuorateError;
 export function codedError(ended: unknown): unknown;
@@ -25,7 +45,11 @@ export function codedError(ended: unknown): unknown {
   const isStatus = typeof ended === 'object' && ended !== null && !(ended instanceof Error);
   const status = isStatus ? (ended as Status) : statusFrom(ended);
   if (status === undefined) return ended;
-  const code = codeOfText(status.message) ?? codes[status.code] ?? 'rpc-failed';
+  const code =
+    codeOfText(status.message) ??
+    internalTexts.get(status.message) ??
+    codes[status.code] ??
+    'rpc-failed';
   const text = status.message === '' ? `the call ended with status ${status.code}` : status.message;
   return new QuorateError(code, text, {
     maybeApplied: unsure.has(status.code),

@@ -72,7 +72,27 @@ export class KvBackend implements Backend {
   }
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
-    return watchKv(this.#kv, range, receiver);
+    const stop = keepProgressing(this.clock, () => watch.progress());
+    let watch: KvWatch;
+    try {
+      watch = watchKv(this.#kv, range, {
+        told: (events, revision) => receiver.told(events, revision),
+        ended: (error) => {
+          stop();
+          receiver.ended(error);
+        },
+      });
+    } catch (error) {
+      stop();
+      throw error;
+    }
+    return {
+      resume: watch.resume,
+      close: () => {
+        stop();
+        watch.close();
+      },
+    };
   }
 
   async grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease> {
@@ -120,12 +140,29 @@ export class KvBackend implements Backend {
   }
 }
 
+export interface KvWatch extends BackendWatch {
+  /** Reports the current revision to the receiver, at once unless events are outstanding. */
+  progress(): void;
+}
+
+const progressEveryMs = 1_000;
+
+/** Keeps a quiet watch's revision recent, so that it can resume after a compaction. Returns how to stop. */
+export function keepProgressing(clock: Clock, requestProgress: () => void): () => void {
+  const tick = (): void => {
+    cancel = clock.after(progressEveryMs, tick);
+    requestProgress();
+  };
+  let cancel = clock.after(progressEveryMs, tick);
+  return () => cancel();
+}
+
 /** One watch on a key-value service. */
 export function watchKv(
   kv: Pick<Kv, 'watch'>,
   { key, rangeEnd, startRevision }: WatchedRange,
   receiver: WatchReceiver,
-): BackendWatch {
+): KvWatch {
   let over = false;
   const end = (error: QuorateError): void => {
     if (over) return;
@@ -157,6 +194,7 @@ export function watchKv(
     fragment: false,
   });
   return {
+    progress: () => stream.progress(),
     resume: () => stream.resume(),
     close: () => {
       over = true;

@@ -7,7 +7,7 @@ import {
   type MessageShape,
   toBinary,
 } from '@bufbuild/protobuf';
-import { QuorateError } from '../../base/errors.ts';
+import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { Client } from '../../client/client.ts';
@@ -68,7 +68,7 @@ export class RemoteBackend implements Backend {
   async native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
     const head = Uint8Array.of(operatorQuestions.application, storeQuestions.native);
     try {
-      return await this.#ask(joinBytes([head, request]), limits);
+      return await this.#ask(joinBytes([head, request]), limits).catch(rethrowLost);
     } catch (error) {
       // Members of release 0.2 do not know this request.
       throw hasCode(error, 'malformed-message') ? nativeRequired('native commands') : error;
@@ -140,7 +140,7 @@ export class RemoteBackend implements Backend {
   }
 
   async members(limits: AttemptLimits): Promise<readonly StoreMember[]> {
-    const { members } = await this.cluster({ type: 'status' }, limits);
+    const { members } = await this.cluster({ type: 'status' }, limits).catch(rethrowLost);
     return members.map(({ id, name, reachable, leader, role }) => ({
       id: id.toString(16),
       name,
@@ -174,7 +174,7 @@ export class RemoteBackend implements Backend {
     { limits, schema }: { readonly limits: AttemptLimits; readonly schema: Schema },
   ): Promise<MessageShape<Schema>> {
     const head = Uint8Array.of(operatorQuestions.application, storeQuestions[what]);
-    return fromBinary(schema, await this.#ask(joinBytes([head, asked]), limits));
+    return fromBinary(schema, await this.#ask(joinBytes([head, asked]), limits).catch(rethrowLost));
   }
 
   #ask(bytes: Uint8Array, options: AskOptions): Promise<Uint8Array> {
@@ -187,3 +187,26 @@ type AskOptions = Partial<AttemptLimits>;
 
 /** Each is answered within a second or so. */
 const changesMsMax = 10_000;
+
+const memberLost = new Set<ErrorCode>([
+  'closing',
+  'member-failed',
+  'removed',
+  'link-damaged',
+  'send-buffer-full',
+  'outcome-unknown',
+]);
+
+/**
+ * The client tries other members itself unless the request may have been applied. The store can retry
+ * those too. If the client itself has closed, that retry fails with `closing`.
+ */
+function rethrowLost(error: unknown): never {
+  if (!(error instanceof QuorateError) || !error.maybeApplied || !memberLost.has(error.code))
+    throw error;
+  throw new QuorateError(
+    'connection-lost',
+    `the member did not finish the request: ${error.message}`,
+    { maybeApplied: true, cause: error },
+  );
+}

@@ -11,8 +11,8 @@ import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Kv } from '../../kv/api.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { BackendWatch, WatchedRange } from './backend.ts';
-import { watchKv } from './kv-backend.ts';
+import type { WatchedRange } from './backend.ts';
+import { type KvWatch, watchKv } from './kv-backend.ts';
 
 /** What may be asked, by first byte. */
 export const storeQuestions = {
@@ -27,6 +27,7 @@ export const storeQuestions = {
 
 /** A question about changes is answered after so long, also where there were none. */
 const quietMsMax = 1_000;
+const pageBytesMax = 2 ** 20;
 
 /** Answers stores elsewhere out of this service. */
 export function answerStores(
@@ -92,16 +93,20 @@ function nextChanges(
   range: WatchedRange,
 ): Promise<Changes> {
   const { startRevision } = range;
-  let watch: BackendWatch | undefined;
+  let watch: KvWatch | undefined;
   let cancel = (): void => {};
   const found = new Promise<Changes>((resolve, reject) => {
     let revision = startRevision - 1;
-    cancel = clock.after(quietMsMax, () => resolve({ events: [], revision }));
+    cancel = clock.after(quietMsMax, () => {
+      // Otherwise a quiet watch stays at its first revision until that is compacted.
+      watch?.progress();
+      resolve({ events: [], revision });
+    });
     watch = watchKv(kv, range, {
       told(events, upTo) {
         revision = Math.max(revision, upTo);
         // From now on: the answer says when that is.
-        if (events.length > 0 || startRevision === 0) resolve({ events, revision });
+        if (events.length > 0 || startRevision === 0) resolve(firstPage({ events, revision }));
         return true;
       },
       ended: reject,
@@ -111,4 +116,17 @@ function nextChanges(
     cancel();
     watch?.close();
   });
+}
+
+/** Cuts between revisions, so that the response fits a frame. The next request gets the rest. */
+function firstPage(changes: Changes): Changes {
+  const { events } = changes;
+  let bytes = 0;
+  for (const { kv } of events) {
+    bytes += kv.key.length + kv.value.length;
+    if (bytes <= pageBytesMax || kv.modRevision === events[0]!.kv.modRevision) continue;
+    const revision = kv.modRevision - 1;
+    return { events: events.filter((event) => event.kv.modRevision <= revision), revision };
+  }
+  return changes;
 }

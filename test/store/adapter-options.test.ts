@@ -1,0 +1,91 @@
+/** Adapters treat options as their libraries' own stores do, and can fail fast. */
+import { setImmediate } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import session from 'express-session';
+import Keyv from 'keyv';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { RateLimitStore } from '../../src/express-rate-limit.ts';
+import { sessionStore } from '../../src/express-session.ts';
+import { KeyvStorage } from '../../src/keyv.ts';
+import { runCoordinator } from '../../src/node-cron.ts';
+import { silentLogger } from '../../src/ports/logger.ts';
+import { connectStore, memoryStore } from '../../src/store.ts';
+import { storageDriver } from '../../src/unstorage.ts';
+import { freePorts } from '../processes/ports.ts';
+
+function newStore() {
+  const store = memoryStore();
+  onTestFinished(() => store.close());
+  return store;
+}
+
+const lasting = (ms: number) =>
+  ({ cookie: { expires: new Date(Date.now() + ms) } }) as session.SessionData;
+
+test('Keyv without key prefixes iterates and clears its own namespace', async () => {
+  const store = newStore();
+  const open = (namespace: string) =>
+    new Keyv({ store: new KeyvStorage(store), namespace, useKeyPrefix: false });
+  const [a, b] = [open('a'), open('b')];
+  await new KeyvStorage(store).set('k', '{"value":"released layout"}');
+  expect(await a.get('k')).toBe('released layout');
+  await a.set('k', 1);
+  await b.set('k', 2);
+  expect((await a.iterator!({}).next()).value).toEqual(['k', 1]);
+  await a.clear();
+  expect([await a.get('k'), await b.get('k')]).toEqual([undefined, 2]);
+});
+
+test('unstorage keeps an item with ttl 0, and unwatching is no failure', async () => {
+  const store = newStore();
+  const watchFailed = vi.fn();
+  const driver = storageDriver(store, { ttl: 1, watchFailed });
+  (await driver.watch(() => {}))();
+  await driver.setItem('k', '\ufeffx', { ttl: 0 });
+  await store.advance(5_000);
+  await setImmediate();
+  expect(await driver.getItem('k')).toBe('\ufeffx');
+  expect(watchFailed).not.toHaveBeenCalled();
+});
+
+test.each([1_000, -1])('touch shortens a session to %i ms', async (ms) => {
+  const store = newStore();
+  const sessions = sessionStore(session, store);
+  await promisify(sessions.set)('id', lasting(86_400_000));
+  await new Promise<void>((resolve) => sessions.touch!('id', lasting(ms), resolve));
+  await store.advance(1_001);
+  expect(await promisify(sessions.get)('id')).toBeNull();
+});
+
+test('every adapter gives up after its own timeoutMs', async () => {
+  const [port] = await freePorts(1);
+  const store = connectStore({
+    endpoints: `127.0.0.1:${port}`,
+    timeoutMs: 600_000,
+    logger: silentLogger,
+  });
+  onTestFinished(() => store.close());
+  const options = { timeoutMs: 20 };
+  const keyv = new KeyvStorage(store, options);
+  const driver = storageDriver(store, options);
+  const limits = new RateLimitStore(store, options);
+  const calls = [
+    keyv.get('k'),
+    keyv.set('k', 1),
+    keyv.set('k', 1, 5),
+    keyv.delete('k'),
+    keyv.clear(),
+    keyv.iterator().next(),
+    driver.getItem('k'),
+    driver.setItem('k', ''),
+    driver.removeItem('k'),
+    driver.getKeys(),
+    driver.clear(),
+    limits.increment('k'),
+    limits.resetKey('k'),
+    promisify(sessionStore(session, store, options).get)('k'),
+    runCoordinator(store, options).shouldRun('k', 1),
+  ];
+  await Promise.all(calls.map((call) => expect(call).rejects.toMatchObject({ code: 'timeout' })));
+  expect(() => storageDriver(store, { timeoutMs: -1 })).toThrow('timeoutMs');
+});
