@@ -13,6 +13,7 @@ import { mountedExchange } from './platform/http/mounted-http.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import type { HttpExchange } from './ports/http.ts';
 import type { Store } from './store/store.ts';
+import { consoleProxies } from './store/thread/console-proxy.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { Rights } from './console/protocol.ts';
@@ -76,6 +77,24 @@ export function consoleListener<Request extends ConsoleRequest = ConsoleRequest>
 ): ConsoleListener<Request> {
   checkOptions(options, listenerOptionNames);
   const { store, authorize = () => 'none' as const, hostNames = [] } = options;
+  const requests = new WeakMap<HttpExchange, Request>();
+  // What is asked for is the application's own request, with what its middleware knows.
+  const rightsOf = (exchange: HttpExchange) => authorize(requests.get(exchange)!);
+  const proxy = store && consoleProxies.get(store);
+  const console = proxy ? proxy.open(hostNames, rightsOf) : localConsole(options, rightsOf);
+  const listener = (request: Request, response: object): void => {
+    const exchange = mountedExchange(request, response);
+    requests.set(exchange, request);
+    console.handle(exchange);
+  };
+  return Object.assign(listener, { close: () => console.close() });
+}
+
+function localConsole(
+  options: Omit<ConsoleListenerOptions, 'authorize'>,
+  authorize: (exchange: HttpExchange) => Rights | Promise<Rights>,
+): Console {
+  const { store, hostNames = [] } = options;
   const { member, kv } = store?.served ?? options;
   if (member === undefined) {
     const text =
@@ -87,18 +106,12 @@ export function consoleListener<Request extends ConsoleRequest = ConsoleRequest>
   if (typeof member.members !== 'function') {
     throw wrongValue('member', member, 'what `openMember` has opened');
   }
-  const requests = new WeakMap<HttpExchange, Request>();
-  const console = new Console({
-    ...{ member, kv, hostNames },
+  return new Console({
+    member,
+    kv,
+    hostNames,
     clock: new NodeClock(),
     readPage: readConsolePage,
-    // What is asked for is the application's own request, with what its middleware knows.
-    authorize: (exchange) => authorize(requests.get(exchange)!),
+    authorize,
   });
-  const listener = (request: Request, response: object): void => {
-    const exchange = mountedExchange(request, response);
-    requests.set(exchange, request);
-    console.handle(exchange);
-  };
-  return Object.assign(listener, { close: () => console.close() });
 }

@@ -3,9 +3,8 @@
  * this very process, any etcd v3 cluster, or memory for tests.
  */
 
-import { checkOptions, checkOptionValues, type NamesOf } from './base/known-options.ts';
+import { checkOptions, checkOptionValues, type NamesOf, wrongValue } from './base/known-options.ts';
 import type { Client } from './client/client.ts';
-import { checkMemberOptions } from './member/check-options.ts';
 import {
   type OperatedServers,
   type Operator,
@@ -17,7 +16,6 @@ import { NodeHttp } from './platform/http/node-http.ts';
 import { jsonLogger } from './platform/logging/json-logger.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import { NodeCompression } from './platform/node-compression.ts';
-import { nodePorts } from './platform/node-ports.ts';
 import { runCommand } from './platform/process/child-command.ts';
 import { nextTurn } from './platform/process/next-turn.ts';
 import { hostName } from './platform/process/process-facts.ts';
@@ -31,7 +29,7 @@ import {
 } from './store/connect.ts';
 import type { Held } from './store/locks/lock.ts';
 import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
-import { type OpenStoreOptions, openStoreOn, openStoreOptionNames } from './store/open.ts';
+import type { OpenStoreOptions } from './store/open.ts';
 import { type Store, type StoreOptions, storeOptionNames } from './store/store.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
@@ -117,8 +115,18 @@ export type {
  * ```
  */
 export async function openStore(options: OpenStoreOptions): Promise<Store> {
+  // Loaded on demand: programs that only connect do not need the member's code.
+  const { checkMemberOptions } = await import('./member/check-options.ts');
+  const { openStoreOn, openStoreOptionNames } = await import('./store/open.ts');
   checkMemberOptions(options, openStoreOptionNames);
-  const { dataDir, logger } = options;
+  const { dataDir, logger, thread = false } = options;
+  if (typeof thread !== 'boolean') throw wrongValue('thread', thread, 'true or false');
+  if (thread) {
+    const { startStoreThread } = await import('./platform/process/store-thread.ts');
+    const { openThreadedStore } = await import('./store/thread/thread-backend.ts');
+    return openThreadedStore(portsWith(logger), options, startStoreThread);
+  }
+  const { nodePorts } = await import('./platform/node-ports.ts');
   return openStoreOn(nodePorts(logger === undefined ? { dataDir } : { dataDir, logger }), options);
 }
 

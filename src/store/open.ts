@@ -10,6 +10,7 @@ import { type MemberOptions, memberOptionNames } from '../member/options.ts';
 import type { Tuning } from '../member/startup-options.ts';
 import type { Ports } from '../ports/ports.ts';
 import { embeddedRequestBytesMax } from '../primitives/native/protocol.ts';
+import type { Backend } from './backends/backend.ts';
 import { KvBackend } from './backends/kv-backend.ts';
 import { answerStores } from './backends/store-calls.ts';
 import { checkNumber } from './check-number.ts';
@@ -21,6 +22,10 @@ export interface OpenStoreOptions extends MemberOptions, StoreOptions {
   readonly historyMs?: number;
   /** The size at which the store rejects new data with `no-space`. May be Infinity. Default 2 GiB. */
   readonly quotaBytes?: number;
+  /** Runs the member on a worker thread, so a blocked event loop does not stall the cluster. Default false. */
+  readonly thread?: boolean;
+  /** With `thread`: how long the session is renewed while the main thread is blocked. Default 60,000. */
+  readonly blockedMsMax?: number;
 }
 
 export const openStoreOptionNames: NamesOf<OpenStoreOptions> = {
@@ -28,6 +33,8 @@ export const openStoreOptionNames: NamesOf<OpenStoreOptions> = {
   ...storeOptionNames,
   quotaBytes: true,
   historyMs: true,
+  thread: true,
+  blockedMsMax: 'number',
 };
 
 const historyMsDefault = 3_600_000;
@@ -43,6 +50,26 @@ export async function openStoreOn(
   options: OpenStoreOptions,
   tuning: Tuning = {},
 ): Promise<Store> {
+  return storeOn(await openBackend(ports, options, tuning), options);
+}
+
+/** Closes the backend if the store rejects its options. */
+export async function storeOn(backend: Backend, options: OpenStoreOptions): Promise<Store> {
+  try {
+    return new Store(backend, { ...options, instance: options.name });
+  } catch (error) {
+    await backend.close();
+    throw error;
+  }
+}
+
+/** Opens the member on the current thread. */
+export async function openBackend(
+  ports: Ports,
+  options: OpenStoreOptions,
+  tuning: Tuning = {},
+): Promise<KvBackend> {
+  checkNumber('blockedMsMax', options.blockedMsMax);
   checkExposure(options);
   checkNumber('quotaBytes', options.quotaBytes, { min: 1 });
   const { signal } = options;
@@ -59,7 +86,7 @@ function endsWith(error: unknown, { reason }: AbortSignal): boolean {
   return error === reason || (error instanceof QuorateError && error.code === 'closing');
 }
 
-async function open(ports: Ports, options: OpenStoreOptions, tuning: Tuning): Promise<Store> {
+async function open(ports: Ports, options: OpenStoreOptions, tuning: Tuning): Promise<KvBackend> {
   const { logger = ports.logger, signal, tickMs = tickMsDefault, name } = options;
   const member = await openMemberOn(ports, options, tuning);
   member.onStoreCall(async () => {
@@ -82,8 +109,7 @@ async function open(ports: Ports, options: OpenStoreOptions, tuning: Tuning): Pr
     await caughtUp(member);
     const { clock, random } = ports;
     member.onStoreCall(answerStores(kv, clock));
-    const backend = new KvBackend({ clock, random, logger, kv, member });
-    return new Store(backend, { ...options, instance: name });
+    return new KvBackend({ clock, random, logger, kv, member });
   } catch (error) {
     await member.close();
     // Where the member ended by itself, who waited for it is told only that it has closed.

@@ -50,6 +50,8 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   sim,
   lab: [...sim, 'sim'],
   cli,
+  // The program that a store's worker thread runs.
+  worker: [...cores, 'console', 'store', 'platform'],
   // It fills in the ports, and knows nothing of those who use them.
   platform: [...cores, 'http2'],
   // `sim` is the business of its own door alone: see the rule.

@@ -18,7 +18,7 @@ import { purity } from './rules/purity.ts';
 import { importsResolve, noCycles, noDeadFiles } from './rules/reach.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const project = readProject(root, Object.values(programs));
+const project = readProject(root, [...Object.values(programs), 'src/worker/main.ts']);
 
 it('reads the tree', () => {
   expect([...project.files.keys()].filter(isSource)).toContain('src/base/assert.ts');

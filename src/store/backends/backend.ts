@@ -57,6 +57,13 @@ export interface Lease {
   readonly ttlSeconds: number;
 }
 
+/** Renews a lease on another thread. */
+export interface BackgroundRenewal {
+  /** The time since the last successful renewal was sent; Infinity if there is none. */
+  ageMs(): number;
+  stop(): void;
+}
+
 /** A member of the cluster that keeps the store. */
 export interface StoreMember {
   /** Unsigned 64 bits, as hexadecimal digits. */
@@ -96,6 +103,8 @@ export interface Backend {
   grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease>;
   /** @returns the seconds it has again; 0: there is no such lease */
   keepLease(id: bigint, limits: AttemptLimits): Promise<number>;
+  /** Keeps a lease alive while this thread is blocked, if the backend can. */
+  renewInBackground?(id: bigint, intervalMs: number): BackgroundRenewal;
   revokeLease(id: bigint, limits: AttemptLimits): Promise<void>;
   /** Why nothing is decided at present, as the end of a sentence; empty if nothing is known. */
   readonly obstacle?: string;

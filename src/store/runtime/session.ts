@@ -7,7 +7,7 @@
 import { FiredSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import type { Lease } from '../backends/backend.ts';
+import type { BackgroundRenewal, Lease } from '../backends/backend.ts';
 import { Receipts } from '../optimistic/receipts.ts';
 import { after, type Limits, storeClosed } from './deadline.ts';
 import { hasCode, mayBeApplied, withOutcome } from './failures.ts';
@@ -30,6 +30,7 @@ export class Session {
   readonly numbers = new KeyNumbers();
   readonly #client: RetryingClient;
   readonly #ttlMs: number;
+  readonly #background: BackgroundRenewal | undefined;
   #reliableUntilMs = 0;
   #cancelTimer: Cancel = () => {};
 
@@ -40,6 +41,7 @@ export class Session {
     this.id = id.toString(16);
     this.receipts = new Receipts(id);
     this.#ttlMs = ttlSeconds * 1000;
+    this.#background = client.backend.renewInBackground?.(id, this.#ttlMs * renewalInterval);
     this.#renewed(sentMs);
     void this.#keepAlive(sentMs);
   }
@@ -63,6 +65,7 @@ export class Session {
   /** Like {@link Session.lose}, for an orderly shutdown. */
   end(reason: string): void {
     this.#cancelTimer();
+    this.#background?.stop();
     this.lost.fire(new QuorateError('lock-lost', reason));
   }
 
@@ -73,6 +76,10 @@ export class Session {
   }
 
   #expire(): void {
+    if (this.lost.aborted) return;
+    const nowMs = this.#client.clock.monotonicMs();
+    const ageMs = this.#background?.ageMs() ?? Number.POSITIVE_INFINITY;
+    if (ageMs < this.#ttlMs * (1 - safetyMargin)) return this.#renewed(nowMs - ageMs);
     this.lose(
       `the session was not renewed within its TTL of ${this.#ttlMs} ms, because the event loop was blocked or the cluster was unreachable`,
     );

@@ -1,0 +1,16 @@
+/** Threads of this process, which exchange structured clones. */
+
+/** One end of the connection between two threads. Messages arrive in order. */
+export interface ThreadPort {
+  post(message: unknown): void;
+  onMessage(listener: (message: unknown) => void): void;
+  /** Monotonic time with the same origin on every thread. */
+  sharedNowMs(): number;
+}
+
+/** A worker thread, as its parent sees it. */
+export interface Thread extends ThreadPort {
+  /** Resolves with the reason when the thread has exited. */
+  readonly exited: Promise<unknown>;
+  terminate(): Promise<void>;
+}

@@ -1,0 +1,106 @@
+/** Typed calls and notifications between two threads, in both directions. */
+import { FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { ThreadPort } from '../../ports/thread.ts';
+import type { AttemptLimits } from '../backends/backend.ts';
+import { aborted } from '../runtime/deadline.ts';
+import { pack, unpack } from './cloning.ts';
+
+type Input<Method> = Method extends (input: infer Value) => unknown ? Value : never;
+type Output<Method> = Method extends (input: never) => infer Value ? Awaited<Value> : never;
+type Handlers<Api> = {
+  readonly [Name in keyof Api]?: (
+    input: Input<Api[Name]>,
+    limits: AttemptLimits,
+  ) => Output<Api[Name]> | Promise<Output<Api[Name]>>;
+};
+type Call = [kind: 'call', id: number, name: string, input: unknown, timeoutMs: number];
+type Message =
+  | Call
+  | [kind: 'notify', name: string, input: unknown]
+  | [kind: 'abort', id: number]
+  | [kind: 'resolve' | 'reject', id: number, value: unknown];
+
+/** Serves the methods of `Local` and calls those of `Remote`. */
+export class Channel<Local, Remote> {
+  readonly port: ThreadPort;
+  readonly #handlers: Record<string, (input: unknown, limits?: AttemptLimits) => unknown> = {};
+  readonly #pending = new Map<number, Record<'resolve' | 'reject', (value: unknown) => void>>();
+  readonly #running = new Map<number, FiredSignal>();
+  #lastId = 0;
+  #ended: QuorateError | undefined;
+
+  constructor(port: ThreadPort) {
+    this.port = port;
+    port.onMessage((message) => {
+      // `node --watch` and preloaded modules may post their own messages.
+      if (Array.isArray(message)) this.#receive(message as Message);
+    });
+  }
+
+  serve(handlers: Handlers<Local>): void {
+    Object.assign(this.#handlers, handlers);
+  }
+
+  nextId(): number {
+    return ++this.#lastId;
+  }
+
+  notify<Name extends keyof Remote & string>(name: Name, input: Input<Remote[Name]>): void {
+    this.#post(['notify', name, pack(input)]);
+  }
+
+  /** An aborted call still waits for the other thread, which knows whether it may have been applied. */
+  call<Name extends keyof Remote & string>(
+    name: Name,
+    input: Input<Remote[Name]>,
+    { signal, timeoutMs = Number.POSITIVE_INFINITY }: Partial<AttemptLimits> = {},
+  ): Promise<Output<Remote[Name]>> {
+    if (this.#ended !== undefined) return Promise.reject(this.#ended);
+    if (signal?.aborted) return Promise.reject(aborted(signal.reason));
+    const id = this.nextId();
+    const unlisten = whenFired([signal], () => this.#post(['abort', id]));
+    return new Promise((resolve, reject) => {
+      this.#post(['call', id, name, pack(input), timeoutMs]);
+      this.#pending.set(id, { resolve, reject });
+    }).finally(unlisten) as Promise<Output<Remote[Name]>>;
+  }
+
+  /** Fails pending and future calls, because the other thread has exited. */
+  end(error: QuorateError): void {
+    this.#ended = error;
+    const { code, message, cause } = error;
+    for (const { reject } of this.#pending.values()) {
+      reject(new QuorateError(code, message, { cause, maybeApplied: true }));
+    }
+    this.#pending.clear();
+  }
+
+  #post(message: Message): void {
+    this.port.post(message);
+  }
+
+  #receive(message: Message): void {
+    if (message[0] === 'call') void this.#answer(message);
+    else if (message[0] === 'notify') this.#handlers[message[1]]!(unpack(message[2]));
+    else if (message[0] === 'abort') this.#running.get(message[1])?.fire(aborted(undefined));
+    else {
+      const [outcome, id, value] = message;
+      this.#pending.get(id)?.[outcome](unpack(value));
+      this.#pending.delete(id);
+    }
+  }
+
+  async #answer([, id, name, input, timeoutMs]: Call): Promise<void> {
+    const signal = new FiredSignal();
+    this.#running.set(id, signal);
+    try {
+      const output = await this.#handlers[name]!(unpack(input), { signal, timeoutMs });
+      this.#post(['resolve', id, pack(output)]);
+    } catch (error) {
+      this.#post(['reject', id, pack(error)]);
+    } finally {
+      this.#running.delete(id);
+    }
+  }
+}

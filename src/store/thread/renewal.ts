@@ -1,0 +1,73 @@
+/**
+ * The worker renews a session lease as long as the main thread's heartbeat is recent enough. The times
+ * are in shared memory, because a thread that was blocked checks its session before it reads messages.
+ */
+import type { FiredSignal } from '../../base/cancel-signal.ts';
+import type { Cancel } from '../../ports/callbacks.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Backend, BackgroundRenewal } from '../backends/backend.ts';
+import { RetryingClient } from '../runtime/retrying-client.ts';
+import type { MainChannel, WorkerChannel } from './protocol.ts';
+
+const heartbeatSlot = 0;
+/** When the last successful renewal was sent; 0 if there is none to rely on. */
+const renewedSlot = 1;
+const heartbeatMs = 250;
+
+export function startRenewal(
+  channel: MainChannel,
+  clock: Clock,
+  lease: { readonly id: bigint; readonly intervalMs: number },
+): BackgroundRenewal {
+  const { sharedNowMs } = channel.port;
+  const times = new BigInt64Array(new SharedArrayBuffer(2 * BigInt64Array.BYTES_PER_ELEMENT));
+  let cancel: Cancel;
+  const beat = (): void => {
+    Atomics.store(times, heartbeatSlot, BigInt(sharedNowMs()));
+    cancel = clock.after(heartbeatMs, beat);
+  };
+  beat();
+  channel.notify('startRenewal', { ...lease, times });
+  return {
+    ageMs: () => {
+      const sentMs = Number(Atomics.load(times, renewedSlot));
+      return sentMs === 0 ? Number.POSITIVE_INFINITY : sharedNowMs() - sentMs;
+    },
+    stop: () => {
+      cancel();
+      channel.notify('stopRenewal', lease.id);
+    },
+  };
+}
+
+export function serveRenewals(
+  channel: WorkerChannel,
+  backend: Backend,
+  blockedMsMax = 60_000,
+): void {
+  const { sharedNowMs } = channel.port;
+  const stops = new Map<bigint, FiredSignal>();
+  channel.serve({
+    startRenewal: async ({ id, intervalMs, times }) => {
+      const client = new RetryingClient(backend, intervalMs);
+      stops.set(id, client.closed);
+      for (let sentMs = sharedNowMs(); !client.closed.aborted; ) {
+        await client.rest(sentMs + intervalMs - sharedNowMs());
+        await client.persist({ action: 'renew the session on the worker thread' }, () =>
+          client.retry({}, async (limits) => {
+            const nowMs = sharedNowMs();
+            sentMs = nowMs;
+            const blockedMs = nowMs - Number(Atomics.load(times, heartbeatSlot)) - heartbeatMs;
+            if (blockedMs > blockedMsMax) return;
+            const ttlSeconds = await backend.keepLease(id, limits);
+            Atomics.store(times, renewedSlot, ttlSeconds > 0 ? BigInt(nowMs) : 0n);
+          }),
+        );
+      }
+    },
+    stopRenewal: (id) => {
+      stops.get(id)?.fire(undefined);
+      stops.delete(id);
+    },
+  });
+}

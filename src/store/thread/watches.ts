@@ -1,0 +1,64 @@
+/** Watches across threads. The worker pauses a watch while too many batches are unacknowledged. */
+import type { Backend, BackendWatch, WatchReceiver } from '../backends/backend.ts';
+import type { MainChannel, WorkerChannel } from './protocol.ts';
+
+const unacknowledgedMax = 8;
+
+export function serveWatches(channel: WorkerChannel, backend: Backend): void {
+  const watches = new Map<number, { unacknowledged: number; watch?: BackendWatch }>();
+  channel.serve({
+    watch: ({ id, range }) => {
+      const state = watches.set(id, { unacknowledged: 0 }).get(id)!;
+      state.watch = backend.watch(range, {
+        told: (lazy, revision) => {
+          // Cloning skips the getters of these events. The store never asks for `prevKv`.
+          const events = lazy.map(({ type, kv }) => ({ type, kv, prevKv: undefined }));
+          channel.notify('watchEvents', { id, events, revision });
+          return ++state.unacknowledged < unacknowledgedMax;
+        },
+        ended: (error) => channel.notify('watchEnded', { id, error }),
+      });
+    },
+    acknowledgeWatch: ({ id, batches }) => {
+      const state = watches.get(id);
+      if (state === undefined) return;
+      const wasPaused = state.unacknowledged >= unacknowledgedMax;
+      state.unacknowledged -= batches;
+      if (wasPaused && state.unacknowledged < unacknowledgedMax) state.watch?.resume();
+    },
+    closeWatch: (id) => {
+      watches.get(id)?.watch?.close();
+      watches.delete(id);
+    },
+  });
+}
+
+export function proxyWatches(channel: MainChannel): Backend['watch'] {
+  const watches = new Map<number, { receiver: WatchReceiver; batches: number }>();
+  const acknowledge = (id: number): void => {
+    const state = watches.get(id);
+    if (state === undefined || state.batches === 0) return;
+    channel.notify('acknowledgeWatch', { id, batches: state.batches });
+    state.batches = 0;
+  };
+  channel.serve({
+    watchEvents: ({ id, events, revision }) => {
+      const state = watches.get(id);
+      if (state === undefined) return;
+      state.batches++;
+      if (state.receiver.told(events, revision)) acknowledge(id);
+    },
+    watchEnded: ({ id, error }) => watches.get(id)?.receiver.ended(error),
+  });
+  return (range, receiver) => {
+    const id = channel.nextId();
+    watches.set(id, { receiver, batches: 0 });
+    channel.call('watch', { id, range }).catch((error) => watches.get(id)?.receiver.ended(error));
+    return {
+      resume: () => acknowledge(id),
+      close: () => {
+        if (watches.delete(id)) channel.notify('closeWatch', id);
+      },
+    };
+  };
+}
