@@ -1,4 +1,4 @@
-/** Prometheus metrics of schedules, queues and space, read on each scrape. Names and labels are public. */
+/** Prometheus metrics of schedules and queues, read on each scrape. Names and labels are public. */
 import { Counter, Gauge, Registry } from '../member/monitoring/prometheus.ts';
 import { allQueues } from './queues/item-info.ts';
 import type { Core } from './runtime/core.ts';
@@ -19,7 +19,7 @@ const seconds = (time: string): number => Date.parse(time) / 1000;
 
 export function storeRegistry(core: Core): Registry {
   const registry = new Registry();
-  const { served, metricsRegistry: ofMember } = core.client.backend;
+  const { metricsRegistry: ofMember } = core.client.backend;
 
   const ofJobs = source(core, registry, (options) => jobsOf(core, options));
   addSchedules(ofJobs, 'schedule', 'runner');
@@ -52,15 +52,6 @@ export function storeRegistry(core: Core): Registry {
     ([queue, count]) => [[{ queue }, count]],
   );
 
-  if (served !== undefined) {
-    const ofSpace = source(core, registry, async () => [served.kv.figures]);
-    ofSpace('store_used_bytes', 'Bytes that count towards the quota.', [], (kv) => [
-      [{}, kv.dbSizeInUseBytes],
-    ]);
-    ofSpace('store_quota_bytes', 'The size at which new data is rejected.', [], (kv) => [
-      [{}, kv.dbSizeQuotaBytes],
-    ]);
-  }
   return ofMember === undefined ? registry : Registry.merge([ofMember, registry]);
 }
 

@@ -50,7 +50,7 @@ test('a full volume accepts puts again after deleting and compacting', async (co
       rangeEnd: keyOf(end),
       prevKv: false,
     });
-    await kv.compact({ revision, physical: true });
+    await kv.compact({ type: 'compact', revision, physical: true });
   };
   const recovered = async (): Promise<void> => {
     await until('a put to succeed', () =>

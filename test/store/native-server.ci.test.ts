@@ -122,6 +122,9 @@ it('recovers from its quota when a restarted instance drains the queue', async (
       );
   await until('the quota', async () => (await push()) === 'no-space');
   expect(await store.metrics()).toContain(`quorate_store_quota_bytes ${options.quotaBytes}`);
+  expect(await store.metricsRegistry.getMetricsAsJSON()).toContainEqual(
+    expect.objectContaining({ name: 'quorate_store_used_bytes' }),
+  );
   await store.close();
   store = closing(await openStore(options));
   expect(await store.queue('q').size()).toBe(pushed);

@@ -293,6 +293,6 @@ class RequestSeconds extends Histogram<'kind'> {
       ...within,
       { metricName: `${secondsName}_sum`, labels: { kind }, value: secondsSum },
       { metricName: `${secondsName}_count`, labels: { kind }, value: count },
-    ];
+    ].map((sample) => ({ ...sample, sharedLabels: {} }));
   }
 }

@@ -1,4 +1,5 @@
 /** The backend of a store whose process is a member itself: its key-value service, without a socket. */
+
 import type { Registry } from 'prom-client';
 import { QuorateError } from '../../base/errors.ts';
 import type { CallOptions, Kv, WatchResponse } from '../../kv/api.ts';
@@ -17,6 +18,7 @@ import type {
   WatchedRange,
   WatchReceiver,
 } from './backend.ts';
+import { withSpaceMetrics } from './space-metrics.ts';
 
 /** What it stands on; all of it is closed with the backend. */
 export interface KvBackendInit {
@@ -34,6 +36,7 @@ export class KvBackend implements Backend {
   readonly served: Served;
   readonly #kv: Kv;
   readonly #member: Member;
+  #registry: Registry | undefined;
   #leaderChanges = 0;
   /** Whether this member has caught up with its current leader. */
   #isCurrent = false;
@@ -121,7 +124,8 @@ export class KvBackend implements Backend {
   }
 
   get metricsRegistry(): Registry {
-    return this.#member.metricsRegistry;
+    this.#registry ??= withSpaceMetrics(this.#member, this.#kv);
+    return this.#registry;
   }
 
   onEnd(listener: (error: QuorateError) => void): () => void {

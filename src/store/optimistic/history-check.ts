@@ -17,9 +17,9 @@ export class HistoryCheck {
 
   /** Checks each time the revision has doubled. */
   observe(revision: number): void {
-    const { logger, served } = this.#client.backend;
-    // An embedded store always compacts.
-    if (revision < this.#nextRevision || served !== undefined) return;
+    const { logger, metricsRegistry } = this.#client.backend;
+    // Only an embedded member has metrics, and it always compacts.
+    if (revision < this.#nextRevision || metricsRegistry !== undefined) return;
     this.#nextRevision = 2 * revision;
     this.#client.range(rangeRequest(`${ownPrefix}receipt/`, { revision: 1 })).then(
       () =>
