@@ -205,9 +205,13 @@ export class Proposer {
   }
 
   /** Asks the leader's service, outside the log, also where this member leads. */
-  async callLeader(payload: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
+  async callLeader(
+    payload: Uint8Array,
+    options: CallOptions & { readonly isLongPoll?: boolean } = {},
+  ): Promise<Uint8Array> {
     const sinceMs = this.#clock.monotonicMs();
     try {
+      if (options.isLongPoll) return await this.group.pollLeader(payload, this.#waiting(options));
       return await this.group.callLeader(payload, this.#waiting(options));
     } catch (error) {
       throw this.#inEtcdsWords(error, sinceMs);

@@ -17,6 +17,8 @@ export interface RequestFacts {
   readonly kind: RequestKind;
   readonly group: GroupId;
   readonly beganMs: number;
+  /** It waits on purpose, so its duration says nothing about the cluster. */
+  readonly isLongPoll?: boolean;
 }
 
 /** The upper bound of the first bucket in ms; each one is twice that of the one before. */
@@ -87,6 +89,7 @@ export class RequestWatch {
 
   /** A request has its outcome. */
   ended(facts: RequestFacts, outcome: Outcome): void {
+    if (facts.isLongPoll) return;
     const tookMs = this.#nowMs() - facts.beganMs;
     const figures = this.figures[facts.kind];
     figures.took(tookMs);

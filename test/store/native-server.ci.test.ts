@@ -108,6 +108,29 @@ it("shows records to etcd's API, and keeps them through a snapshot", async () =>
   expect(await restored.queue('q').result(id)).toBe('payload');
 });
 
+it("does not count a follower's long polls as requests, which would be logged as slow", async () => {
+  const folder = await directory();
+  const peers = (await freePorts(3)).map((port, at) => ({
+    name: `m${at}`,
+    address: `127.0.0.1:${port}`,
+  }));
+  const stores = await Promise.all(
+    peers.map(({ name }) => openStore({ name, dataDir: join(folder, name), peers, logger })),
+  );
+  stores.forEach(closing);
+  await stores[0]!.put('ready', '');
+  const [follower, publisher] = stores.filter(({ served }) => !served!.kv.isLeader);
+  const leaderCalls = async () =>
+    /_count\{.*kind="call-leader".*/.exec(await follower!.metrics())![0];
+  const messages = follower!.topic('t').subscribe();
+  await messages.ready;
+  const before = await leaderCalls();
+  const next = messages.next();
+  await publisher!.topic('t').publish(1);
+  expect((await next).value).toEqual({ offset: 1, value: 1 });
+  expect(await leaderCalls()).toBe(before);
+});
+
 it('recovers from its quota when a restarted instance drains the queue', async () => {
   const options = { name: 'a', dataDir: await directory(), logger, quotaBytes: 8 * 2 ** 20 };
   let store = closing(await openStore(options));

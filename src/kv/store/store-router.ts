@@ -102,7 +102,11 @@ export class StoreRouter {
     const leaderChanged = this.#leaderChanged;
     const unlisten = whenFired([options.signal, leaderChanged], (reason) => signal.fire(reason));
     try {
-      return await proposer.callLeader(payload.raw(request).finish(), { signal, timeoutMs });
+      return await proposer.callLeader(payload.raw(request).finish(), {
+        signal,
+        timeoutMs,
+        isLongPoll: request[0] === messageKinds.poll,
+      });
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       const { code, message } = error;

@@ -276,9 +276,24 @@ export class Group<State extends Machine = Machine> {
   /** Asks the leader, outside the log: its {@link onLeaderCall} handler answers. */
   callLeader(payload: Uint8Array, options: RequestOptions = {}): Promise<Uint8Array> {
     checkBytes('a question', payload);
-    options = readOptions(options, requestOptionNames);
+    return this.#callLeader(
+      payload,
+      readOptions(options, requestOptionNames),
+      this.#facts('call-leader'),
+    );
+  }
+
+  /** Like {@link callLeader}, but never measured or logged as slow. @internal */
+  pollLeader(payload: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
+    return this.#callLeader(payload, options, { ...this.#facts('call-leader'), isLongPoll: true });
+  }
+
+  #callLeader(
+    payload: Uint8Array,
+    options: RequestOptions,
+    facts: RequestFacts,
+  ): Promise<Uint8Array> {
     const { id: group } = this;
-    const facts = this.#facts('call-leader');
     const deadlineMs = this.#deadlineMs(options, facts);
     return this.#ask(options, facts, (ticket) => {
       this.#host.dispatch({ type: 'call-leader', group, ticket, payload, deadlineMs });
