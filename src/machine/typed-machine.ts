@@ -55,7 +55,7 @@ export interface TypedMachineOptions {
   readonly store?: OrderedStore;
   /** Receives warnings about migrations and skipped commands. Default: process warnings. */
   readonly logger?: WarningLogger;
-  /** @internal Whether 0.1 may have written the start of the log. */
+  /** Whether 0.1 may have written the start of the log. */
   readonly isLegacy?: () => boolean;
 }
 

@@ -38,7 +38,7 @@ export class MemoryStore extends Store {
     this.#count = count;
   }
 
-  /** Use `memoryStore`. @internal */
+  /** Use `memoryStore`. */
   static open(given: MemoryStoreOptions, nextTurn: (callback: () => void) => void): MemoryStore {
     checkOptions(given, memoryOptionNames);
     const { startAt = new Date(), ...options } = given;

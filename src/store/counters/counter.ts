@@ -11,7 +11,7 @@ export class Counter {
   readonly #core: Core;
   readonly #name: string;
 
-  /** Use `Store.counter`. @internal */
+  /** Use `Store.counter`. */
   constructor(core: Core, name: string) {
     this.#core = core;
     this.#name = wireName(name);

@@ -22,7 +22,7 @@ export interface PreparedPush {
 
 /** A queue, as `writes.push` needs it. */
 export interface PushTarget<Given> {
-  /** @internal */
+  /** Validates and encodes an item. */
   prepare(value: Given, options: ItemOptions): PreparedPush;
 }
 

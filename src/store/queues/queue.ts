@@ -79,7 +79,7 @@ export class Queue<Value, Given = Value> {
   readonly #format: Format<Value, Given>;
   #configured: boolean;
 
-  /** Use `Store.queue`. @internal */
+  /** Use `Store.queue`. */
   constructor(core: Core, name: string, format: FormatLike<Value, Given>, options: QueueOptions) {
     const config = queueConfigOf(options);
     this.name = name;
@@ -131,7 +131,7 @@ export class Queue<Value, Given = Value> {
     return ids;
   }
 
-  /** For `writes.push`. @internal */
+  /** Used by `writes.push`; it does not push anything by itself. */
   prepare(value: Given, options: ItemOptions): PreparedPush {
     checkOptions(options, itemOptionNames);
     return this.#prepare(value, options);

@@ -50,7 +50,7 @@ export class Topic<Value, Given = Value> {
   readonly #format: Format<Value, Given>;
   readonly #retention: Required<Retention>;
 
-  /** Use `Store.topic`. @internal */
+  /** Use `Store.topic`. */
   constructor(core: Core, name: string, format: FormatLike<Value, Given>, options: TopicOptions) {
     checkOptions(options, { keep: 'object' });
     this.name = name;
