@@ -12,10 +12,10 @@ const project = (files: Record<string, string>): Project => ({
 describe('functionLengths', () => {
   const long = (count: number): string => `class A {\n  b() {${'\n'.repeat(count - 1)}}\n}`;
 
-  it('refuses a function of more than 70 lines, but in tests', () => {
-    expect(functionLengths(project({ 'src/raft/a.ts': long(70) }))).toEqual([]);
-    const found = functionLengths(project({ 'src/raft/a.ts': long(71), 'test/a.ts': long(71) }));
-    expect(found).toEqual(['src/raft/a.ts:2 a function has 71 lines']);
+  it('refuses a function of more than 90 lines, but in tests', () => {
+    expect(functionLengths(project({ 'src/raft/a.ts': long(90) }))).toEqual([]);
+    const found = functionLengths(project({ 'src/raft/a.ts': long(91), 'test/a.ts': long(91) }));
+    expect(found).toEqual(['src/raft/a.ts:2 a function has 91 lines']);
   });
 });
 
