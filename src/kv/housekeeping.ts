@@ -90,10 +90,11 @@ export class Housekeeping {
     this.#quotaBytes = init.quotaBytes;
     this.#autoCompaction = init.autoCompaction;
     this.#compactedMs = init.clock.monotonicMs();
-    const stopHearing = init.machine.onApplied(({ command }) => {
+    const stopHearing = init.machine.onApplied(({ command, byMember }) => {
       if (command.type === 'compact') this.#sweep();
       else if (command.type === 'alarm' && command.memberId === this.#memberId()) {
-        this.#raisedByHand = command.action === 'activate' && this.#raising === undefined;
+        // The entry decides, because a restarted member replays alarms that it raised itself.
+        this.#raisedByHand = command.action === 'activate' && !byMember;
       }
     });
     const stopWaiting = init.machine.onReplaced(() => this.#sweep());

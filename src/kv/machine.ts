@@ -35,6 +35,8 @@ import {
 /** A command that took effect. */
 export interface AppliedCommand {
   readonly command: Command;
+  /** A member proposed it on its own behalf. */
+  readonly byMember: boolean;
   readonly index: number;
   /** The revision afterwards. */
   readonly revision: number;
@@ -117,8 +119,9 @@ export class KvMachine implements Machine {
     };
   }
 
-  #emit(command: Command, events: KeyEvents, value: unknown): void {
+  #emit(command: Command, events: KeyEvents, value: unknown, byMember = false): void {
     const applied = {
+      byMember,
       command,
       index: this.#appliedIndex,
       revision: this.model.revision,
@@ -219,7 +222,7 @@ export class KvMachine implements Machine {
       const { identity, command } =
         prepared?.index === index ? prepared.decoded : decodeCommand(bytes);
       const { value, events } = this.#take(identity, command, index);
-      this.#emit(command, events, value);
+      this.#emit(command, events, value, identity?.user === memberIdentity.user);
       if (command.type === 'lease-revoke') this.store.leaseEnded(command.id);
       // Deletions that are still cached may be enough to end the alarm.
       else if (command.type === 'alarm') this.store.records.save();

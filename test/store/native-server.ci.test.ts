@@ -1,6 +1,7 @@
 /** Native commands on real members: access control, etcd's tools, snapshots and the quota. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import type { kvService } from '../../src/kv/service.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
 import {
@@ -129,6 +130,18 @@ it("does not count a follower's long polls as requests, which would be logged as
   await publisher!.topic('t').publish(1);
   expect((await next).value).toEqual({ offset: 1, value: 1 });
   expect(await leaderCalls()).toBe(before);
+});
+
+it('clears an automatic space alarm that an earlier process raised', async () => {
+  const store = closing(await openStore({ name: 'a', dataDir: await directory(), logger }));
+  const { parts, memberId } = store.served!.kv as ReturnType<typeof kvService>;
+  // As in a replay of the log, this process is not waiting for the entry.
+  await parts.proposer.propose(
+    { type: 'alarm', action: 'activate', memberId, alarm: 'no-space' },
+    { asMember: true },
+  );
+  expect(parts.machine.model.isFull).toBe(true);
+  await until('the end of the alarm', () => !parts.machine.model.isFull);
 });
 
 it('recovers from its quota when a restarted instance drains the queue', async () => {
