@@ -48,7 +48,10 @@ export interface AccessFiles {
 }
 
 const accessFileNames: NamesOf<AccessFiles> = {
-  ...{ secretFile: 'text', caFile: 'text', certFile: 'text', keyFile: 'text' },
+  secretFile: 'text',
+  caFile: 'text',
+  certFile: 'text',
+  keyFile: 'text',
 };
 
 /**

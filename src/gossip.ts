@@ -52,23 +52,39 @@ export interface OpenGossipOptions extends GossipConfig {
 }
 
 const gossipOptionNames: NamesOf<OpenGossipOptions> = {
-  ...{ name: 'text', bind: 'text', advertise: 'text', join: 'list', retryJoin: 'object' },
-  ...{ ignoreOldEvents: true, tags: 'object', key: true, keyringPath: true, preset: true },
-  ...{
-    settings: 'object',
-    rpc: true,
-    rpcAuthKey: true,
-    snapshotPath: true,
-    rejoinAfterLeave: true,
-  },
-  ...{ strictSecurity: true, values: 'object', signal: 'signal', logger: 'logger' },
+  name: 'text',
+  bind: 'text',
+  advertise: 'text',
+  join: 'list',
+  retryJoin: 'object',
+  ignoreOldEvents: true,
+  tags: 'object',
+  key: true,
+  keyringPath: true,
+  preset: true,
+
+  settings: 'object',
+  rpc: true,
+  rpcAuthKey: true,
+  snapshotPath: true,
+  rejoinAfterLeave: true,
+  strictSecurity: true,
+  values: 'object',
+  signal: 'signal',
+  logger: 'logger',
 };
 const retryJoinNames: NamesOf<RetryJoin> = {
-  ...{ addresses: 'list', intervalMs: 'number', attemptsMax: 'number' },
+  addresses: 'list',
+  intervalMs: 'number',
+  attemptsMax: 'number',
 };
 const valuesNames: NamesOf<ValuesConfig> = {
-  ...{ entriesMax: true, bytesMax: true, valueBytesMax: true, tombstoneMs: true },
-  ...{ driftMaxMs: true, compareIntervalMs: true },
+  entriesMax: true,
+  bytesMax: true,
+  valueBytesMax: true,
+  tombstoneMs: true,
+  driftMaxMs: true,
+  compareIntervalMs: true,
 };
 
 /**

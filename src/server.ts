@@ -166,7 +166,10 @@ async function withCertificates(settings: ServerSettings): Promise<ServerSetting
 }
 
 const restoreOptionNames = {
-  ...{ skipHashCheck: true, bumpRevision: 'number', markCompacted: true, withoutAuth: true },
+  skipHashCheck: true,
+  bumpRevision: 'number',
+  markCompacted: true,
+  withoutAuth: true,
 };
 
 /**
@@ -220,7 +223,11 @@ export async function restoreSnapshot(
 }
 
 const saveOptionNames = {
-  ...{ url: true, user: 'object', authorityPath: true, certificatePath: true, keyPath: true },
+  url: true,
+  user: 'object',
+  authorityPath: true,
+  certificatePath: true,
+  keyPath: true,
 };
 
 /**

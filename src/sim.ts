@@ -60,7 +60,11 @@ export { World, type WorldOptions } from './sim/world.ts';
 
 /** For the `quorate sim` command: what running many simulations needs of the system. */
 export const simulationHost = {
-  ...{ coreCount, runSelf, tellParent, readText, writeText },
+  coreCount,
+  runSelf,
+  tellParent,
+  readText,
+  writeText,
   /** The page that plays failed runs; undefined in a build without it. */
   async readPlayer(): Promise<string | undefined> {
     return (await readConsolePage()).get('lab.html')?.text;

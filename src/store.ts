@@ -163,7 +163,10 @@ function portsWith(logger: Logger = jsonLogger({ level: 'warn' })) {
 
 const operatorOptionNames: NamesOf<OperatedServers & OperatedEmbedded> = {
   ...storeOptionNames,
-  ...{ endpoints: 'list', tls: 'object', user: 'object', client: 'object' },
+  endpoints: 'list',
+  tls: 'object',
+  user: 'object',
+  client: 'object',
 };
 
 /** Embedded members to be operated. */

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { FiredSignal, whenFired } from './cancel-signal.ts';
+import { CancelController, whenFired } from './cancel-signal.ts';
 
 test('listeners are called once, in order, and not those that were taken back', () => {
-  const signal = new FiredSignal();
+  const signal = new CancelController();
   const heard: string[] = [];
   const first = () => heard.push('first');
   const gone = () => heard.push('gone');
@@ -18,7 +18,7 @@ test('listeners are called once, in order, and not those that were taken back', 
 });
 
 test('a listener that throws does not keep the others from hearing', () => {
-  const signal = new FiredSignal();
+  const signal = new CancelController();
   let heard = false;
   signal.addEventListener('abort', () => {
     throw new Error('broken');
@@ -32,7 +32,7 @@ test('a listener that throws does not keep the others from hearing', () => {
 
 test('hears the first of several signals, once, and also one that has fired before', () => {
   const heard: unknown[] = [];
-  const [a, b] = [new FiredSignal(), new FiredSignal()];
+  const [a, b] = [new CancelController(), new CancelController()];
   whenFired([undefined, a, b], (reason) => heard.push(reason));
   b.fire('b');
   a.fire('a');
@@ -41,7 +41,7 @@ test('hears the first of several signals, once, and also one that has fired befo
 });
 
 test('hears nothing any more when it was told so', () => {
-  const signal = new FiredSignal();
+  const signal = new CancelController();
   const stop = whenFired([signal], () => expect.unreachable());
   stop();
   signal.fire('late');

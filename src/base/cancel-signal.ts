@@ -46,7 +46,7 @@ export function whenFired(
 }
 
 /** One that is fired by hand. Each listener is called once, in the order in which they came. */
-export class FiredSignal implements CancelSignal {
+export class CancelController implements CancelSignal {
   aborted = false;
   reason: unknown = undefined;
   #listeners: (() => void)[] = [];

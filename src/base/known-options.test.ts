@@ -79,8 +79,13 @@ interface Kinds {
   readonly any: string;
 }
 const kinds: NamesOf<Kinds> = {
-  ...{ limit: 'number', run: 'function', signal: 'signal', list: 'list', facts: 'object' },
-  ...{ on: ['memory', 'disk'], any: true },
+  limit: 'number',
+  run: 'function',
+  signal: 'signal',
+  list: 'list',
+  facts: 'object',
+  on: ['memory', 'disk'],
+  any: true,
 };
 
 it.each([

@@ -1,5 +1,5 @@
 /** Reads requests of the page, and answers them: JSON in both directions, under strict rules. */
-import { FiredSignal } from '../base/cancel-signal.ts';
+import { CancelController } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { HttpExchange, HttpHeaders } from '../ports/http.ts';
 
@@ -44,7 +44,7 @@ let openBytes = 0;
 /** One request whose client may go away, or take its time with the answer. */
 export class PageRequest {
   /** Fires when the exchange is over. */
-  readonly signal = new FiredSignal();
+  readonly signal = new CancelController();
   /** The body as text; rejects with `request-too-large`, `malformed-message`, `request-canceled`. */
   readonly body: Promise<string>;
   readonly exchange: HttpExchange;

@@ -30,7 +30,7 @@ export const callKinds = {
   member: 14,
   /** A process that is no member looks after the cluster, or uses the application's store. */
   clientOperator: 15,
-  /** A process with an empty directory asks another process what it is; see cluster/standing.ts. */
+  /** A process with an empty directory asks another process what it is; see cluster/bootstrap-status.ts. */
   standing: 16,
   /** A process asks to let go of the member whose name it has and whose disk is lost. */
   replace: 17,

@@ -13,12 +13,12 @@ import { Cluster, type ClusterInit } from './cluster/cluster.ts';
 import { FeatureSwitch } from './cluster/feature-switch.ts';
 import { FirstElections } from './cluster/first-elections.ts';
 import { GroupOpening } from './cluster/group-opening.ts';
+import { LeaderBalancer } from './cluster/leader-balancer.ts';
 import { LostDisks } from './cluster/lost-disks.ts';
 import { Majority } from './cluster/majority.ts';
-import { Newcomers } from './cluster/newcomers.ts';
 import { RemovedGroups } from './cluster/removed-groups.ts';
-import { Spreading } from './cluster/spreading.ts';
 import type { SystemMachine, SystemState } from './cluster/system-machine.ts';
+import { UnknownMembers } from './cluster/unknown-members.ts';
 import type { Context } from './context.ts';
 import type { Effect } from './effect.ts';
 import type { Event } from './event.ts';
@@ -38,7 +38,7 @@ import type { EngineObserver } from './observer.ts';
 import { PeerEvents } from './peer-events.ts';
 import type { CallResult } from './peers/calls.ts';
 import { Peers } from './peers/peers.ts';
-import { Questions } from './questions.ts';
+import { PendingCalls } from './pending-calls.ts';
 import { GroupRequests } from './requests.ts';
 import type { SnapshotFacts } from './snapshots/snapshot-format.ts';
 import type { SnapshotWork } from './snapshots/snapshot-work.ts';
@@ -77,13 +77,13 @@ export class Engine {
   readonly cluster: Cluster;
   readonly #features: FeatureSwitch;
   readonly #turn: Turn;
-  readonly #questions: Questions;
+  readonly #questions: PendingCalls;
   readonly #requests: GroupRequests;
   readonly #elections: FirstElections;
   readonly #majority: Majority;
   readonly #opening: GroupOpening;
   readonly #stalls: StallWatch;
-  readonly #spreading: Spreading;
+  readonly #leaderBalancer: LeaderBalancer;
   #closeByMs = 0;
 
   /** Each part stands on those above it. */
@@ -103,13 +103,13 @@ export class Engine {
     const cluster = new Cluster(context, { ...init, removedGroups });
     const features = new FeatureSwitch(context, cluster);
     this.#turn = new Turn(context, { messages, appends, transfers, hashes, cluster, features });
-    const questions = new Questions(context);
+    const questions = new PendingCalls(context);
     const requests = new GroupRequests(context, { system, transfers, questions });
     const clients = new ClientCalls(context, { system, requests });
     const lostDisks = new LostDisks(context, { ...init, hasSecret: init.mac !== undefined });
     const parts = { system, snapshots, hashes, messages, questions, clients, lostDisks };
     const calls = new IncomingCalls(context, { ...parts, cluster, admits, features });
-    const newcomers = new Newcomers(context, cluster);
+    const newcomers = new UnknownMembers(context, cluster);
     const { self: member, clusterId, random, settings } = context;
     const { incarnation } = init.presence;
     context.peers = new Peers({
@@ -131,7 +131,7 @@ export class Engine {
     this.#questions = questions;
     this.#requests = requests;
     this.#stalls = new StallWatch(context);
-    this.#spreading = new Spreading(context);
+    this.#leaderBalancer = new LeaderBalancer(context);
     const elections = new FirstElections(context);
     this.#elections = elections;
     const majority = new Majority(context, system);
@@ -264,7 +264,7 @@ export class Engine {
     this.#transfers.expire(nowMs);
     context.log.tick();
     this.#stalls.tick({ lateMs, diskStalledMs: this.#appends.stalledMs });
-    if (!this.#stalls.hasStalled) this.#spreading.tick();
+    if (!this.#stalls.hasStalled) this.#leaderBalancer.tick();
     this.#snapshots.tick();
     if (context.state === 'closing') this.#goOnClosing();
   }

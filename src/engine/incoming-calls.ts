@@ -23,7 +23,7 @@ import type { HashChecks } from './guards/hash-checks.ts';
 import { decodeTermCall, encodeTerm } from './guards/lost-logs.ts';
 import type { Messages } from './messages.ts';
 import type { CallResult, Question } from './peers/calls.ts';
-import type { Questions } from './questions.ts';
+import type { PendingCalls } from './pending-calls.ts';
 import type { SnapshotWork } from './snapshots/snapshot-work.ts';
 
 type AnswerCall = (result: CallResult) => void;
@@ -35,7 +35,7 @@ export interface Answering {
   readonly snapshots: SnapshotWork;
   readonly hashes: HashChecks;
   readonly messages: Messages;
-  readonly questions: Questions;
+  readonly questions: PendingCalls;
   readonly clients: ClientCalls;
   /** Whether a process may join from this address. */
   readonly admits: (address: string) => boolean;

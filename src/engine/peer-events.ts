@@ -5,7 +5,7 @@
 
 import type { QuorateError } from '../base/errors.ts';
 import { type MemberId, NOBODY } from '../raft/entry.ts';
-import type { Newcomers } from './cluster/newcomers.ts';
+import type { UnknownMembers } from './cluster/unknown-members.ts';
 import type { Context } from './context.ts';
 import { directoryError, removedError } from './errors.ts';
 import { Duplicates } from './guards/duplicates.ts';
@@ -13,21 +13,21 @@ import type { GroupId } from './ids.ts';
 import type { IncomingCalls } from './incoming-calls.ts';
 import type { CallResult, Question } from './peers/calls.ts';
 import type { LinkId } from './peers/link.ts';
+import { LogThrottle } from './peers/log-throttle.ts';
 import type { PeerHandler, RefusalOrigin } from './peers/peer-handler.ts';
-import { SaidLately } from './peers/said-lately.ts';
 
 export class PeerEvents implements PeerHandler {
   readonly #context: Context;
   readonly #calls: IncomingCalls;
-  readonly #newcomers: Newcomers;
+  readonly #newcomers: UnknownMembers;
   readonly #duplicates: Duplicates;
 
   /** Why links were refused. */
-  readonly #refusals = new SaidLately();
+  readonly #refusals = new LogThrottle();
 
   constructor(
     context: Context,
-    parts: { readonly calls: IncomingCalls; readonly newcomers: Newcomers },
+    parts: { readonly calls: IncomingCalls; readonly newcomers: UnknownMembers },
   ) {
     this.#context = context;
     this.#duplicates = new Duplicates(context);

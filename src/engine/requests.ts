@@ -14,20 +14,20 @@ import type { CallLeader, GroupRequest, Propose, Ticketed } from './group/reques
 import type { Transfers } from './group/transfers.ts';
 import type { GroupId } from './ids.ts';
 import type { CallResult } from './peers/calls.ts';
-import type { Questions } from './questions.ts';
+import type { PendingCalls } from './pending-calls.ts';
 
 export class GroupRequests {
   readonly #context: Context;
   readonly #system: SystemMachine;
   readonly #transfers: Transfers;
-  readonly #questions: Questions;
+  readonly #questions: PendingCalls;
 
   constructor(
     context: Context,
     parts: {
       readonly system: SystemMachine;
       readonly transfers: Transfers;
-      readonly questions: Questions;
+      readonly questions: PendingCalls;
     },
   ) {
     this.#context = context;

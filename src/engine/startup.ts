@@ -6,6 +6,9 @@ import { QuorateError } from '../base/errors.ts';
 import { knownFeatures } from '../base/features.ts';
 import { encodeJson } from '../base/json-bytes.ts';
 import type { Random } from '../ports/random.ts';
+import type { Hints } from './cluster/address-resolver.ts';
+import { Bootstrap } from './cluster/bootstrap.ts';
+import type { BootstrapStatus } from './cluster/bootstrap-status.ts';
 import {
   decodeFirstView,
   encodeFirstView,
@@ -14,12 +17,9 @@ import {
   type FirstView,
 } from './cluster/first-view.ts';
 import { clusterIdFrom, type Founder, foundingState, otherTokenError } from './cluster/founding.ts';
-import { Gathering } from './cluster/gathering.ts';
+import { JOINING_FILE, joiningIncarnation } from './cluster/join-incarnation.ts';
 import { Joining } from './cluster/joining.ts';
-import { JOINING_FILE, joiningIncarnation } from './cluster/joining-life.ts';
-import type { Standing } from './cluster/standing.ts';
 import { SystemMachine, type SystemState } from './cluster/system-machine.ts';
-import type { Hints } from './cluster/whereabouts.ts';
 import { Context } from './context.ts';
 import { EarlyRequests } from './early-requests.ts';
 import type { Effect } from './effect.ts';
@@ -170,7 +170,7 @@ export class Startup {
   #gather(incarnation: number, beginning: Founding): void {
     const { name, address } = this.#options;
     const { founders, token } = beginning;
-    const gathering = new Gathering({
+    const bootstrap = new Bootstrap({
       own: { ...this.#standing(incarnation), address },
       founders,
       peers: this.#peersInit(),
@@ -192,7 +192,7 @@ export class Startup {
         }
       },
     });
-    this.#phase = { type: 'looking', seeker: gathering };
+    this.#phase = { type: 'looking', seeker: bootstrap };
   }
 
   #join(incarnation: number, { addresses, token }: Beginning & { readonly type: 'join' }): void {
@@ -221,7 +221,7 @@ export class Startup {
   }
 
   /** What this process tells others that have no cluster yet. */
-  #standing(incarnation: number): Standing {
+  #standing(incarnation: number): BootstrapStatus {
     const { name, beginning } = this.#options;
     if (beginning.type === 'join') return { name, incarnation };
     const founders = beginning.founders.map((founder) => founder.name);

@@ -8,7 +8,10 @@ import type { EventsOptions, JoinOptions, QueryOptions } from './api.ts';
 export const eventsOptionNames: NamesOf<EventsOptions> = { name: true, signal: 'signal' };
 export const joinOptionNames: NamesOf<JoinOptions> = { ignoreOldEvents: true, signal: 'signal' };
 const queryOptionNames: NamesOf<QueryOptions> = {
-  ...{ filter: 'object', timeoutMs: 'number', acknowledge: true, relayFactor: 'number' },
+  filter: 'object',
+  timeoutMs: 'number',
+  acknowledge: true,
+  relayFactor: 'number',
   signal: 'signal',
 };
 const filterNames: NamesOf<QueryFilter> = { names: 'list', tags: 'object' };

@@ -5,9 +5,9 @@
  * the handler hears `over` exactly once, and nothing after it. A call that fails before its first
  * answer is answered by trailers alone.
  */
-import { type CancelSignal, FiredSignal } from '../base/cancel-signal.ts';
+import { CancelController, type CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
-import type { RoomHolder, SharedRoom } from '../base/shared-room.ts';
+import type { MemoryBudget, RoomHolder } from '../base/memory-budget.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { ExchangeEvents, HttpExchange } from '../ports/http.ts';
 import type { Address, PeerCertificate } from '../ports/streams.ts';
@@ -61,9 +61,9 @@ export interface CallHost extends Pick<IncomingOptions, 'compression' | 'message
   nowMs(): number;
   statusOfError(error: unknown): Status;
   /** What requests take that are not whole yet. */
-  readonly unfinished: SharedRoom;
+  readonly unfinished: MemoryBudget;
   /** What large answers take that have not left yet. */
-  readonly unsent: SharedRoom;
+  readonly unsent: MemoryBudget;
   /** Counts what comes and leaves. */
   readonly traffic: { receivedBytes: number; sentBytes: number };
   /** The call has ended with this status; `cancelled` where the client broke it off. */
@@ -108,7 +108,7 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
   /** Made for what is not simply one whole message after the other. */
   #incoming: IncomingMessages | undefined;
   #handler: StreamHandler<Request> | undefined;
-  #signal: FiredSignal | undefined;
+  #signal: CancelController | undefined;
   #cancelTimer: Cancel | undefined;
   #initial: Metadata | undefined;
   #responded = false;
@@ -151,7 +151,7 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
   }
 
   get signal(): CancelSignal {
-    this.#signal ??= new FiredSignal();
+    this.#signal ??= new CancelController();
     if (this.over) this.#signal.fire(callHasEnded);
     return this.#signal;
   }
@@ -199,7 +199,7 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
   }
 
   /** Its request, while that comes, or its answer, while that leaves, has no room any more. */
-  crowdedOut(): void {
+  onEvicted(): void {
     if (this.#isLarge) this.#exchange.reset('calm');
     else this.finish(statusOf('resource-exhausted', 'too many bytes of unfinished requests'));
   }

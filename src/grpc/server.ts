@@ -6,8 +6,8 @@
  * that is what etcd's users see.
  */
 import { assert } from '../base/assert.ts';
+import { MemoryBudget } from '../base/memory-budget.ts';
 import { RecentTable } from '../base/recent-table.ts';
-import { SharedRoom } from '../base/shared-room.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Compression } from '../ports/compression.ts';
 import type { HttpExchange, HttpHeaders } from '../ports/http.ts';
@@ -86,16 +86,16 @@ export class GrpcServer {
   readonly #deadlines: Deadlines;
   readonly #host: CallHost;
   /** What requests take that are not whole yet; others that take requests may share it. */
-  readonly unfinished: SharedRoom;
+  readonly unfinished: MemoryBudget;
   /** What large answers take that have not left yet. */
-  readonly unsent: SharedRoom;
+  readonly unsent: MemoryBudget;
   /** Bytes of messages that came, and left. */
   readonly traffic = { receivedBytes: 0, sentBytes: 0 };
   #draining: Status | undefined;
 
   constructor(options: GrpcServerOptions) {
-    this.unfinished = new SharedRoom(options.assemblyBytesMax ?? assemblyBytesMaxDefault);
-    this.unsent = new SharedRoom(options.unsentBytesMax ?? unsentBytesMaxDefault);
+    this.unfinished = new MemoryBudget(options.assemblyBytesMax ?? assemblyBytesMaxDefault);
+    this.unsent = new MemoryBudget(options.unsentBytesMax ?? unsentBytesMaxDefault);
     const { clock, compression, messageBytesMax } = options;
     this.#deadlines = new Deadlines(clock);
     this.#host = {

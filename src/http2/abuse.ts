@@ -27,7 +27,7 @@ const idleFramesMax = 10_000;
 const idleFramesPerSecond = 100;
 
 /** So many at once, and so many a second from then on. */
-class Allowance {
+class TokenBucket {
   readonly #max: number;
   readonly #perSecond: number;
   #left: number;
@@ -54,9 +54,9 @@ class Allowance {
 
 export class Abuse {
   readonly #pingIntervalMsMin: number;
-  readonly #broken = new Allowance(brokenMax, brokenPerSecond);
-  readonly #givenUp = new Allowance(givenUpMax, givenUpPerSecond);
-  readonly #idle = new Allowance(idleFramesMax, idleFramesPerSecond);
+  readonly #broken = new TokenBucket(brokenMax, brokenPerSecond);
+  readonly #givenUp = new TokenBucket(givenUpMax, givenUpPerSecond);
+  readonly #idle = new TokenBucket(idleFramesMax, idleFramesPerSecond);
   #strikes = 0;
   #lastPingMs = Number.NEGATIVE_INFINITY;
 

@@ -14,7 +14,6 @@ import { joinBytes } from '../base/join-bytes.ts';
 import { RecentTable } from '../base/recent-table.ts';
 import type { HttpHeaders, HttpLimits } from '../ports/http.ts';
 import { Abuse } from './abuse.ts';
-import { AnswerSender } from './answer-sender.ts';
 import { type FieldBlock, FieldDecoder } from './field-decoder.ts';
 import {
   frameBytesMax,
@@ -30,9 +29,10 @@ import {
   windowBytesDefault,
   windowBytesMax,
 } from './frame.ts';
+import { HeaderCache } from './header-cache.ts';
 import { Outgoing } from './outgoing.ts';
-import { RecentHeads } from './recent-heads.ts';
 import { areTrailers } from './request-head.ts';
+import { ResponseSender } from './response-sender.ts';
 import { ServerStream, type StreamOwner, type StreamPeer } from './server-stream.ts';
 
 /** What one client may have sent that nobody has taken. */
@@ -67,8 +67,8 @@ export class ServerConnection implements StreamOwner {
   readonly #decoder: FieldDecoder;
   readonly #abuse: Abuse;
   readonly #out = new Outgoing();
-  readonly #sender: AnswerSender;
-  readonly #heads = new RecentHeads();
+  readonly #sender: ResponseSender;
+  readonly #heads = new HeaderCache();
   /** By what {@link streamNumber} makes of their ids. */
   readonly #streams = new RecentTable<ServerStream>();
   readonly #brokenOff = new Set<number>();
@@ -93,7 +93,7 @@ export class ServerConnection implements StreamOwner {
     this.#decoder = new FieldDecoder(limits.headerBytesMax);
     this.#abuse = new Abuse(limits.pingIntervalMsMin);
     const sending = { wake: () => host.wake(), answered: this.#answered };
-    this.#sender = new AnswerSender(sending, { out: this.#out, abuse: this.#abuse });
+    this.#sender = new ResponseSender(sending, { out: this.#out, abuse: this.#abuse });
     this.#out.settings([
       [settingIds.streamsMax, limits.streamsMax],
       [settingIds.initialWindowBytes, streamWindowBytes],

@@ -30,7 +30,7 @@ import type {
   WatchResponse,
   WatchStreamOptions,
 } from './api.ts';
-import type { LastingCallers } from './lasting-callers.ts';
+import type { LongLivedCallers } from './long-lived-callers.ts';
 import { PushQueue } from './push-queue.ts';
 
 const nothing = new Uint8Array();
@@ -42,9 +42,9 @@ type LastingOptions = CallOptions & Pick<WatchStreamOptions, 'requireLeader'>;
 export class Elections implements KvElections {
   readonly #keys: KvKeys;
   readonly #leases: KvLeases;
-  readonly #callers: LastingCallers;
+  readonly #callers: LongLivedCallers;
 
-  constructor(keys: KvKeys, leases: KvLeases, callers: LastingCallers) {
+  constructor(keys: KvKeys, leases: KvLeases, callers: LongLivedCallers) {
     this.#keys = keys;
     this.#leases = leases;
     this.#callers = callers;

@@ -26,7 +26,7 @@ import type {
   WatchStreamOptions,
 } from './api.ts';
 import type { Housekeeping } from './housekeeping.ts';
-import type { LastingCallers } from './lasting-callers.ts';
+import type { LongLivedCallers } from './long-lived-callers.ts';
 import { LongReads } from './long-reads.ts';
 import type { KvMachine } from './machine.ts';
 import type { Proposer } from './proposer.ts';
@@ -39,7 +39,7 @@ const STREAMED_KEYS = 1000;
 export class Keys implements KvKeys {
   readonly #proposer: Proposer;
   readonly #machine: KvMachine;
-  readonly #callers: LastingCallers;
+  readonly #callers: LongLivedCallers;
   readonly #hub: WatchHub;
   readonly #housekeeping: Housekeeping;
   readonly #operationsMax: number;
@@ -49,7 +49,7 @@ export class Keys implements KvKeys {
   constructor(init: {
     readonly proposer: Proposer;
     readonly machine: KvMachine;
-    readonly callers: LastingCallers;
+    readonly callers: LongLivedCallers;
     readonly hub: WatchHub;
     readonly housekeeping: Housekeeping;
     readonly operationsMax: number;

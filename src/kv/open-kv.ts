@@ -17,8 +17,8 @@ import { ClusterService } from './cluster-service.ts';
 import { Elections } from './elections.ts';
 import { type AutoCompaction, Housekeeping } from './housekeeping.ts';
 import { Keys } from './keys.ts';
-import { LastingCallers } from './lasting-callers.ts';
 import { LeaseService } from './lease-service.ts';
+import { LongLivedCallers } from './long-lived-callers.ts';
 import { KvMachine } from './machine.ts';
 import { Maintenance } from './maintenance.ts';
 import { Proposer } from './proposer.ts';
@@ -121,7 +121,7 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     progressIntervalMs: options.watchProgressIntervalMs ?? PROGRESS_INTERVAL_MS,
   });
   const operationsMax = options.transactionOperationsMax ?? 128;
-  const callers = new LastingCallers(machine.rules);
+  const callers = new LongLivedCallers(machine.rules);
   const keys = new Keys({ ...base, callers, hub, housekeeping, operationsMax });
   const leases = new LeaseService(base);
   const service = kvService({

@@ -10,7 +10,7 @@ import { entryFields, pairFields } from '../engine/backup/contents.ts';
 import { unwrap } from '../engine/group/envelope.ts';
 import { readFeatures } from '../engine/group/feature-names.ts';
 import { GroupState } from '../engine/group/state.ts';
-import type { WalkPart } from '../member/backup/backup-walk.ts';
+import type { WalkPart } from '../member/backup/backup-iterator.ts';
 import type { RevisionBump } from '../member/backup/restore-bumps.ts';
 import { Facts } from '../mvcc/facts.ts';
 import type { Done } from '../ports/callbacks.ts';

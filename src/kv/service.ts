@@ -9,8 +9,8 @@ import type { ClusterService } from './cluster-service.ts';
 import type { Elections } from './elections.ts';
 import type { Housekeeping } from './housekeeping.ts';
 import type { Keys } from './keys.ts';
-import type { LastingCallers } from './lasting-callers.ts';
 import type { LeaseService } from './lease-service.ts';
+import type { LongLivedCallers } from './long-lived-callers.ts';
 import type { KvMachine } from './machine.ts';
 import type { Maintenance } from './maintenance.ts';
 import type { Proposer } from './proposer.ts';
@@ -24,7 +24,7 @@ export interface KvParts {
   readonly clock: Clock;
   readonly proposer: Proposer;
   readonly machine: KvMachine;
-  readonly callers: LastingCallers;
+  readonly callers: LongLivedCallers;
   readonly hub: WatchHub;
   readonly housekeeping: Housekeeping;
   readonly keys: Keys;

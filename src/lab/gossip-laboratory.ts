@@ -9,7 +9,7 @@ import { lanSettings } from '../swim/presets.ts';
 import type { GossipSettings } from '../swim/settings.ts';
 import { GossipWorld, type WorldMember } from './gossip-world.ts';
 import { type Laboratory, Timetable } from './laboratory.ts';
-import type { Act, Deed, Session } from './session.ts';
+import type { Act, Session, TimedAction } from './session.ts';
 
 /** Those of one data centre, but members that have lost each other look for each other more often. */
 const settings: GossipSettings = {
@@ -26,7 +26,9 @@ const gatheringMsMax = 60_000;
 const breathMs = 20;
 
 const beliefs: Readonly<Partial<Record<MemberChange, 'alive' | 'failed' | 'left'>>> = {
-  ...{ join: 'alive', failed: 'failed', leave: 'left' },
+  join: 'alive',
+  failed: 'failed',
+  leave: 'left',
 };
 
 /** Something that was told, and how packets with it are known. */
@@ -73,7 +75,7 @@ export class GossipLaboratory implements Laboratory {
     }
   }
 
-  act(act: Act): Deed {
+  act(act: Act): TimedAction {
     for (const deed of this.#timetable.due(this.nowMs)) this.#do(deed);
     const deed = this.#timetable.add(act, this.nowMs);
     this.#do(deed);

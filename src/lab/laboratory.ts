@@ -1,6 +1,6 @@
 /** What a page needs of a laboratory, whatever is in it. */
 import type { Recorded, Recording } from '../recording/recording.ts';
-import type { Act, Deed, Session } from './session.ts';
+import type { Act, Session, TimedAction } from './session.ts';
 
 export interface Laboratory {
   /** What has happened, in the form of a recording; it grows. */
@@ -15,13 +15,13 @@ export interface Laboratory {
    */
   advance(limitMs: number): Promise<void>;
   /** Does something now; what cannot be done, as killing the dead, changes nothing. */
-  act(act: Act): Deed;
+  act(act: Act): TimedAction;
   recording(): Recording;
 }
 
 /** Lets deeds happen at their times, and time pass in whole milliseconds between them. */
 export class Timetable {
-  readonly #deeds: Deed[];
+  readonly #deeds: TimedAction[];
   readonly #session: Session;
   #next = 0;
 
@@ -35,7 +35,7 @@ export class Timetable {
   }
 
   /** The deeds whose time has come; each is given out once. */
-  *due(nowMs: number): Generator<Deed> {
+  *due(nowMs: number): Generator<TimedAction> {
     for (let deed = this.#deeds[this.#next]; deed !== undefined; deed = this.#deeds[this.#next]) {
       if (deed.atMs > nowMs) return;
       this.#next++;
@@ -44,7 +44,7 @@ export class Timetable {
   }
 
   /** Something was done just now: what was to come after it will not come. */
-  add(act: Act, nowMs: number): Deed {
+  add(act: Act, nowMs: number): TimedAction {
     const deed = { ...act, atMs: nowMs };
     this.#deeds.splice(this.#next, Number.POSITIVE_INFINITY, deed);
     this.#next++;

@@ -14,7 +14,7 @@ import { SimCluster } from '../sim/run/cluster.ts';
 import { quickHardware } from '../sim/run/plan.ts';
 import { Repairs } from '../sim/run/repairs.ts';
 import { type Laboratory, Timetable } from './laboratory.ts';
-import type { Act, Deed, Session } from './session.ts';
+import type { Act, Session, TimedAction } from './session.ts';
 
 /** What the members hold together: texts by name. */
 const notes = machine({
@@ -57,11 +57,18 @@ export class RaftLaboratory implements Laboratory {
     this.#timetable = new Timetable(session);
     const words = { command: typedCommand, state: typedState };
     this.#recorder = new Recorder({
-      ...{ group: groupName, words },
-      ...{ eventsMax: Number.POSITIVE_INFINITY, untilViolation: false },
+      group: groupName,
+      words,
+      eventsMax: Number.POSITIVE_INFINITY,
+      untilViolation: false,
     });
     this.#cluster = new SimCluster<Notes>({
-      ...{ seed, members, hardware, clientsPerMember: 0, thinkMs: 1, engineSettings },
+      seed,
+      members,
+      hardware,
+      clientsPerMember: 0,
+      thinkMs: 1,
+      engineSettings,
       application: {
         group: groupName,
         open: (member, { timeoutMs }) => member.group(groupName, notes, { timeoutMs }),
@@ -97,7 +104,7 @@ export class RaftLaboratory implements Laboratory {
     }
   }
 
-  act(act: Act): Deed {
+  act(act: Act): TimedAction {
     // What is due now comes first, as it will when all is done again.
     for (const deed of this.#timetable.due(this.nowMs)) this.#do(deed);
     const deed = this.#timetable.add(act, this.nowMs);

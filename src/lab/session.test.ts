@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { QuorateError } from '../base/errors.ts';
-import { type Act, type Deed, decodeLink, encodeLink, type Place } from './session.ts';
+import { type Act, decodeLink, encodeLink, type Place, type TimedAction } from './session.ts';
 
 const name = fc.constantFrom('a', 'b', 'c', 'm7', 'm99');
 const text = fc
@@ -19,13 +19,17 @@ const act: fc.Arbitrary<Act> = fc.oneof(
 );
 const deeds = fc
   .array(fc.tuple(fc.nat(9_999), act), { maxLength: 9 })
-  .map((all): Deed[] =>
-    all.sort(([a], [b]) => a - b).map(([atMs, each]) => ({ atMs, ...each }) as Deed),
+  .map((all): TimedAction[] =>
+    all.sort(([a], [b]) => a - b).map(([atMs, each]) => ({ atMs, ...each }) as TimedAction),
   );
 const place: fc.Arbitrary<Place> = fc.record(
   {
-    ...{ kind: fc.constant('raft'), seed: fc.maxSafeNat(), members: fc.constantFrom(3, 5), deeds },
-    ...{ tour: fc.constantFrom('election', 'membership-changes'), event: fc.nat(9_999) },
+    kind: fc.constant('raft'),
+    seed: fc.maxSafeNat(),
+    members: fc.constantFrom(3, 5),
+    deeds,
+    tour: fc.constantFrom('election', 'membership-changes'),
+    event: fc.nat(9_999),
   },
   { requiredKeys: ['kind', 'seed', 'members', 'deeds'] },
 );

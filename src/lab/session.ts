@@ -19,7 +19,7 @@ export type Act =
   | { readonly do: 'write'; readonly member: string; readonly key: string; readonly value: string };
 
 /** An act, and when it was done: in whole virtual milliseconds. */
-export type Deed = Act & { readonly atMs: number };
+export type TimedAction = Act & { readonly atMs: number };
 
 export interface Session {
   /** `raft`: members of a cluster; `gossip`: members that only talk. */
@@ -28,7 +28,7 @@ export interface Session {
   readonly seed: number;
   readonly members: number;
   /** In order of time. */
-  readonly deeds: readonly Deed[];
+  readonly deeds: readonly TimedAction[];
 }
 
 /** What a link leads to. */
@@ -49,10 +49,19 @@ const sidesMax = 10;
 
 /** What each act says beside its name, in the order of the link. */
 const fields = {
-  ...{ kill: ['member'], start: ['member'], pause: ['member'], resume: ['member'] },
-  ...{ wipe: ['member'], remove: ['member'], transfer: ['member'], add: [] },
-  ...{ cut: ['from', 'to'], slow: ['from', 'to'], mend: ['from', 'to'] },
-  ...{ split: ['sides'], write: ['member', 'key', 'value'] },
+  kill: ['member'],
+  start: ['member'],
+  pause: ['member'],
+  resume: ['member'],
+  wipe: ['member'],
+  remove: ['member'],
+  transfer: ['member'],
+  add: [],
+  cut: ['from', 'to'],
+  slow: ['from', 'to'],
+  mend: ['from', 'to'],
+  split: ['sides'],
+  write: ['member', 'key', 'value'],
 } as const satisfies Record<Act['do'], readonly string[]>;
 
 const isName = (text: string): boolean => /^[a-z]\d{0,2}$/.test(text);
@@ -70,12 +79,12 @@ export function encodeLink({ kind, seed, members, tour, event, deeds }: Place): 
     `members=${members}`,
     ...(tour === undefined ? [] : [`tour=${tour}`]),
     ...(event === undefined ? [] : [`event=${event}`]),
-    ...(deeds.length === 0 ? [] : [`do=${deeds.map(encodeDeed).join(';')}`]),
+    ...(deeds.length === 0 ? [] : [`do=${deeds.map(encodeAction).join(';')}`]),
   ];
   return parts.join('&');
 }
 
-function encodeDeed(deed: Deed): string {
+function encodeAction(deed: TimedAction): string {
   const values = fields[deed.do].map((field) => {
     const value = (deed as unknown as Record<string, string | readonly string[][]>)[field]!;
     if (typeof value === 'string') return encodeURIComponent(value);
@@ -110,13 +119,13 @@ export function decodeLink(fragment: string): Place {
     kind,
     seed: numberIn(parts.get('seed'), 'seed', [0, Number.MAX_SAFE_INTEGER]),
     members: numberIn(parts.get('members'), 'members', [1, membersMax[kind]]),
-    deeds: deeds === undefined ? [] : decodeDeeds(deeds),
+    deeds: deeds === undefined ? [] : decodeActions(deeds),
     ...(tour === undefined ? {} : { tour }),
     ...(event === undefined ? {} : { event: numberIn(event, 'event', [0, eventMax]) }),
   };
 }
 
-function decodeDeeds(text: string): Deed[] {
+function decodeActions(text: string): TimedAction[] {
   const parts = text.split(';');
   if (parts.length > deedsMax) throw damaged(`more than ${deedsMax} things were done`);
   let lastMs = 0;
@@ -128,7 +137,7 @@ function decodeDeeds(text: string): Deed[] {
     const names: readonly string[] = fields[name as Act['do']];
     if (values.length !== names.length) throw damaged(`it does not say all of ${name}`);
     const said = names.map((field, index) => [field, decodeValue(field, values[index]!)]);
-    return { atMs, do: name, ...Object.fromEntries(said) } as Deed;
+    return { atMs, do: name, ...Object.fromEntries(said) } as TimedAction;
   });
 }
 

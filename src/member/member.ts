@@ -342,7 +342,9 @@ export class Member implements TypedGroupHost {
     const { bumpTerm } = options;
     const { disk, crypto } = this.#ports;
     const host: RestoreHost = {
-      ...{ engine: this.engine, disk, crypto },
+      engine: this.engine,
+      disk,
+      crypto,
       propose: (command) => this.#proposeSystem(command, requestOptionsOf(options)),
     };
     await placeGroup(host, { name, machine, source, group: options.group, bumpTerm });
@@ -573,7 +575,10 @@ export class Member implements TypedGroupHost {
     discovery.announce({ name, address: this.#advertise });
     const { clock } = this.#ports;
     this.#watch = new DeadMemberWatch({
-      ...{ clock, logger, discovery, policy: deadMembers },
+      clock,
+      logger,
+      discovery,
+      policy: deadMembers,
       members: () => this.members(),
       leads: () => this.engine.replica(SYSTEM_GROUP)?.role === 'leader',
       remove: ({ id }) => this.removeMember(id),

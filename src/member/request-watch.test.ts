@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../base/errors.ts';
 import type { Outcome } from '../engine/group/machine.ts';
 import type { LogFacts, Logger } from '../ports/logger.ts';
-import { boundsSeconds, RequestFigures, RequestWatch } from './request-watch.ts';
+import { boundsSeconds, RequestMetrics, RequestWatch } from './request-watch.ts';
 
 const done: Outcome = { ok: true, value: 1 };
 
@@ -47,7 +47,7 @@ describe('what became of requests', () => {
     const boundsMs = boundsSeconds.map((seconds) => seconds * 1000);
     const times = [0, 0.1, 0.25, 0.3, 0.6, 7, 100, 8000, 60_000, 1e12];
     for (const ms of times) {
-      const figures = new RequestFigures();
+      const figures = new RequestMetrics();
       figures.took(ms);
       const bucket = figures.buckets.indexOf(1);
       expect(ms).toBeLessThanOrEqual(boundsMs[bucket] ?? Number.POSITIVE_INFINITY);

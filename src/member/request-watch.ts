@@ -32,7 +32,7 @@ export const boundsSeconds: readonly number[] = Array.from(
 );
 
 /** How often each outcome came, and after how long. */
-export class RequestFigures {
+export class RequestMetrics {
   /** By how long they took: the number within each bound that was beyond the one before. */
   readonly buckets: Float64Array = new Float64Array(bucketCount + 1);
   secondsSum = 0;
@@ -62,11 +62,11 @@ export const slowRequestDefaults: SlowRequestOptions = {
 };
 
 export class RequestWatch {
-  readonly figures: Readonly<Record<RequestKind, RequestFigures>> = {
-    propose: new RequestFigures(),
-    read: new RequestFigures(),
-    'call-leader': new RequestFigures(),
-    'transfer-leadership': new RequestFigures(),
+  readonly figures: Readonly<Record<RequestKind, RequestMetrics>> = {
+    propose: new RequestMetrics(),
+    read: new RequestMetrics(),
+    'call-leader': new RequestMetrics(),
+    'transfer-leadership': new RequestMetrics(),
   };
   slow = 0;
   readonly #nowMs: () => number;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { FiredSignal } from '../base/cancel-signal.ts';
+import { CancelController } from '../base/cancel-signal.ts';
 import { silentLogger } from '../ports/logger.ts';
 import { RequestWatch } from './request-watch.ts';
 import { Requests } from './requests.ts';
@@ -7,7 +7,7 @@ import { Requests } from './requests.ts';
 it('forgets a request that could not begin, also when its caller gives up later', async () => {
   const watch = new RequestWatch({ nowMs: () => 0, logger: silentLogger });
   const requests = new Requests(watch, { endOfTurn: setImmediate });
-  const signal = new FiredSignal();
+  const signal = new CancelController();
   const refuse = (): never => {
     throw new Error('the member has closed');
   };
@@ -19,7 +19,7 @@ it('forgets a request that could not begin, also when its caller gives up later'
 it('does not take back what was refused, though its caller gives up before he hears of it', async () => {
   const watch = new RequestWatch({ nowMs: () => 0, logger: silentLogger });
   const requests = new Requests(watch, { endOfTurn: setImmediate });
-  const signal = new FiredSignal();
+  const signal = new CancelController();
   const takenBack: number[] = [];
   const refusal = new Error('the member is closing');
   const begin = (ticket: number): void => requests.settle(ticket, { ok: false, error: refusal });

@@ -15,8 +15,8 @@ import type { Progress } from './progress.ts';
 import { ReadQueue } from './read-queue.ts';
 import type { Role } from './ready.ts';
 
-/** What a suspect member waits for; see suspicion.ts. */
-export interface Suspicion {
+/** What a suspect member waits for; see recovering.ts. */
+export interface Recovering {
   /** The read id of its question to the leader, and when it was asked; 0 before. */
   askedId: number;
   askedAtTick: number;
@@ -88,7 +88,7 @@ export class Core {
   readonly reads = new ReadQueue();
 
   /** Set while this member must neither vote nor count: it lost a part of its log. */
-  suspicion: Suspicion | undefined;
+  suspicion: Recovering | undefined;
 
   /** The host wants this member not to lead; see `Raft.renounce`. */
   renounced = false;

@@ -13,7 +13,7 @@ export interface Envelope {
   readonly to: MemberId;
   /** The sender's term; for votes and pre-votes the term that is campaigned for. */
   readonly term: number;
-  /** On answers and questions to a leader: the sender must not be counted; see suspicion.ts. */
+  /** On answers and questions to a leader: the sender must not be counted; see recovering.ts. */
   readonly suspect?: true;
 }
 

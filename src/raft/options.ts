@@ -68,7 +68,7 @@ export interface RaftOptions {
   readonly quiesceAfterTicks?: number;
   /**
    * This member has lost a part of its log, and perhaps votes: it neither votes nor counts until
-   * it has recovered; see suspicion.ts.
+   * it has recovered; see recovering.ts.
    */
   readonly suspect?: 'log' | 'log-and-votes' | undefined;
 }

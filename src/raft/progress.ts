@@ -35,7 +35,7 @@ export class Progress {
   roundConfirmed = 0;
   /** The member agreed to fall quiet and has heard nothing since. */
   quiet = false;
-  /** The member says that it must not be counted; see suspicion.ts. */
+  /** The member says that it must not be counted; see recovering.ts. */
   suspect = false;
   readonly inflights: Inflights;
 

@@ -20,9 +20,9 @@ import { type RaftOptions, settingsFrom } from './options.ts';
 import { Output } from './output.ts';
 import type { Proposed } from './proposals.ts';
 import type { Ready } from './ready.ts';
+import { becomeSuspect, settleVotes } from './recovering.ts';
 import { type Status, statusOf } from './status.ts';
 import { step } from './step.ts';
-import { becomeSuspect, settleVotes } from './suspicion.ts';
 
 /**
  * One member's part in one group.

@@ -24,10 +24,10 @@ import { type Proposed, propose } from './proposals.ts';
 import { handleQuiesce, handleQuiesceReply, noteActivity } from './quiescence.ts';
 import { handleReadIndex, handleReadIndexReply, requestRead } from './reads.ts';
 import type { Role } from './ready.ts';
+import { noteStanding } from './recovering.ts';
 import { becomeFollower } from './roles.ts';
 import { sendAppends } from './sending.ts';
 import { handleSnapshot, handleSnapshotReport } from './snapshots.ts';
-import { noteStanding } from './suspicion.ts';
 import { tick } from './ticks.ts';
 import { handleTransfer, transferLeadership } from './transfers.ts';
 

@@ -5,9 +5,9 @@ import { startElection } from './election.ts';
 import { NOBODY } from './entry.ts';
 import { proposeQuiet } from './quiescence.ts';
 import { jointVote } from './quorum.ts';
+import { tickSuspicion } from './recovering.ts';
 import { becomeFollower } from './roles.ts';
 import { broadcastHeartbeats } from './sending.ts';
-import { tickSuspicion } from './suspicion.ts';
 
 export function tick(core: Core, nowMs: number | undefined): void {
   core.ticksSinceStart++;

@@ -125,14 +125,27 @@ export class GrowingMoment implements Moment {
 }
 
 const beginning: Moment = {
-  ...{ count: 0, atMs: 0 },
-  ...{ members: new Map(), links: new Map(), sides: [], underway: new Map() },
+  count: 0,
+  atMs: 0,
+  members: new Map(),
+  links: new Map(),
+  sides: [],
+  underway: new Map(),
 };
 
 const nothingHeld = {
-  ...{ term: 0, vote: null, leader: null, commit: 0, applied: 0, voters: [], learners: [] },
-  ...{ log: { first: 1, entries: [] }, commands: [], state: undefined },
-  ...{ heard: new Map(), believes: new Map() },
+  term: 0,
+  vote: null,
+  leader: null,
+  commit: 0,
+  applied: 0,
+  voters: [],
+  learners: [],
+  log: { first: 1, entries: [] },
+  commands: [],
+  state: undefined,
+  heard: new Map(),
+  believes: new Map(),
 } satisfies Partial<MemberMoment>;
 
 function newcomer(name: string): MemberMoment {

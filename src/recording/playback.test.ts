@@ -26,11 +26,16 @@ const fact: fc.Arbitrary<Fact> = fc.oneof(
   }),
   fc.record({
     type: fc.constant('applied' as const),
-    ...{ member, index: fc.nat(60), command: text, answer: text, state: text },
+    member,
+    index: fc.nat(60),
+    command: text,
+    answer: text,
+    state: text,
   }),
   fc.record({
     type: fc.constant('link' as const),
-    ...{ from: member, to: member },
+    from: member,
+    to: member,
     state: fc.constantFrom('whole' as const, 'cut' as const),
   }),
   fc.record({ type: fc.constant('split' as const), sides: fc.array(fc.tuple(member)) }),
@@ -52,7 +57,8 @@ describe('playing a recording', () => {
         { type: 'replica', member: 'a', role: 'leader', term: 3, vote: 'a', leader: 'a' },
         {
           type: 'entries',
-          ...{ member: 'a', from: 7 },
+          member: 'a',
+          from: 7,
           entries: [
             { term: 3, text: 'one' },
             { term: 3, text: 'two' },
@@ -76,7 +82,12 @@ describe('playing a recording', () => {
     expect(last).toMatchObject({ count: 7, atMs: 6 });
     expect(last.links.get(linkKey('a', 'b'))?.state).toBe('cut');
     expect(last.members.get('a')).toMatchObject({
-      ...{ process: 'down', role: undefined, term: 3, vote: 'a', applied: 7, state: 'n: 1' },
+      process: 'down',
+      role: undefined,
+      term: 3,
+      vote: 'a',
+      applied: 7,
+      state: 'n: 1',
       commands: [{ index: 7, command: 'one', answer: '1' }],
     });
     expect(playback.after(0).members.size).toBe(0);

@@ -13,10 +13,10 @@ import type { Compression } from '../ports/compression.ts';
 import type { HttpExchange, HttpHeaders } from '../ports/http.ts';
 import { answerText, answerWhenWhole, type FrontRules, refusalOf } from './http/front.ts';
 import { answerByGateway, refusalText } from './http/gateway.ts';
+import type { MetricSources } from './http/metric-sources.ts';
 import { ServerMetrics } from './http/metrics.ts';
 import { answerPage } from './http/pages.ts';
 import { gatewayMethod } from './http/paths.ts';
-import type { Surroundings } from './http/surroundings.ts';
 import { allServices } from './services/all.ts';
 import type { ServiceRegistry } from './services/registry.ts';
 
@@ -39,7 +39,7 @@ export interface EtcdFrontOptions extends FrontRules {
   /** What browsers see below `/ui/`; nothing by default. */
   readonly ui?: FrontPage | undefined;
   /** What else `/metrics` tells: of the process, its disk and the other members. */
-  readonly surroundings?: Surroundings;
+  readonly surroundings?: MetricSources;
 }
 
 /** Pages that are served beside the API. */

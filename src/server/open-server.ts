@@ -27,7 +27,7 @@ import type { Signing } from '../ports/signing.ts';
 import type { TextFiles } from '../ports/text-files.ts';
 import { absentKv } from './absent-kv.ts';
 import { EtcdFront } from './etcd-front.ts';
-import { DiskTimes, PeerLinks } from './http/surroundings.ts';
+import { DiskTimes, PeerLinks } from './http/metric-sources.ts';
 import { measured } from './measured-ports.ts';
 import { kvOptions, memberOptions } from './member-settings.ts';
 import { untilCounted, untilReady } from './readiness.ts';

@@ -62,15 +62,15 @@ export interface SimulateOptions<Service> {
 }
 
 const simulateOptionNames: NamesOf<SimulateOptions<unknown>> = {
-  ...{
-    workload: 'function',
-    check: 'function',
-    members: 'number',
-    faults: 'list',
-    seed: 'number',
-    seeds: 'number',
-  },
-  ...{ faultyMs: 'number', shrinkRunsMax: 'number', beforeRun: 'function' },
+  workload: 'function',
+  check: 'function',
+  members: 'number',
+  faults: 'list',
+  seed: 'number',
+  seeds: 'number',
+  faultyMs: 'number',
+  shrinkRunsMax: 'number',
+  beforeRun: 'function',
 };
 
 /** @throws QuorateError `invalid-config`, before anything is run */

@@ -4,7 +4,7 @@
  * ports.
  */
 import { AssertionError } from '../base/assert.ts';
-import { remembering, slipNames } from './slips.ts';
+import { remembering, runtimeErrorNames } from './runtime-errors.ts';
 
 /** Properties of one object that are trapped. */
 interface Trapped {
@@ -83,7 +83,7 @@ function everything(): Trapped[] {
     {
       of: 'globalThis',
       object: globalThis,
-      names: ['Date', 'setTimeout', 'setInterval', 'setImmediate', 'fetch', ...slipNames],
+      names: ['Date', 'setTimeout', 'setInterval', 'setImmediate', 'fetch', ...runtimeErrorNames],
     },
     { of: 'Math', object: Math, names: ['random'] },
   ];
@@ -127,7 +127,7 @@ function trappedDate(): DateConstructor {
 /** What takes the place of what may be used, but not in every way. */
 const standsIn: Readonly<Record<string, () => unknown>> = {
   Date: trappedDate,
-  ...Object.fromEntries(slipNames.map((name) => [name, () => remembering(name)])),
+  ...Object.fromEntries(runtimeErrorNames.map((name) => [name, () => remembering(name)])),
 };
 
 /** A function that is caught, with all functions that hang on the original (hrtime.bigint). */

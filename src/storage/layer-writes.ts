@@ -1,6 +1,6 @@
 /** Layers on their way into the store. */
 import type { StoreWrite } from '../ports/store.ts';
-import { type Layered, type LayerView, MergedCursor } from './merged-walk.ts';
+import { type Layered, type LayerView, MergedCursor } from './merged-iterator.ts';
 import { SortedTable, SortedView } from './sorted-table.ts';
 
 /** What the store has to take in: `head`, then what the layers hold together, in the order of the keys. */

@@ -1,6 +1,6 @@
 /** A layered store's state as it was: the layers of that moment, over a snapshot of the store. */
 import type { StorePair, StoreRange, StoreSnapshot } from '../ports/store.ts';
-import { type LayerView, MergedWalk } from './merged-walk.ts';
+import { type LayerView, MergedIterator } from './merged-iterator.ts';
 
 export class LayeredSnapshot implements StoreSnapshot {
   readonly #layers: readonly LayerView[];
@@ -23,7 +23,7 @@ export class LayeredSnapshot implements StoreSnapshot {
   range(range: StoreRange): IterableIterator<StorePair> {
     const bounds = withoutMark(range);
     const cursors = this.#layers.map((layer) => layer.cursor(bounds));
-    return new MergedWalk(cursors, this.#store, bounds, () => {});
+    return new MergedIterator(cursors, this.#store, bounds, () => {});
   }
 
   close(): void {

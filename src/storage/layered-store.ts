@@ -28,7 +28,7 @@ import {
 } from '../ports/store.ts';
 import { joined, writesOf } from './layer-writes.ts';
 import { LayeredSnapshot, withoutMark } from './layered-snapshot.ts';
-import { type Layered, type LayerView, MergedWalk } from './merged-walk.ts';
+import { type Layered, type LayerView, MergedIterator } from './merged-iterator.ts';
 import type { PackedTable } from './packed-table.ts';
 import { SortedTable } from './sorted-table.ts';
 import { decodeMark, encodeMark, type StoreMark } from './store-mark.ts';
@@ -117,7 +117,7 @@ export class LayeredStore implements StoreView {
   range(range: StoreRange, above: readonly LayerView[] = []): IterableIterator<StorePair> {
     const changes = this.#changes;
     const layers = [...above, this.#active, ...this.#below, ...this.#frozen];
-    return new MergedWalk(
+    return new MergedIterator(
       layers.map((layer) => layer.cursor(withoutMark(range))),
       this.#masked ? undefined : this.#store,
       withoutMark(range),

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Layered } from './merged-walk.ts';
+import type { Layered } from './merged-iterator.ts';
 import { PackedTable } from './packed-table.ts';
 import { SortedTable, type TableCursor, type TableRange } from './sorted-table.ts';
 

@@ -8,7 +8,7 @@
  * few rising rows, such as revisions and keys, and each entry then comes behind the last of its row.
  * What is replaced stays in the buffers, so this is nothing for entries that change often.
  */
-import type { Layered } from './merged-walk.ts';
+import type { Layered } from './merged-iterator.ts';
 import type { TableCursor, TableRange } from './sorted-table.ts';
 
 /** Of one buffer; a longer entry has one of its own. */

@@ -3,7 +3,7 @@
  * many that an object for each would cost more than the change, and most commands so few that a new
  * array for each command would. So one array is used again, unless it has become long.
  */
-import type { Layered } from './merged-walk.ts';
+import type { Layered } from './merged-iterator.ts';
 
 /** What is kept for the next command holds on to as many byte strings. */
 const keptMax = 8;

@@ -82,7 +82,9 @@ export function connectStoreOn(
 
 const connectMembersOptionNames: NamesOf<ConnectMembersOptions> = {
   ...storeOptionNames,
-  ...{ client: 'object', name: true, logger: 'logger' },
+  client: 'object',
+  name: true,
+  logger: 'logger',
 };
 
 /** @throws QuorateError as `connectStore` says */

@@ -29,8 +29,12 @@ async function embedded(): Promise<Home> {
   const [dataDir, secretFile] = ['a', 'secret'].map((name) => join(directory.path, name));
   writeFileSync(secretFile!, 'a secret of the members\n');
   const store = await openStore({
-    ...{ name: 'own', dataDir: dataDir!, listen, secret: 'a secret of the members' },
-    ...{ tickMs: 10, logger: silentLogger },
+    name: 'own',
+    dataDir: dataDir!,
+    listen,
+    secret: 'a secret of the members',
+    tickMs: 10,
+    logger: silentLogger,
   });
   const stop = async (): Promise<void> => {
     await store.close();
@@ -155,8 +159,12 @@ test('five embedded members: a learner is promoted, the leader and another one a
   const peers = names.map((name, at) => ({ name, address: `127.0.0.1:${ports[at]}` }));
   const open = (name: string, count: number): Promise<Store> =>
     openStore({
-      ...{ name, dataDir: join(directory.path, name), peers: peers.slice(0, count) },
-      ...{ secret: 'a secret of the members', tickMs: 30, logger: silentLogger },
+      name,
+      dataDir: join(directory.path, name),
+      peers: peers.slice(0, count),
+      secret: 'a secret of the members',
+      tickMs: 30,
+      logger: silentLogger,
     });
   const access = ['--member', peers.map(({ address }) => address).join(), '--secret-file'];
   const members = async (...args: string[]): Promise<OperatedMember[]> => {

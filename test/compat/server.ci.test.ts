@@ -40,7 +40,9 @@ async function serve(dataDir: string): Promise<(name: string, password: string) 
 const kv = (key: string, value: string, [create, mod, version]: readonly number[], more = {}) => ({
   key: base64(key),
   value: base64(value),
-  ...{ create_revision: `${create}`, mod_revision: `${mod}`, version: `${version}` },
+  create_revision: `${create}`,
+  mod_revision: `${mod}`,
+  version: `${version}`,
   ...more,
 });
 

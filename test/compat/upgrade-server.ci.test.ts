@@ -49,7 +49,9 @@ class Asking {
     const url = this.#urls[this.#at++ % this.#urls.length]!;
     const send = (to: string, what: object, headers: Record<string, string> = {}) =>
       fetch(`${url}/v3/${to}`, {
-        ...{ method: 'POST', body: JSON.stringify(what), headers },
+        method: 'POST',
+        body: JSON.stringify(what),
+        headers,
         signal: signal ?? AbortSignal.timeout(10_000),
       });
     if (!this.authorized) return send(route, body);

@@ -73,7 +73,11 @@ const account = machine({
 
 test("a failed run's file plays to its violation, with commands and states", async () => {
   const failure = await simulate(account, {
-    ...{ members: 3, seed: 3, seeds: 1, faultyMs: 2_000, shrinkRunsMax: 1 },
+    members: 3,
+    seed: 3,
+    seeds: 1,
+    faultyMs: 2_000,
+    shrinkRunsMax: 1,
     workload: ({ group, random }) => group.commands.pay(1 + random.below(3)),
     check: (queries) => queries.balance() < 9,
   }).catch((error: unknown) => error);

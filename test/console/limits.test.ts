@@ -46,7 +46,10 @@ class WatchedClock extends NodeClock {
 
 function consoleOn(index: number, clock: Clock): Console {
   return new Console({
-    ...{ clock, hostNames: [], member: cluster.members.members[index]!, kv: cluster.kvs[index]! },
+    clock,
+    hostNames: [],
+    member: cluster.members.members[index]!,
+    kv: cluster.kvs[index]!,
     readPage: async () => new Map(),
     authorize: () => 'read',
   });
@@ -61,10 +64,15 @@ class Call {
   constructor(console: Console, name: string, fields: object) {
     const exchange: HttpExchange = {
       request: {
-        ...{ version: 1, method: 'POST', path: `/ui/api/${name}`, authority: '127.0.0.1' },
+        version: 1,
+        method: 'POST',
+        path: `/ui/api/${name}`,
+        authority: '127.0.0.1',
         headers: { 'content-type': 'application/json' },
       },
-      ...{ remote: { host: '127.0.0.1', port: 1 }, secure: false, certificate: null },
+      remote: { host: '127.0.0.1', port: 1 },
+      secure: false,
+      certificate: null,
       bufferedBytes: 0,
       subscribe: (events) => {
         this.#events = events;

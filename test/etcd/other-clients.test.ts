@@ -63,7 +63,10 @@ test('a watch from a negative revision is refused as one that was compacted', as
   const { answers, cancel } = watch([{ key: bytes('k'), startRevision: -1n }]);
   await until('an answer', async () => answers.length === 1);
   expect(answers[0]).toMatchObject({
-    ...{ watchId: -1n, created: true, canceled: true, compactRevision: 0n },
+    watchId: -1n,
+    created: true,
+    canceled: true,
+    compactRevision: 0n,
     cancelReason: 'etcdserver: mvcc: required revision has been compacted',
   });
   cancel();

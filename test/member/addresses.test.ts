@@ -43,7 +43,9 @@ describe('a member that listens on all addresses', () => {
   ];
   const about = (host: string, ownAddresses = own, stated?: string): string =>
     advertisedAddress({
-      ...{ stated, listening: { host, port: 7001 }, logger: silentLogger },
+      stated,
+      listening: { host, port: 7001 },
+      logger: silentLogger,
       ownAddresses: () => ownAddresses,
     });
 

@@ -6,7 +6,7 @@
 import type { QuorateError } from '../../src/base/errors.ts';
 import { SeededRandom } from '../../src/base/seeded-random.ts';
 import type { CallResult, Question } from '../../src/engine/peers/calls.ts';
-import type { PeerRecord, Self } from '../../src/engine/peers/greeter.ts';
+import type { PeerRecord, Self } from '../../src/engine/peers/handshake.ts';
 import type { PeerEffect } from '../../src/engine/peers/peer-event.ts';
 import type { RefusalOrigin } from '../../src/engine/peers/peer-handler.ts';
 import {

@@ -65,7 +65,8 @@ describe('simulate', () => {
     let added = 0;
     let runs = 0;
     await simulate(() => new Adder(), {
-      ...{ ...options, faults: [] },
+      ...options,
+      faults: [],
       beforeRun: () => {
         added = 0;
         runs++;
@@ -133,7 +134,11 @@ describe('simulate', () => {
     const run = () =>
       failureOf(
         simulate(() => new Adder(), {
-          ...{ ...options, seeds: 1, faults: [], faultyMs: 300, shrinkRunsMax: 0 },
+          ...options,
+          seeds: 1,
+          faults: [],
+          faultyMs: 300,
+          shrinkRunsMax: 0,
           workload: ({ group }) => group.propose(Uint8Array.of(1)),
           check: () => 'nothing is right',
         }),
@@ -156,7 +161,11 @@ describe('simulate', () => {
     const from = (seed: number) =>
       failureOf(
         simulate(() => new Adder(), {
-          ...{ ...options, members: 3, seeds: 1, seed, faults: ['pause', 'crash'] },
+          ...options,
+          members: 3,
+          seeds: 1,
+          seed,
+          faults: ['pause', 'crash'],
           workload: ({ group, random }) => group.propose(Uint8Array.of(random.below(9))),
           check: ({ machine }) => machine.total < 5 || `${machine.total} is too much`,
         }),

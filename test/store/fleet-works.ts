@@ -3,7 +3,7 @@ import { QuorateError } from '../../src/base/errors.ts';
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
 import type { Clock } from '../../src/ports/clock.ts';
 import { type Held, json, type Store } from '../../src/store.ts';
-import type { Promises } from './promises.ts';
+import type { Invariants } from './invariants.ts';
 
 /** One process of an instance. */
 export interface Life {
@@ -14,17 +14,17 @@ export interface Life {
 }
 
 /** The world in which they work. */
-export interface Surroundings {
+export interface MetricSources {
   readonly nowMs: number;
   readonly random: SeededRandom;
-  readonly promises: Promises;
+  readonly promises: Invariants;
   isAlive(life: Life): boolean;
   /** Whether the process cannot be blamed for what it does not know: it stood still, for instance. */
   isExcused(life: Life): boolean;
 }
 
 interface Ground {
-  readonly world: Surroundings;
+  readonly world: MetricSources;
   readonly life: Life;
   isActive(): boolean;
 }

@@ -13,8 +13,8 @@ import { World } from '../../src/sim/world.ts';
 import { connectMembersOn } from '../../src/store/connect.ts';
 import { openStoreOn } from '../../src/store/open.ts';
 import type { Store } from '../../src/store.ts';
-import { type Life, type Surroundings, works } from './fleet-works.ts';
-import { Promises } from './promises.ts';
+import { type Life, type MetricSources, works } from './fleet-works.ts';
+import { Invariants } from './invariants.ts';
 
 const port = 7000;
 const members = ['a', 'b', 'c'];
@@ -31,10 +31,10 @@ interface Process {
   ended: boolean;
 }
 
-export class FleetWorld implements Surroundings {
+export class FleetWorld implements MetricSources {
   readonly world: World;
   readonly names: readonly string[] = [...members, 'visitor'];
-  readonly promises = new Promises();
+  readonly promises = new Invariants();
   /** How often each kind of work was done. */
   readonly counts: Record<string, number> = {};
   readonly random: SeededRandom;

@@ -9,16 +9,16 @@ import { MemoryBackend } from '../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../src/store/backends/memory-cluster.ts';
 import { Store } from '../../src/store/store.ts';
 import { faultyBackend } from './faulty-backend.ts';
-import { type Life, type Surroundings, works } from './fleet-works.ts';
-import { Promises } from './promises.ts';
+import { type Life, type MetricSources, works } from './fleet-works.ts';
+import { Invariants } from './invariants.ts';
 
 interface Instance extends Life {
   readonly backend: MemoryBackend;
   ended: boolean;
 }
 
-export class MemoryWorld implements Surroundings {
-  readonly promises = new Promises();
+export class MemoryWorld implements MetricSources {
+  readonly promises = new Invariants();
   readonly random: SeededRandom;
   readonly counts: Record<string, number> = {};
   readonly #clock = new ManualClock(Date.UTC(2026, 0, 1));

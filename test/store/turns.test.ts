@@ -20,7 +20,9 @@ function distant(backend: MemoryBackend, latencyMs: number): Backend {
       return answer;
     };
   return {
-    ...{ clock: backend.clock, random: backend.random, logger: backend.logger },
+    clock: backend.clock,
+    random: backend.random,
+    logger: backend.logger,
     // As on plain etcd: native commands have no contention.
     native: () => Promise.reject(nativeRequired('native commands')),
     transact: late((request) => backend.transact(request)),

@@ -8,7 +8,8 @@ import type { Context } from '../context.ts';
 import { removedError } from '../errors.ts';
 import type { Replica } from '../group/replica.ts';
 import { SYSTEM_GROUP } from '../ids.ts';
-import type { PeerRecord } from '../peers/greeter.ts';
+import type { PeerRecord } from '../peers/handshake.ts';
+import { AddressResolver, type Hints } from './address-resolver.ts';
 import { allVote, nextStep, type Wanted } from './reconcile.ts';
 import type { RemovedGroups } from './removed-groups.ts';
 import {
@@ -17,7 +18,6 @@ import {
   type SystemCommand,
   type SystemMachine,
 } from './system-machine.ts';
-import { type Hints, Whereabouts } from './whereabouts.ts';
 
 /** How this member presents itself. */
 export interface Presence {
@@ -46,7 +46,7 @@ export class Cluster {
   readonly #context: Context;
   readonly #presence: Presence;
   readonly #removedGroups: RemovedGroups;
-  readonly #whereabouts: Whereabouts;
+  readonly #addressResolver: AddressResolver;
   #records: ReadonlyMap<MemberId, PeerRecord> = new Map();
   /** Members that the system group's state may not know here yet. */
   #membersAhead: readonly MemberRecord[];
@@ -61,7 +61,9 @@ export class Cluster {
     this.#presence = init.presence;
     this.#removedGroups = init.removedGroups;
     this.#membersAhead = init.membersAtJoin;
-    this.#whereabouts = new Whereabouts(context, init.hints, ({ members }) => this.heard(members));
+    this.#addressResolver = new AddressResolver(context, init.hints, ({ members }) =>
+      this.heard(members),
+    );
   }
 
   /** The members, and whoever is still part of a group here. */
@@ -78,7 +80,7 @@ export class Cluster {
     if (--this.#ticksToLook > 0) return;
     this.#ticksToLook = LOOK_EVERY_TICKS;
     this.#register();
-    this.#whereabouts.look(this.#records);
+    this.#addressResolver.look(this.#records);
     const { members } = this.system.state;
     const learners = members.filter(({ awaitsPromotion }) => awaitsPromotion);
     const wanted = { members: idsOf(members), learners: idsOf(learners) };
@@ -135,7 +137,7 @@ export class Cluster {
   #peerRecords(): ReadonlyMap<MemberId, PeerRecord> {
     const records = new Map<MemberId, PeerRecord>();
     for (const { id, name, address, incarnation } of this.members) {
-      const hint = this.#whereabouts.hint(id, name);
+      const hint = this.#addressResolver.hint(id, name);
       records.set(id, { name, address, hint, incarnation, removed: false });
     }
     for (const id of this.system.state.removed) {

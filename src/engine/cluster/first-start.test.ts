@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import type { BootstrapStatus } from './bootstrap-status.ts';
 import { type Heard, judge, type Verdict } from './first-start.ts';
 import { foundingState } from './founding.ts';
-import type { Standing } from './standing.ts';
 
 const founders = ['a', 'b', 'c'];
-const empty = (name: string, incarnation: number): Standing => {
+const empty = (name: string, incarnation: number): BootstrapStatus => {
   return { name, incarnation, founders, token: '' };
 };
 const own = { ...empty('a', 10), address: 'a:1' };

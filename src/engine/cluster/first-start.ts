@@ -7,18 +7,19 @@
  * nobody can begin in two ways. The first state names each founder's incarnation, which is new
  * whenever a directory is, so that who lost its disk since is never taken for who it was.
  */
+
+import type { BootstrapStatus } from './bootstrap-status.ts';
 import { clusterIdOfLives, type Founder, foundingState, hasOtherToken } from './founding.ts';
-import type { Standing } from './standing.ts';
 import type { SystemState } from './system-machine.ts';
 
 /** What is known of one of the others: what it says, or why it says nothing. */
 export interface Heard {
   readonly founder: Founder;
-  readonly said: Standing | string;
+  readonly said: BootstrapStatus | string;
 }
 
 /** This process, as it tells the others of itself. */
-export type Own = Standing & { readonly address: string };
+export type Own = BootstrapStatus & { readonly address: string };
 
 export type Verdict =
   /** As one of the founders. */
@@ -58,7 +59,7 @@ export function judge(own: Own, heard: readonly Heard[]): Verdict {
  */
 function beginningFor(
   { name, incarnation: life }: Own,
-  { members, beginning }: NonNullable<Standing['cluster']>,
+  { members, beginning }: NonNullable<BootstrapStatus['cluster']>,
 ): SystemState | undefined {
   const founder = beginning?.members.find((each) => each.name === name);
   const isSame = founder !== undefined && (founder.incarnation ?? life) === life;
@@ -75,7 +76,7 @@ function judgeEmpty(own: Own, heard: readonly Heard[]): Verdict {
   const [first] = [...founders].sort();
   if (first !== name) return { type: 'wait', for: [`${first} to found the cluster`] };
   const others = heard.map(({ founder, said }) => {
-    return { ...founder, incarnation: (said as Standing).incarnation };
+    return { ...founder, incarnation: (said as BootstrapStatus).incarnation };
   });
   const all = [{ name, address, incarnation }, ...others];
   return { type: 'found', state: foundingState(all, clusterIdOfLives(token, all)) };
@@ -86,7 +87,7 @@ function described({ founder, said }: Heard): string {
 }
 
 /** Why a cluster cannot be founded with one of the others at present. */
-function whyNot(own: Standing, { founder, said }: Heard): string | undefined {
+function whyNot(own: BootstrapStatus, { founder, said }: Heard): string | undefined {
   if (typeof said === 'string') return said;
   if (said.name !== founder.name) return `${said.name} answers there`;
   const [ours, theirs] = [own, said].map(({ founders = [] }) => [...founders].sort().join(', '));

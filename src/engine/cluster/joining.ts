@@ -7,19 +7,19 @@ import { callKinds } from '../call-kinds.ts';
 import type { Effect } from '../effect.ts';
 import type { Event } from '../event.ts';
 import type { CallResult, Question } from '../peers/calls.ts';
-import type { Self } from '../peers/greeter.ts';
+import type { Self } from '../peers/handshake.ts';
 import type { RefusalOrigin } from '../peers/peer-handler.ts';
 import { type PeerHandler, type PeerSettings, Peers } from '../peers/peers.ts';
+import { type BootstrapStatus, encodeBootstrapStatus, standingIn } from './bootstrap-status.ts';
 import { hasOtherToken, otherTokenError } from './founding.ts';
 import { decodeJoined, type JoinCall, type Joined } from './join-call.ts';
-import { encodeStanding, type Standing, standingIn } from './standing.ts';
 import { WaitingNotice, whySilent } from './waiting-notice.ts';
 
 export interface JoiningInit {
   /** How the process presents itself. */
   readonly call: JoinCall;
   /** How it presents itself to others that have no cluster either. */
-  readonly standing: Standing;
+  readonly standing: BootstrapStatus;
   /** The token that its cluster was founded with; empty where it was told none. */
   readonly token: string;
   /** Whether it may take the place of a member of its name that has lost its disk. */
@@ -109,7 +109,7 @@ export class Joining implements PeerHandler {
     if (this.#link === undefined || this.#asked || !this.#peers.isLinkUp(this.#link)) return;
     this.#asked = true;
     if (this.#init.token === '') return this.#askToEnter();
-    this.#call(callKinds.standing, encodeStanding(this.#init.standing), (result) => {
+    this.#call(callKinds.standing, encodeBootstrapStatus(this.#init.standing), (result) => {
       const said = standingIn(result);
       const { cluster } = said instanceof QuorateError ? {} : said;
       // Who does not say how its cluster began, as an earlier release, is asked all the same.
@@ -159,7 +159,7 @@ export class Joining implements PeerHandler {
 
   call({ kind }: Question, answer: (result: CallResult) => void): void {
     if (kind === callKinds.standing) {
-      return answer({ ok: true, value: encodeStanding(this.#init.standing) });
+      return answer({ ok: true, value: encodeBootstrapStatus(this.#init.standing) });
     }
     answer({
       ok: false,

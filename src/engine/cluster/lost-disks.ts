@@ -12,9 +12,9 @@ import { asCoded, noLeaderError } from '../errors.ts';
 import { SYSTEM_GROUP } from '../ids.ts';
 import { certifies, isLoopback, parseAddress } from '../peers/address.ts';
 import type { CallResult, Question } from '../peers/calls.ts';
+import { decodeBootstrapStatus, encodeBootstrapStatus } from './bootstrap-status.ts';
 import type { Presence } from './cluster.ts';
 import { decodeJoin, type JoinCall } from './join-call.ts';
-import { decodeStanding, encodeStanding } from './standing.ts';
 import {
   encodeSystemCommand,
   type MemberRecord,
@@ -55,7 +55,7 @@ export class LostDisks {
   /** Somebody with an empty directory asks what this process is. */
   standing(payload: Uint8Array): Uint8Array {
     const { system, beginning, presence } = this.#init;
-    const asking = decodeStanding(payload);
+    const asking = decodeBootstrapStatus(payload);
     const old = this.#formerLife(asking);
     if (old !== undefined) this.#note(old);
     const members = system.state.members.map(({ id, name, incarnation }) => {
@@ -63,7 +63,7 @@ export class LostDisks {
     });
     const { name = '' } = system.member(this.#context.self) ?? {};
     const cluster = beginning === undefined ? { members } : { members, beginning };
-    return encodeStanding({ name, incarnation: presence.incarnation, cluster });
+    return encodeBootstrapStatus({ name, incarnation: presence.incarnation, cluster });
   }
 
   /**

@@ -1,7 +1,7 @@
 /**
  * Groups of which this member lost a part of the log: found when the log was opened and the member
  * told to repair, or when a leader shows that what this member had acknowledged is not here any
- * more. What such a replica may and may not do is Raft's (raft/suspicion.ts); here is when it begins
+ * more. What such a replica may and may not do is Raft's (raft/recovering.ts); here is when it begins
  * and ends, so that no crash in between forgets it.
  *
  * - Found by a leader: without `repair` the member stops with `log-damaged`. With it the mark is

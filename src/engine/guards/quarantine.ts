@@ -5,7 +5,7 @@
  *     magic, 8 bytes · format version (4) · count (4) · for each: group (8), index (8) · CRC32C (4)
  *
  * The way out is repair from the others: a member that is started with `repair` begins such a group
- * anew, empty and suspect (raft/suspicion.ts), and gets its state from the leader, as a snapshot or
+ * anew, empty and suspect (raft/recovering.ts), and gets its state from the leader, as a snapshot or
  * as all entries. The record goes when the replica has caught up; a crash before repairs it again.
  */
 import { crc32c } from '../../base/crc32c.ts';

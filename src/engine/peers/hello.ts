@@ -1,6 +1,6 @@
 /**
  * What two members say of themselves when they meet. The dialer says `hello`, the other one
- * `welcome`, both in this form; then each proves itself, first the dialer. See greeter.ts.
+ * `welcome`, both in this form; then each proves itself, first the dialer. See handshake.ts.
  *
  * The magic, the head of a frame and the first two numbers of a hello stay as they are in every
  * version of the protocol, so that two versions can always tell each other that they do not match.

@@ -9,7 +9,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Random } from '../../ports/random.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import type { Frame } from './frame.ts';
-import { Greeter, type PeerRecord, type Self } from './greeter.ts';
+import { Handshake, type PeerRecord, type Self } from './handshake.ts';
 import { type Hello, magic } from './hello.ts';
 import { IdentityClaims } from './identity-claims.ts';
 import { Link, type LinkId } from './link.ts';
@@ -52,7 +52,7 @@ export class Links {
   readonly #owner: LinkOwner;
   readonly #settings: PeerSettings;
   readonly #random: Random;
-  readonly greeter: Greeter;
+  readonly handshake: Handshake;
   readonly claims = new IdentityClaims();
   readonly #links = new Map<LinkId, Link>();
   readonly #peerLinks = new PeerLinks();
@@ -69,7 +69,7 @@ export class Links {
     this.#owner = owner;
     this.#settings = init.settings;
     this.#random = init.random;
-    this.greeter = new Greeter(init.self, init.random);
+    this.handshake = new Handshake(init.self, init.random);
     // Odd, and not where an earlier object of this process began: its links may still be closing.
     this.#nextLink = 2 * init.random.uint32() + 1;
   }
@@ -96,7 +96,7 @@ export class Links {
   setPeers(records: ReadonlyMap<MemberId, PeerRecord>): void {
     const before = this.#records;
     this.#records = records;
-    this.greeter.setPeers(records);
+    this.handshake.setPeers(records);
     for (const link of this.#links.values()) {
       if (link.state === 'closed' || link.peer === 0 || link.byAddress) continue;
       if (!link.ofNewcomer) this.attempt(link, () => this.#checkStill(link));
@@ -223,14 +223,14 @@ export class Links {
     link.certifiedNames = certifiedNames;
     link.heardMs = this.nowMs;
     link.outbox.raw(magic);
-    link.outbox.frame('hello', this.greeter.greet(link));
+    link.outbox.frame('hello', this.handshake.greet(link));
   }
 
   #received(link: Link, bytes: Uint8Array): void {
     link.heardMs = this.nowMs;
     link.bytesIn += bytes.length;
     this.attempt(link, () => {
-      const own = link.preamble === magic ? bytes : this.greeter.strip(link, bytes);
+      const own = link.preamble === magic ? bytes : this.handshake.strip(link, bytes);
       if (own === 'foreign') {
         this.#links.delete(link.id);
         this.#effects.push({ type: 'hand-over', link: link.id, bytes: link.preamble });
@@ -260,7 +260,7 @@ export class Links {
       this.#told(link, frame);
       return;
     }
-    const { say, bytes, met } = this.greeter.hear(link, frame);
+    const { say, bytes, met } = this.handshake.hear(link, frame);
     if (say !== undefined) link.outbox.frame(say, bytes);
     if (met !== undefined) this.#up(link, met);
   }
@@ -284,7 +284,7 @@ export class Links {
 
   /** A newcomer is known now: from here on its link is like any other. */
   #vouched(link: Link): void {
-    this.greeter.meet(link, link.hello!);
+    this.handshake.meet(link, link.hello!);
     this.#use(link);
   }
 
@@ -296,7 +296,7 @@ export class Links {
   /** A member supports what its established process supports, whatever a copy of it announces. */
   #noteFeatures(peer: MemberId): void {
     const hello = this.of(peer)?.hello;
-    if (hello !== undefined) this.greeter.noteFeatures(hello);
+    if (hello !== undefined) this.handshake.noteFeatures(hello);
   }
 
   #decideClaims(): void {
@@ -331,7 +331,7 @@ export class Links {
     if (known.removed) {
       throw new QuorateError('removed-member', `member ${peer} is no longer part of the cluster`);
     }
-    if (hello !== undefined) this.greeter.checkKnown(hello);
+    if (hello !== undefined) this.handshake.checkKnown(hello);
   }
 
   #frame(link: Link, frame: Frame): void {
@@ -391,14 +391,14 @@ export class Links {
   #refuse(link: Link, error: QuorateError): void {
     if (link.state === 'closed') return;
     if (link.state !== 'dialing') {
-      link.outbox.frame('refusal', this.greeter.encodeRefusal(link, error));
+      link.outbox.frame('refusal', this.handshake.encodeRefusal(link, error));
     }
     this.#refused(link, error, { by: 'self', proven: true });
   }
 
   /** The other side has refused. */
   #told(link: Link, { meta }: Frame): void {
-    const { error, proven } = this.greeter.decodeRefusal(link, meta);
+    const { error, proven } = this.handshake.decodeRefusal(link, meta);
     this.#refused(link, error, { by: 'peer', proven });
   }
 

@@ -87,7 +87,7 @@ export class MessageBatch {
     this.#waiting = [];
     this.bytes = 0;
     const tooLarge: TooLarge[] = [];
-    let frame = new FrameInMaking(this.#writerFor(waiting.length));
+    let frame = new PendingFrame(this.#writerFor(waiting.length));
     for (const each of waiting) {
       const block = blockFor(each.message, blocks);
       const blockBytes = block?.bytes.length ?? 0;
@@ -99,7 +99,7 @@ export class MessageBatch {
       const full = frame.bytes + bytes > frameBytesMax;
       if (full || frame.bytes > FRAME_BYTES_ENOUGH) {
         frame.finish(outbox);
-        frame = new FrameInMaking(this.#writerFor(waiting.length));
+        frame = new PendingFrame(this.#writerFor(waiting.length));
       }
       frame.add(each, block);
     }
@@ -113,7 +113,7 @@ export class MessageBatch {
   }
 }
 
-class FrameInMaking {
+class PendingFrame {
   /** A bound on what the frame's parts take. */
   bytes = 0;
   readonly #meta: ByteWriter;

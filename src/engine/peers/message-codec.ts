@@ -44,7 +44,7 @@ const types: readonly MessageType[] = [
 
 const numbers = new Map<MessageType, number>(types.map((type, number) => [type, number]));
 
-/** The same once more, from a member that must not be counted; see raft/suspicion.ts. */
+/** The same once more, from a member that must not be counted; see raft/recovering.ts. */
 const suspectTypes: readonly MessageType[] = [
   'append-reply',
   'heartbeat-reply',

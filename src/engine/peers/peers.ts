@@ -20,7 +20,7 @@ import {
   encodeAnswer,
 } from './calls.ts';
 import type { Frame } from './frame.ts';
-import type { PeerRecord } from './greeter.ts';
+import type { PeerRecord } from './handshake.ts';
 import type { Link, LinkId } from './link.ts';
 import { type LinkOwner, Links, type LinksInit } from './links.ts';
 import { MessageBatch, readMessages } from './message-batch.ts';
@@ -56,7 +56,7 @@ export class Peers implements LinkOwner {
     this.#handler = init.handler;
     this.#taker = init.messages;
     this.#links = new Links(init, this);
-    this.#links.greeter.hearsNewcomers = init.handler.newcomer !== undefined;
+    this.#links.handshake.hearsNewcomers = init.handler.newcomer !== undefined;
   }
 
   /** Who the peers are. Links to those who are gone are closed. */
@@ -66,12 +66,12 @@ export class Peers implements LinkOwner {
 
   /** What a peer must know from now on, to be talked to. */
   require(features: Features): void {
-    this.#links.greeter.required = features;
+    this.#links.handshake.required = features;
   }
 
   /** Whether each of these members has said, when it was last met, that it knows a feature. */
   allKnow(members: readonly MemberId[], feature: Feature): boolean {
-    return members.every((member) => this.#links.greeter.knows(member, feature));
+    return members.every((member) => this.#links.handshake.knows(member, feature));
   }
 
   /** Something happened to a link. */
@@ -121,8 +121,8 @@ export class Peers implements LinkOwner {
 
   /** Identifies the process that is connected as this member; undefined if none is. */
   sessionOf(member: MemberId): number | undefined {
-    const { self, greeter } = this.#links;
-    return member === self.member ? greeter.session : this.#links.of(member)?.hello?.session;
+    const { self, handshake } = this.#links;
+    return member === self.member ? handshake.session : this.#links.of(member)?.hello?.session;
   }
 
   isUp(peer: MemberId): boolean {

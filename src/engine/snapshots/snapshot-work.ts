@@ -16,19 +16,19 @@ import type { Replica } from '../group/replica.ts';
 import type { GroupId } from '../ids.ts';
 import type { GroupLog } from '../log/group-log.ts';
 import type { CallResult, Question } from '../peers/calls.ts';
-import { KeptWork, savedIndex } from './kept-work.ts';
 import { findSnapshots, removeSnapshots } from './snapshot-files.ts';
 import type { SnapshotFacts } from './snapshot-format.ts';
 import { type RestoreTarget, restoreBeginning, restoreFile } from './snapshot-restore.ts';
 import { SnapshotReceive, SnapshotSend } from './snapshot-transfer.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
+import { StoreCheckpoints, savedIndex } from './store-checkpoints.ts';
 
 export class SnapshotWork {
   readonly #context: Context;
   readonly receive: SnapshotReceive;
   /** What was found at the start. */
   #found = new Map<GroupId, { readonly facts: SnapshotFacts }>();
-  readonly #kept: KeptWork;
+  readonly #kept: StoreCheckpoints;
   /** Those being made: each goes on by a chunk a turn. */
   readonly making = new Map<Replica, Making>();
   /** Groups whose snapshot could not be made just now: not tried again before the next tick. */
@@ -38,7 +38,7 @@ export class SnapshotWork {
   constructor(context: Context) {
     this.#context = context;
     this.receive = new SnapshotReceive(context.disk, context.clusterId);
-    this.#kept = new KeptWork(context, {
+    this.#kept = new StoreCheckpoints(context, {
       neededFrom: (group) => this.#neededFrom(group),
       compacted: (group, firstIndex) => this.#removeOld(group, firstIndex - 1),
     });

@@ -1,6 +1,6 @@
 /** Runs the store service on a member, and forwards to the leader what needs the leader's clock. */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
-import { FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Member } from '../../member/member.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -31,7 +31,7 @@ export class StoreRouter {
   readonly #service: StoreService;
   readonly #stopListening: () => void;
   /** Fires when the leader changes. A paused leader would hold forwarded requests until they time out. */
-  #leaderChanged = new FiredSignal();
+  #leaderChanged = new CancelController();
   /** The term in which this member leads and has applied all earlier entries, with their times. */
   #readyTerm = 0;
 
@@ -61,7 +61,7 @@ export class StoreRouter {
     });
     this.#stopListening = proposer.group.onLeadership(() => {
       const changed = this.#leaderChanged;
-      this.#leaderChanged = new FiredSignal();
+      this.#leaderChanged = new CancelController();
       changed.fire(undefined);
       this.#service.leadershipChanged();
     });
@@ -98,7 +98,7 @@ export class StoreRouter {
       .byte(leaderQuestions.store)
       .flag(caller !== undefined);
     if (caller !== undefined) payload.text(caller.user).number(caller.revision);
-    const signal = new FiredSignal();
+    const signal = new CancelController();
     const leaderChanged = this.#leaderChanged;
     const unlisten = whenFired([options.signal, leaderChanged], (reason) => signal.fire(reason));
     try {

@@ -13,7 +13,7 @@ import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Random } from '../../ports/random.ts';
 import type { Caller, WatchSink, WatchStreamOptions } from '../api.ts';
-import { Gathering } from './gathering.ts';
+import { EventFanout } from './event-fanout.ts';
 import { RangeIndex } from './range-index.ts';
 import { viewOf, type Watch } from './watch.ts';
 import { Stream, type StreamHost } from './watch-stream.ts';
@@ -55,7 +55,7 @@ export class WatchHub implements StreamHost {
   /** The last revision whose events were told; the source may be ahead within a turn. */
   #revision: number;
   /** A revision with very many events, of which nobody has been told yet, and what came after it. */
-  #gathering: Gathering<Told> | undefined;
+  #fanout: EventFanout<Told> | undefined;
   #later: { readonly revision: number; readonly events: KeyEvents }[] = [];
   #catchUpDue = false;
   #closed = false;
@@ -109,7 +109,7 @@ export class WatchHub implements StreamHost {
 
   /** Everything of one revision, right after it was applied. */
   applied(revision: number, events: KeyEvents): void {
-    if (this.#gathering !== undefined) this.#later.push({ revision, events });
+    if (this.#fanout !== undefined) this.#later.push({ revision, events });
     else if (this.#told.size === 0) this.#revision = revision;
     else if (events.length === 1) this.#appliedOne(revision, events.at(0)!);
     else this.#appliedSeveral(revision, events);
@@ -117,7 +117,7 @@ export class WatchHub implements StreamHost {
 
   /** The state was replaced by a snapshot: everybody finds the way through history. */
   replaced(): void {
-    this.#gathering = undefined;
+    this.#fanout = undefined;
     this.#later = [];
     const before = this.#revision;
     this.#revision = this.#source.revision;
@@ -163,7 +163,7 @@ export class WatchHub implements StreamHost {
     this.#told.set(watch, told);
     this.#index.add(watch.interval, watch.single, told);
     // Some of what it wants may have been looked at.
-    if (this.#gathering !== undefined) stream.fallBehind(watch);
+    if (this.#fanout !== undefined) stream.fallBehind(watch);
   }
 
   removed(_stream: Stream, watch: Watch): void {
@@ -206,34 +206,34 @@ export class WatchHub implements StreamHost {
   }
 
   #appliedSeveral(revision: number, events: KeyEvents): void {
-    const gathering = new Gathering(revision, events, this.#index);
+    const fanout = new EventFanout(revision, events, this.#index);
     if (events.length > GATHERED_A_TURN) {
-      this.#gathering = gathering;
-      this.#goOnGathering();
+      this.#fanout = fanout;
+      this.#continueFanout();
     } else {
-      gathering.step();
-      this.#tellAll(gathering);
+      fanout.step();
+      this.#tellAll(fanout);
     }
   }
 
   /** What is applied meanwhile waits, so that all hear of it in order. */
-  #goOnGathering(): void {
+  #continueFanout(): void {
     this.#clock.after(0, () => {
-      const gathering = this.#gathering;
-      if (gathering === undefined || this.#closed) return;
+      const fanout = this.#fanout;
+      if (fanout === undefined || this.#closed) return;
       // They went with the state that they were read from; it is given up once the other is there.
       if (!this.#source.isWhole) return;
       // Its events may be removed from now on: who wanted them is told so.
-      if (this.#source.compactRevision > gathering.revision) return this.replaced();
-      if (gathering.step(GATHERED_A_TURN)) return this.#goOnGathering();
-      this.#gathering = undefined;
-      this.#tellAll(gathering);
+      if (this.#source.compactRevision > fanout.revision) return this.replaced();
+      if (fanout.step(GATHERED_A_TURN)) return this.#continueFanout();
+      this.#fanout = undefined;
+      this.#tellAll(fanout);
       for (const { revision, events } of this.#later.splice(0)) this.applied(revision, events);
       this.#scheduleCatchUp();
     });
   }
 
-  #tellAll({ revision, found }: Gathering<Told>): void {
+  #tellAll({ revision, found }: EventFanout<Told>): void {
     this.#revision = revision;
     for (const [told, events] of found) {
       if (this.#told.get(told.watch) === told) this.#tell(told, events, revision);
@@ -263,7 +263,7 @@ export class WatchHub implements StreamHost {
   /** One slice of history, for those who are furthest behind. Returns whether more is to be done. */
   #catchUp(): boolean {
     // Everybody begins again once the other state is there.
-    if (!this.#source.isWhole || this.#gathering !== undefined) return false;
+    if (!this.#source.isWhole || this.#fanout !== undefined) return false;
     const waiting: Told[] = [];
     for (const told of this.#told.values()) {
       if (told.watch.behind && told.stream.flowing) waiting.push(told);

@@ -15,7 +15,7 @@ import type { GroupId } from '../../engine/ids.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { type RequestOptions, requestOptionNames } from '../requests.ts';
-import { BackupWalk } from './backup-walk.ts';
+import { BackupIterator } from './backup-iterator.ts';
 
 /** How a state is taken. */
 export interface BackupOptions extends RequestOptions {
@@ -63,7 +63,7 @@ export class Backups {
   /** The member's. */
   readonly #name: string;
   readonly #ports: Pick<Ports, 'clock' | 'crypto'>;
-  readonly #walks = new Set<BackupWalk>();
+  readonly #walks = new Set<BackupIterator>();
   #cancelWatch: Cancel | undefined;
 
   constructor(host: BackupHost, name: string, ports: Pick<Ports, 'clock' | 'crypto'>) {
@@ -73,7 +73,7 @@ export class Backups {
   }
 
   /** Takes the state of a group as soon as it may be seen. */
-  async walk({ group, name, ready }: BackupTaking): Promise<BackupWalk> {
+  async walk({ group, name, ready }: BackupTaking): Promise<BackupIterator> {
     for (;;) {
       await ready();
       const { engine } = this.#host;
@@ -87,7 +87,7 @@ export class Backups {
       if (this.#walks.size >= walksMax) {
         throw new QuorateError('over-quota', `${walksMax} backups are being taken already`);
       }
-      const walk = new BackupWalk(name, replica);
+      const walk = new BackupIterator(name, replica);
       walk.usedMs = this.#host.nowMs();
       this.#walks.add(walk);
       this.#watch();
@@ -96,7 +96,9 @@ export class Backups {
   }
 
   /** The bits of a state, a turn for each. */
-  async *parts(walk: BackupWalk): AsyncGenerator<ReturnType<BackupWalk['next']> & object, void> {
+  async *parts(
+    walk: BackupIterator,
+  ): AsyncGenerator<ReturnType<BackupIterator['next']> & object, void> {
     try {
       for (;;) {
         await new Promise<void>((resolve) => this.#ports.clock.endOfTurn(resolve));
@@ -110,7 +112,7 @@ export class Backups {
     }
   }
 
-  release(walk: BackupWalk): void {
+  release(walk: BackupIterator): void {
     walk.end();
     this.#walks.delete(walk);
     if (this.#walks.size > 0) return;
@@ -175,7 +177,7 @@ export class Backups {
 
 /** What a stream is made of, and who hears of it. */
 export interface BackupParts {
-  readonly takes: readonly (() => Promise<BackupWalk>)[];
+  readonly takes: readonly (() => Promise<BackupIterator>)[];
   began(head: BackupGroup): void;
   ended(end: BackupEnd): void;
 }
@@ -186,9 +188,9 @@ export interface BackupParts {
  */
 export class Backup implements AsyncIterable<Uint8Array> {
   readonly #backups: Backups;
-  readonly #takes: (() => Promise<BackupWalk>)[];
+  readonly #takes: (() => Promise<BackupIterator>)[];
   readonly #groups: BackupGroup[] = [];
-  #first: BackupWalk | undefined;
+  #first: BackupIterator | undefined;
   #begun = false;
   #sha256: string | undefined;
   /** Groups of the cluster that are not open on this member, and so not in it. */
@@ -202,7 +204,7 @@ export class Backup implements AsyncIterable<Uint8Array> {
       takings = [],
       missing = [],
     }: {
-      readonly first?: BackupWalk;
+      readonly first?: BackupIterator;
       readonly takings?: readonly BackupTaking[];
       readonly missing?: readonly string[];
     },

@@ -178,7 +178,8 @@ async function* group(directory: OpenDirectory, taking: GroupTaking): AsyncGener
     const head: BackupGroupHead = {
       name: record.name,
       id: record.id,
-      ...{ index: last.index, term: last.term },
+      index: last.index,
+      term: last.term,
       source: 'directory',
       base: { index: from.index, term: from.term },
       commit: Math.min(last.index, Math.max(from.index, own.hardState.commit)),

@@ -3,8 +3,8 @@ import { QuorateError } from '../../base/errors.ts';
 import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import { ExportLines } from '../../machine/export-lines.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
+import type { BackupIterator } from './backup-iterator.ts';
 import { type BackupSource, backupPieces, groupOf, inspectBackup } from './backup-source.ts';
-import type { BackupWalk } from './backup-walk.ts';
 import type { Backups } from './backups.ts';
 
 /** An export on its way: lines without their ends, to be taken in order, once. */
@@ -13,10 +13,10 @@ export class GroupExport implements AsyncIterable<string> {
   readonly index: number;
   readonly term: number;
   readonly #backups: Backups;
-  readonly #walk: BackupWalk;
+  readonly #walk: BackupIterator;
 
   /** `TypedGroup.export` makes it. */
-  constructor(backups: Backups, walk: BackupWalk) {
+  constructor(backups: Backups, walk: BackupIterator) {
     this.#backups = backups;
     this.#walk = walk;
     this.index = walk.head.index;

@@ -1,8 +1,8 @@
 /** Options that keep fencing tokens growing across a restore, which otherwise rewinds them. */
 import { wrongValue } from '../../base/known-options.ts';
 import type { LayeredStore } from '../../storage/layered-store.ts';
+import type { WalkPart } from './backup-iterator.ts';
 import type { BackupGroupInfo } from './backup-source.ts';
-import type { WalkPart } from './backup-walk.ts';
 
 /** Must be the same on all members that restore one cluster. */
 export interface RestoreBumps {

@@ -25,13 +25,13 @@ import type { DiskSession } from '../drivers/disk-session.ts';
 import { kvStorePath, storePath } from '../groups/group-stores.ts';
 import { checkGroupName } from '../groups/member-groups.ts';
 import type { PeerOption } from '../options.ts';
+import type { WalkPart } from './backup-iterator.ts';
 import {
   type BackupGroupInfo,
   type BackupSource,
   backupPieces,
   inspectBackup,
 } from './backup-source.ts';
-import type { WalkPart } from './backup-walk.ts';
 import { checkBump, holdsKeys, type RestoreBumps, type RevisionBumper } from './restore-bumps.ts';
 import { foundRestoredMember } from './restored-member.ts';
 import { restoredPosition, SnapshotPlacing } from './snapshot-placing.ts';

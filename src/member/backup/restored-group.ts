@@ -21,6 +21,7 @@ import type { Disk } from '../../ports/disk.ts';
 import { emptyConfiguration } from '../../raft/configuration.ts';
 import { DiskSession } from '../drivers/disk-session.ts';
 import { type RequestOptions, requestOptionNames } from '../requests.ts';
+import { customMachine } from './backup-iterator.ts';
 import {
   type BackupGroupInfo,
   type BackupSource,
@@ -28,7 +29,6 @@ import {
   groupOf,
   inspectBackup,
 } from './backup-source.ts';
-import { customMachine } from './backup-walk.ts';
 import { checkBump } from './restore-bumps.ts';
 import { restoredPosition, SnapshotPlacing } from './snapshot-placing.ts';
 

@@ -6,7 +6,7 @@ import { recordsOf } from '../../../test/peers/wired-peers.ts';
 import { untilReal } from '../../../test/ports/harness.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { SeededRandom } from '../../base/seeded-random.ts';
-import type { PeerRecord } from '../../engine/peers/greeter.ts';
+import type { PeerRecord } from '../../engine/peers/handshake.ts';
 import type { PeerEvent } from '../../engine/peers/peer-event.ts';
 import {
   type PeerHandler,

@@ -9,8 +9,8 @@
 import { QuorateError } from '../../base/errors.ts';
 import { parseAddress } from '../../engine/peers/address.ts';
 import type { LinkId } from '../../engine/peers/link.ts';
+import { LogThrottle } from '../../engine/peers/log-throttle.ts';
 import type { PeerEffect, PeerEvent } from '../../engine/peers/peer-event.ts';
-import { SaidLately } from '../../engine/peers/said-lately.ts';
 import type { Answer, Cancel, Done } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -106,7 +106,7 @@ export class LinkDriver {
   readonly #settings: LinkDriverSettings;
   readonly #links = new Map<LinkId, Driven>();
   readonly #open = new Set<Driven>();
-  readonly #refusals = new SaidLately();
+  readonly #refusals = new LogThrottle();
   #credentials: Credentials | undefined;
   readonly #listeners = new Set<Listener>();
   /** Even: the engine chooses odd ones. */

@@ -1,11 +1,11 @@
 /** Jobs that run because this member leads: when it closes they are told to end, and waited for a while. */
-import { FiredSignal } from '../../base/cancel-signal.ts';
+import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 
 export class Jobs {
   /** Fires when the member begins to close: no job begins any more. */
-  readonly ending = new FiredSignal();
+  readonly ending = new CancelController();
   readonly #running = new Set<Promise<void>>();
 
   /** A job has begun, which {@link Jobs.end} waits for. */

@@ -7,7 +7,7 @@
  */
 import type { DescMessage, MessageShape } from '@bufbuild/protobuf';
 import { QuorateError } from '../../base/errors.ts';
-import type { RoomHolder, SharedRoom } from '../../base/shared-room.ts';
+import type { MemoryBudget, RoomHolder } from '../../base/memory-budget.ts';
 import { largeBytesOf } from '../../etcd/convert/encode.ts';
 import type { Metadata } from '../../grpc/metadata.ts';
 import type { ServerCall, StreamHandler } from '../../grpc/server-call.ts';
@@ -30,9 +30,9 @@ export interface GatewayHost {
   readonly statusOfError: (error: unknown) => Status;
   readonly clock: Pick<Clock, 'after' | 'endOfTurn'>;
   /** What bodies take that are not whole yet, on all connections. */
-  readonly unfinished: SharedRoom;
+  readonly unfinished: MemoryBudget;
   /** What large answers take that have not left yet. */
-  readonly unsent: SharedRoom;
+  readonly unsent: MemoryBudget;
 }
 
 const httpStatuses: Readonly<Record<number, number>> = {
@@ -167,7 +167,7 @@ class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
   }
 
   /** Large answers have no room, and this one has been on its way for longest. */
-  crowdedOut(): void {
+  onEvicted(): void {
     this.#exchange.reset('calm');
   }
 

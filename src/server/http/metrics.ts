@@ -9,9 +9,9 @@ import type { EndedCall, GrpcServer } from '../../grpc/server.ts';
 import type { Kv, KvFigures } from '../../kv/api.ts';
 import { Counter, Gauge, Registry } from '../../member/monitoring/prometheus.ts';
 import type { ProcessFigures } from '../../ports/process-figures.ts';
-import { headLines } from './durations.ts';
+import { headLines } from './histogram.ts';
+import type { MetricSources } from './metric-sources.ts';
 import { RpcCounts } from './rpc-counts.ts';
-import type { Surroundings } from './surroundings.ts';
 
 /** Names as etcd has them, with the figure that each shows. */
 const gauges: readonly (readonly [string, string, (figures: KvFigures) => number])[] = [
@@ -72,9 +72,9 @@ export class ServerMetrics {
   readonly #registry = new Registry();
   readonly #rpcs = new RpcCounts();
   readonly #grpc: GrpcServer;
-  readonly #surroundings: Surroundings;
+  readonly #surroundings: MetricSources;
 
-  constructor(kv: Kv, grpc: GrpcServer, surroundings: Surroundings = {}) {
+  constructor(kv: Kv, grpc: GrpcServer, surroundings: MetricSources = {}) {
     this.#grpc = grpc;
     this.#surroundings = surroundings;
     const registers = [this.#registry];

@@ -3,13 +3,13 @@
  * pieces; and bodies that are not whole share their room over all connections.
  */
 import { QuorateError } from '../../base/errors.ts';
-import type { RoomHolder, SharedRoom } from '../../base/shared-room.ts';
+import type { MemoryBudget, RoomHolder } from '../../base/memory-budget.ts';
 
 const nothing = new Uint8Array(0);
 
 export class RequestBody {
   readonly #bytesMax: number;
-  readonly #room: SharedRoom;
+  readonly #room: MemoryBudget;
   readonly #holder: RoomHolder;
   readonly #refuse: (why: string) => void;
   #bytes: Uint8Array = nothing;
@@ -17,14 +17,14 @@ export class RequestBody {
 
   constructor(init: {
     readonly bytesMax: number;
-    readonly room: SharedRoom;
+    readonly room: MemoryBudget;
     /** There is no room for it any more, or it is too large. */
     readonly refuse: (why: string) => void;
   }) {
     this.#bytesMax = init.bytesMax;
     this.#room = init.room;
     this.#refuse = init.refuse;
-    this.#holder = { crowdedOut: () => init.refuse('too many bytes of unfinished requests') };
+    this.#holder = { onEvicted: () => init.refuse('too many bytes of unfinished requests') };
   }
 
   /** Accounts for bytes that the transport buffers before it delivers them. */

@@ -1,7 +1,7 @@
 /** Calls of gRPC, counted under the names of Go's library for that, which dashboards of etcd ask for. */
 import type { EndedCall, GrpcServer } from '../../grpc/server.ts';
 import { statusCodes } from '../../grpc/status.ts';
-import { Durations, headLines } from './durations.ts';
+import { Histogram, headLines } from './histogram.ts';
 
 /** Upper ends of the histogram's buckets. */
 const boundsMs = [0.5, 1, 2, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000];
@@ -22,7 +22,7 @@ interface MethodCounts {
   readonly labels: string;
   readonly type: EndedCall['type'];
   readonly codes: Map<number, number>;
-  readonly durations: Durations;
+  readonly durations: Histogram;
 }
 
 export class RpcCounts {
@@ -35,7 +35,7 @@ export class RpcCounts {
       labels: `grpc_method="${method}",grpc_service="${service}",grpc_type="${type}"`,
       type,
       codes: new Map([[statusCodes.ok, 0]]),
-      durations: new Durations(boundsMs),
+      durations: new Histogram(boundsMs),
     });
   }
 

@@ -54,7 +54,7 @@ interface GroupFacts {
 }
 
 /** What a member has told others of itself, and must hold to after a crash. */
-interface Promises {
+interface Invariants {
   /** Of the highest vote or answer. */
   term: number;
   votes: Map<number, MemberId>;
@@ -91,7 +91,7 @@ export class ConsensusChecker {
   readonly #onLeader: LeaderListener;
   readonly #groups = new Map<number, GroupFacts>();
   /** By member and group. */
-  readonly #promises = new Map<string, Map<number, Promises>>();
+  readonly #promises = new Map<string, Map<number, Invariants>>();
   /** Members whose disk was damaged on purpose: what they promised may be gone. */
   readonly forgiven = new Set<string>();
   /** How many entries were compared with what others have committed. */
@@ -324,7 +324,7 @@ export class ConsensusChecker {
 
   #acknowledges(
     name: string,
-    { group, core, promises }: { group: number; core: Core; promises: Promises },
+    { group, core, promises }: { group: number; core: Core; promises: Invariants },
     message: AppendReply,
   ): void {
     const { term, index, from } = message;
@@ -345,7 +345,7 @@ export class ConsensusChecker {
     promises.ackedTerm = term;
   }
 
-  #promisesOf(name: string, group: number): Promises {
+  #promisesOf(name: string, group: number): Invariants {
     let groups = this.#promises.get(name);
     if (groups === undefined) {
       groups = new Map();

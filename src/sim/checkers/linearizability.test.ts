@@ -185,7 +185,11 @@ function largeHistory(wishes: { count: number; clients: number; keys: number; un
     if (kind === 6) input = { type: 'add', key, by: 1 + random.below(9) };
     if (kind === 7) input = { type: 'swap', key, version, value };
     const operation: (typeof observed)[number] = {
-      ...{ client, call: now, return: never, input, output: undefined },
+      client,
+      call: now,
+      return: never,
+      input,
+      output: undefined,
     };
     observed.push(operation);
     const lost = kind >= 3 && random.fraction() < unknown;
@@ -274,8 +278,11 @@ function isLinearizable<State, I, O>(model: Model<State, I, O>, rows: readonly O
 /** Small histories with answers that mostly are possible, and some of them unknown. */
 function smallHistories<I, O>(inputs: fc.Arbitrary<I>, outputs: fc.Arbitrary<O>) {
   const operation = fc.record({
-    ...{ call: fc.integer({ min: 0, max: 12 }), lasts: fc.integer({ min: 0, max: 8 }) },
-    ...{ input: inputs, output: outputs, unknown: fc.integer({ min: 0, max: 2 }) },
+    call: fc.integer({ min: 0, max: 12 }),
+    lasts: fc.integer({ min: 0, max: 8 }),
+    input: inputs,
+    output: outputs,
+    unknown: fc.integer({ min: 0, max: 2 }),
   });
   return fc.array(operation, { maxLength: 7 }).map((rows) =>
     rows.map(({ call, lasts, input, output, unknown }, client): Observed<I, O> => {

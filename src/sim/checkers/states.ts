@@ -15,7 +15,7 @@ import type {
 import { Refusal } from '../../machine/refusal.ts';
 import type { AppliedCommand } from '../report/last-commands.ts';
 import { cut, shownBytes, shownError } from '../report/shown.ts';
-import { isSlip } from '../slips.ts';
+import { isRuntimeError } from '../runtime-errors.ts';
 import type { Findings } from './findings.ts';
 
 /** What the first replica to apply an entry did. */
@@ -120,9 +120,9 @@ export class StateChecker {
   /** A command may refuse, but not run into an error: the machine would do so wherever it is used. */
   #failed(name: string, { index }: CommandContext, command: Uint8Array, error: Error): void {
     // What a typed machine makes of an error has its message, and the error for a cause.
-    const cause = error instanceof Refusal && isSlip(error.cause) ? error.cause : undefined;
+    const cause = error instanceof Refusal && isRuntimeError(error.cause) ? error.cause : undefined;
     const thrown = cause?.message === error.message ? cause : error;
-    if (!isSlip(thrown)) return;
+    if (!isRuntimeError(thrown)) return;
     const told = cut(this.words?.(command) ?? shownBytes(command), commandCharactersMax);
     const message = `${told} failed on ${name}, at entry ${index}: ${shownError(thrown)}`;
     this.#findings.report('command-failed', message);

@@ -100,7 +100,11 @@ export class Recorder {
     // A state in a store is not at hand.
     const state = machine.kept === undefined ? words.state?.(machine) : undefined;
     this.add({
-      ...{ type: 'applied', member, index, command: cut(text), answer: cut(answer) },
+      type: 'applied',
+      member,
+      index,
+      command: cut(text),
+      answer: cut(answer),
       ...(state === undefined ? {} : { state: cut(state, stateCharactersMax) }),
     });
   }
@@ -109,7 +113,9 @@ export class Recorder {
   recording(head: Pick<Recording, 'source' | 'title' | 'repeat'>): Recording {
     this.#messages?.expire();
     const all: Recording = {
-      ...{ format: 'quorate-recording', version: 1, ...head },
+      format: 'quorate-recording',
+      version: 1,
+      ...head,
       events: this.events,
       ...(this.omitted === 0 ? {} : { omitted: this.omitted }),
     };

@@ -7,7 +7,7 @@ import type { EntryWords } from './entry-words.ts';
 /** Entries are read in pieces of this size. */
 const readBytesMax = 2 ** 20;
 
-type Standing = Required<Omit<ReplicaFact, 'type' | 'member'>>;
+type ReplicaState = Required<Omit<ReplicaFact, 'type' | 'member'>>;
 
 export interface WatchedReplica {
   readonly member: string;
@@ -18,7 +18,7 @@ export interface WatchedReplica {
 
 export class ReplicaWatch {
   readonly #init: WatchedReplica;
-  #before: Partial<Standing> = {};
+  #before: Partial<ReplicaState> = {};
   #configuration: unknown;
   /** The terms of the entries that were told. */
   readonly #terms = new Map<number, number>();
@@ -35,7 +35,7 @@ export class ReplicaWatch {
     const { nameOf, member, add } = this.#init;
     const named = (id: MemberId): string | null => (id === 0 ? null : nameOf(id));
     const isLearner = core.role === 'follower' && configuration.learners.includes(core.id);
-    const standing: Partial<Standing> = {
+    const standing: Partial<ReplicaState> = {
       role: isLearner ? 'learner' : core.role,
       term: core.term,
       vote: named(core.vote),
@@ -43,9 +43,9 @@ export class ReplicaWatch {
       commit: core.log.committed,
       applied: replica.appliedIndex,
     };
-    const changed: Partial<Standing> = Object.fromEntries(
+    const changed: Partial<ReplicaState> = Object.fromEntries(
       Object.entries(standing).filter(([name, value]) => {
-        return this.#before[name as keyof Standing] !== value;
+        return this.#before[name as keyof ReplicaState] !== value;
       }),
     );
     const members =

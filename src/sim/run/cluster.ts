@@ -141,7 +141,9 @@ export class SimCluster<Service> {
     const { seed, onEvent, recorder, trap = true } = options;
     const { turnMsMax, diskSlowness, networkSlowness } = options.hardware;
     this.world = new World({
-      ...{ seed, trap, networkSlowness },
+      seed,
+      trap,
+      networkSlowness,
       nodes: { turnMsMax, diskSlowness },
       ...(onEvent === undefined ? {} : { onEvent }),
     });

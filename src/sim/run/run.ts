@@ -10,9 +10,9 @@ import type { Recorder } from '../record/recorder.ts';
 import type { AppliedCommand, MachineWords } from '../report/last-commands.ts';
 import { SimulationError } from '../scheduler.ts';
 import { type Application, SimCluster } from './cluster.ts';
+import { describeMembers } from './describe-members.ts';
 import { Faults } from './faults.ts';
 import { type FaultKind, type Plan, quickHardware } from './plan.ts';
-import { standingOf } from './standing.ts';
 import type { StoryEvent } from './story.ts';
 
 /** What is run, and what is demanded of it beside what always is. */
@@ -70,7 +70,14 @@ export async function run<Service>(
   const { application } = subject;
   const { snapshotAfterBytes = 8192 } = plan;
   const cluster = new SimCluster({
-    ...{ seed, members, application, clientsPerMember, thinkMs, hardware, onEvent, recorder },
+    seed,
+    members,
+    application,
+    clientsPerMember,
+    thinkMs,
+    hardware,
+    onEvent,
+    recorder,
     engineSettings: { snapshotAfterBytes },
   });
   cluster.checkers.states.words = subject.words?.command;
@@ -91,7 +98,7 @@ export async function run<Service>(
     findings: findings.all,
     story: story.events,
     applied: findings.any ? checkers.states.applied(application.group) : [],
-    standing: findings.any ? standingOf(cluster) : [],
+    standing: findings.any ? describeMembers(cluster) : [],
     events: world.steps,
     virtualMs: world.nowMs,
     digest: world.digest,

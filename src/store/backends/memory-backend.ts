@@ -1,5 +1,5 @@
 /** One instance's connection to an in-memory cluster, which a test can cut. */
-import { FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import type { Kv } from '../../kv/api.ts';
@@ -50,7 +50,7 @@ export class MemoryBackend implements Backend {
   async native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
     this.#check();
     if (request[0] !== messageKinds.poll) return this.#memory.service.handle(request, {});
-    const signal = new FiredSignal();
+    const signal = new CancelController();
     const end = (): void => signal.fire(undefined);
     const unlisten = whenFired([limits.signal], end);
     this.#watches.add(end);

@@ -1,5 +1,5 @@
 /** A watch that survives broken connections: it resumes at the first revision that it has not delivered. */
-import { FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
@@ -28,7 +28,7 @@ export function changesOf(
   options: Pick<Limits, 'signal'> & { readonly after?: number | undefined } = {},
 ): Feed<KeyEvent> {
   const deadline = new Deadline(client, { signal: options.signal });
-  const stopped = new FiredSignal();
+  const stopped = new CancelController();
   let delivered = options.after ?? client.backend.currentRevision;
   let watch: BackendWatch | undefined;
   let started = (): void => {};
@@ -53,7 +53,7 @@ export function changesOf(
       await client.range(rangeRequest(range.key, { countOnly: true }), { signal: stopped })
     ).revision;
     started();
-    const ended = new FiredSignal();
+    const ended = new CancelController();
     watch = client.backend.watch(
       { ...range, startRevision: delivered + 1 },
       { told, ended: (error) => ended.fire(error) },

@@ -1,5 +1,5 @@
 /** A setting that all processes share: read at once from memory, and changed everywhere soon after. */
-import { FiredSignal } from '../../base/cancel-signal.ts';
+import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
@@ -35,7 +35,7 @@ export class Setting<Value, Given = Value> {
   #value: Value;
   #revision = 0;
   #isStored = false;
-  readonly #closed = new FiredSignal();
+  readonly #closed = new CancelController();
 
   private constructor(core: Core, key: string, format: Format<Value, Given>, initial: Value) {
     this.#core = core;

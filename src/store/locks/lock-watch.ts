@@ -2,7 +2,7 @@
  * Tells waiters when a lock is theirs. One watch per contended lock mirrors its queue, so a release
  * grants the lock to the next waiter without another request.
  */
-import { type CancelSignal, FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
@@ -68,7 +68,7 @@ export class LockWatches {
 
 class LockWatch {
   readonly #waiters = new Map<ByteString, Waiter>();
-  readonly #stopped = new FiredSignal();
+  readonly #stopped = new CancelController();
   /** Keys and their tokens, oldest first, as of `#revision`. */
   #contenders = new Map<ByteString, number>();
   #revision = 0;
@@ -127,7 +127,7 @@ class LockWatch {
     this.#revision = revision;
     this.decide(this.#waiters.keys());
     if (this.#stopped.aborted) return;
-    const ended = new FiredSignal();
+    const ended = new CancelController();
     const watch = client.backend.watch(
       { key: request.key, rangeEnd: request.rangeEnd, startRevision: revision + 1 },
       { told: (events) => this.#apply(events), ended: (error) => ended.fire(error) },

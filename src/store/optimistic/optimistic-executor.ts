@@ -1,6 +1,6 @@
 /** Runs the store's rules against etcd's API: read, compute, commit with compares, and retry on conflict. */
 
-import { FiredSignal } from '../../base/cancel-signal.ts';
+import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { deleteRequest, putRequest, txnRequest } from '../../mvcc/make-request.ts';
 import type { RangeRequest, RangeResponse, TxnOperation } from '../../mvcc/request.ts';
@@ -128,7 +128,7 @@ export class OptimisticExecutor {
 
   #retryWhileWanted(calls: readonly Call[]): Retry {
     const { client, pending } = this.#init;
-    const signal = new FiredSignal();
+    const signal = new CancelController();
     let open = calls.filter(({ settled }) => !settled).length;
     const onSettled = (): void => {
       if (--open === 0) signal.fire(undefined);

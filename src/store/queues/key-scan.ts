@@ -1,5 +1,5 @@
 /** How a worker on plain etcd finds items: where its scans start, and when to scan again. */
-import { type CancelSignal, FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { endOf, toBytes } from '../../primitives/byte-string.ts';
 import { dueMsOf } from '../../primitives/queue/key-layout.ts';
@@ -53,7 +53,7 @@ export class KeyScan {
       { key: toBytes(prefix), rangeEnd: toBytes(endOf(prefix)) },
       { after: revision },
     );
-    const woken = new FiredSignal();
+    const woken = new CancelController();
     const wake = (): void => woken.fire(undefined);
     const unlisten = whenFired([this.#stop], wake);
     const first = changes.next();

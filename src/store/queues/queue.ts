@@ -2,7 +2,7 @@
  * A job queue with at-least-once delivery. A handler's `writes` commit together with the completion of
  * its item, so they take effect exactly once.
  */
-import { FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
 import { write } from '../../primitives/keys.ts';
@@ -152,7 +152,7 @@ export class Queue<Value, Given = Value> {
     const { concurrency = 1, signal } = options;
     checkNumber('concurrency', concurrency, { min: 1, max: concurrencyMax });
     const { core, name } = this.#context;
-    const stop = new FiredSignal();
+    const stop = new CancelController();
     const unlisten = whenFired([core.tasks.ending, signal], (reason) =>
       stop.fire(core.tasks.ending.aborted ? reason : aborted(reason)),
     );

@@ -1,5 +1,5 @@
 /** Waits for the outcomes of items. All `result()` calls of a store on one queue share one long poll. */
-import { FiredSignal } from '../../base/cancel-signal.ts';
+import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { itemOutcomes, type Outcome, whenFinished } from '../../primitives/queue/inspect.ts';
@@ -69,7 +69,7 @@ export async function resultOf(
 class ResultWatch {
   readonly #context: QueueContext;
   readonly #waiters = new Set<Waiter>();
-  readonly #stopped = new FiredSignal();
+  readonly #stopped = new CancelController();
   #following = false;
 
   constructor(context: QueueContext) {

@@ -2,7 +2,7 @@
  * A worker claims as many items as it has free slots, in one command. On a native backend that command
  * shares a log entry with the completions that freed the slots. An idle worker writes nothing.
  */
-import { type FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { type CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { type Claimed, claimItems, whenReady } from '../../primitives/queue/work.ts';
 import { nameOfWire } from '../key-layout.ts';
 import type { Reply } from '../runtime/calls.ts';
@@ -20,7 +20,7 @@ export class Worker implements AttemptOwner {
   readonly context: QueueContext;
   readonly handler: ItemHandler<unknown>;
   readonly #concurrency: number;
-  readonly #stop: FiredSignal;
+  readonly #stop: CancelController;
   /** Attempts whose outcome has not committed. */
   readonly #attempts = new Set<ItemAttempt>();
   readonly #cancels: CancelWatch;
@@ -39,7 +39,7 @@ export class Worker implements AttemptOwner {
     context: QueueContext,
     handler: ItemHandler<unknown>,
     concurrency: number,
-    stop: FiredSignal,
+    stop: CancelController,
   ) {
     this.context = context;
     this.handler = handler;

@@ -1,5 +1,5 @@
 /** How long a caller waits: until its signal fires, its timeout passes or the store closes. */
-import { type CancelSignal, FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
@@ -29,7 +29,7 @@ export function after(clock: Clock, delayMs: number, callback: () => void): Canc
 
 export class Deadline {
   /** Fires when it has passed. */
-  readonly signal = new FiredSignal();
+  readonly signal = new CancelController();
   /** Why it has passed. */
   over: QuorateError | undefined;
   readonly #clock: Clock;

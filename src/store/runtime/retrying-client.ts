@@ -1,5 +1,5 @@
 /** The store's two retry loops: one for a call with a deadline, one for background work. */
-import { type CancelSignal, FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { RangeRequest, RangeResponse } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -26,7 +26,7 @@ export class RetryingClient {
   /** The default timeout of calls. */
   readonly timeoutMs: number;
   /** Fires when the store has closed. */
-  readonly closed = new FiredSignal();
+  readonly closed = new CancelController();
   readonly #held = new Set<Promise<void>>();
   readonly #warnedMs = new Map<string, number>();
 

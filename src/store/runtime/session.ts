@@ -4,7 +4,7 @@
  * The cluster counts the TTL from when it receives a renewal. This process counts from before it sent
  * it and keeps a margin, so `lost` fires before another process can take over, unless this one is paused.
  */
-import { FiredSignal } from '../../base/cancel-signal.ts';
+import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { BackgroundRenewal, Lease } from '../backends/backend.ts';
@@ -25,7 +25,7 @@ export class Session {
   /** The lease in hexadecimal. */
   readonly id: string;
   /** Fires with a `lock-lost` error when the session can no longer be relied on. */
-  readonly lost = new FiredSignal();
+  readonly lost = new CancelController();
   readonly receipts: Receipts;
   readonly numbers = new KeyNumbers();
   readonly #client: RetryingClient;

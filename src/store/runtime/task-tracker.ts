@@ -1,5 +1,5 @@
 /** Tracks the handlers that the store runs, so that `close()` can stop them and wait for them. */
-import { FiredSignal } from '../../base/cancel-signal.ts';
+import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { storeClosed } from './deadline.ts';
 import { hasCode } from './failures.ts';
@@ -13,11 +13,11 @@ export function checkWork(work: unknown): void {
 
 export class TaskTracker {
   /** Fires when the store starts to close. No handler starts after that. */
-  readonly ending = new FiredSignal();
+  readonly ending = new CancelController();
   readonly #client: RetryingClient;
   readonly #running = new Set<(error: unknown) => void>();
   readonly #handBacks = new Set<() => Promise<unknown>>();
-  readonly #idle = new FiredSignal();
+  readonly #idle = new CancelController();
 
   constructor(client: RetryingClient) {
     this.#client = client;
@@ -66,7 +66,7 @@ export class TaskTracker {
     this.ending.fire(new QuorateError('closing', 'the store is closing'));
     if (this.#running.size > 0 && graceMs > 0) await this.#client.rest(graceMs, this.#idle);
     if (this.#handBacks.size === 0) return;
-    const handedBack = new FiredSignal();
+    const handedBack = new CancelController();
     const results = [...this.#handBacks].map((handBack) =>
       handBack().catch((err: unknown) => {
         this.#client.backend.logger.warn(

@@ -1,5 +1,5 @@
 /** Typed calls and notifications between two threads, in both directions. */
-import { FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { ThreadPort } from '../../ports/thread.ts';
 import type { AttemptLimits } from '../backends/backend.ts';
@@ -26,7 +26,7 @@ export class Channel<Local, Remote> {
   readonly port: ThreadPort;
   readonly #handlers: Record<string, (input: unknown, limits?: AttemptLimits) => unknown> = {};
   readonly #pending = new Map<number, Record<'resolve' | 'reject', (value: unknown) => void>>();
-  readonly #running = new Map<number, FiredSignal>();
+  readonly #running = new Map<number, CancelController>();
   #lastId = 0;
   #ended: QuorateError | undefined;
 
@@ -92,7 +92,7 @@ export class Channel<Local, Remote> {
   }
 
   async #answer([, id, name, input, timeoutMs]: Call): Promise<void> {
-    const signal = new FiredSignal();
+    const signal = new CancelController();
     this.#running.set(id, signal);
     try {
       const output = await this.#handlers[name]!(unpack(input), { signal, timeoutMs });

@@ -2,7 +2,7 @@
  * The worker renews a session lease as long as the main thread's heartbeat is recent enough. The times
  * are in shared memory, because a thread that was blocked checks its session before it reads messages.
  */
-import type { FiredSignal } from '../../base/cancel-signal.ts';
+import type { CancelController } from '../../base/cancel-signal.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Backend, BackgroundRenewal } from '../backends/backend.ts';
@@ -46,7 +46,7 @@ export function serveRenewals(
   blockedMsMax = 60_000,
 ): void {
   const { sharedNowMs } = channel.port;
-  const stops = new Map<bigint, FiredSignal>();
+  const stops = new Map<bigint, CancelController>();
   channel.serve({
     startRenewal: async ({ id, intervalMs, times }) => {
       const client = new RetryingClient(backend, intervalMs);

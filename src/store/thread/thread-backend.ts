@@ -1,5 +1,5 @@
 /** The backend of a store whose member runs on a worker thread. */
-import { FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { version } from '../../base/version.ts';
 import type { Thread } from '../../ports/thread.ts';
@@ -66,7 +66,7 @@ export async function openThreadedStore(
 /** Tracks the lifetime of the worker and its member. */
 class MemberThread {
   readonly channel: MainChannel;
-  readonly ended = new FiredSignal();
+  readonly ended = new CancelController();
   obstacle = '';
   readonly #thread: Thread;
   #running = true;

@@ -1,5 +1,5 @@
 /** Publish and subscribe. All subscribers see one order, and can resume from an offset. */
-import { FiredSignal, whenFired } from '../../base/cancel-signal.ts';
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { lastOffset, publish, readTopic } from '../../primitives/topic.ts';
@@ -77,7 +77,7 @@ export class Topic<Value, Given = Value> {
   subscribe(options: SubscribeOptions = {}): Subscription<Value> {
     checkOptions(options, subscribeOptionNames);
     checkInteger('after', options.after, 0);
-    const stop = new FiredSignal();
+    const stop = new CancelController();
     const unlisten = whenFired([options.signal, this.#core.tasks.ending], (reason) =>
       stop.fire(reason),
     );
@@ -99,7 +99,7 @@ export class Topic<Value, Given = Value> {
     };
   }
 
-  async #start(after: number | undefined, signal: FiredSignal): Promise<number> {
+  async #start(after: number | undefined, signal: CancelController): Promise<number> {
     // Without a timeout the request stays ahead of this store's later messages, also during an outage.
     const limits = { signal, timeoutMs: Number.POSITIVE_INFINITY };
     const { value: last } = await this.#supervise(signal, () =>
@@ -115,7 +115,7 @@ export class Topic<Value, Given = Value> {
 
   async *#messages(
     ready: Promise<number>,
-    stop: FiredSignal,
+    stop: CancelController,
   ): AsyncGenerator<Message<Value>, void> {
     try {
       for (let offset = await ready; !stop.aborted; ) {
@@ -140,7 +140,7 @@ export class Topic<Value, Given = Value> {
     }
   }
 
-  #supervise<T>(signal: FiredSignal, attempt: () => Promise<T>): Promise<T> {
+  #supervise<T>(signal: CancelController, attempt: () => Promise<T>): Promise<T> {
     const task = {
       action: 'read a topic',
       fields: { topic: this.name },
@@ -158,7 +158,7 @@ function readShared(
   core: Core,
   topic: string,
   after: number,
-  stop: FiredSignal,
+  stop: CancelController,
 ): Promise<readonly Uint8Array[]> {
   const running = polls.get(core) ?? new Map<string, Promise<readonly Uint8Array[]>>();
   const key = `${topic}/${after}`;

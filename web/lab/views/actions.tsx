@@ -54,10 +54,10 @@ function OnField() {
   );
 }
 
-type MemberDeed = 'kill' | 'start' | 'pause' | 'resume' | 'wipe' | 'remove' | 'transfer';
+type MemberAction = 'kill' | 'start' | 'pause' | 'resume' | 'wipe' | 'remove' | 'transfer';
 
 /** What makes sense for a member that is like this. */
-function deedsFor({ process, role }: MemberMoment): readonly MemberDeed[] {
+function deedsFor({ process, role }: MemberMoment): readonly MemberAction[] {
   // Whoever gossips keeps nothing on a disk, and needs nobody's leave to go.
   if (moment.value.members.size > ringMax) return process === 'running' ? ['kill'] : ['start'];
   switch (process) {

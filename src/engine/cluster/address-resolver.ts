@@ -8,7 +8,7 @@ import { emptyBytes, type MemberId } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';
 import type { Context } from '../context.ts';
 import type { CallResult } from '../peers/calls.ts';
-import type { PeerRecord } from '../peers/greeter.ts';
+import type { PeerRecord } from '../peers/handshake.ts';
 import { decodeJoined, type Joined } from './join-call.ts';
 
 /** What a member is told at its start. */
@@ -24,7 +24,7 @@ const ASK_MS_MAX = 10_000;
 const ANSWER_MS_MAX = 2000;
 const STRANGE_MS = 60_000;
 
-export class Whereabouts {
+export class AddressResolver {
   readonly #context: Context;
   readonly #hints: Hints;
   /** Told who the members are, when somebody new was found. */

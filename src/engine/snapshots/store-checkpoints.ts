@@ -32,7 +32,7 @@ export function savedIndex(kept: Kept): number {
   return kept.mark()?.position.index ?? 0;
 }
 
-export class KeptWork {
+export class StoreCheckpoints {
   readonly #context: Context;
   readonly #files: SnapshotFiles;
   /** Flushes under way, and who waits for their end. */

@@ -29,7 +29,7 @@ export interface SenderHost {
   answered(stream: ServerStream): void;
 }
 
-export class AnswerSender {
+export class ResponseSender {
   readonly #host: SenderHost;
   readonly #out: Outgoing;
   readonly #abuse: Abuse;

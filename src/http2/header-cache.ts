@@ -18,7 +18,7 @@ interface Known {
   readonly deadlineAt: number;
 }
 
-export class RecentHeads {
+export class HeaderCache {
   /** The newest first. */
   readonly #known: Known[] = [];
 

@@ -9,7 +9,7 @@ export interface Holder {
   excused(): boolean;
 }
 
-export class Promises {
+export class Invariants {
   readonly wrong: string[] = [];
   readonly #holders = new Map<string, Holder>();
   readonly #results = new Map<string, string>();

@@ -62,7 +62,7 @@ export interface Greeted {
   readonly met: Hello | undefined;
 }
 
-export class Greeter {
+export class Handshake {
   self: Self;
   /** Of this process; see {@link Hello.session}. */
   readonly session: number;

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { DiskModel } from '../../../test/engine/disk-model.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import { DiskRequests } from '../log/disk-requests.ts';
-import { joiningIncarnation } from './joining-life.ts';
+import { joiningIncarnation } from './join-incarnation.ts';
 
 it('the life with which a process joins is drawn once, also where it cannot be read for a while', () => {
   const [model, disk] = [new DiskModel(), new DiskRequests()];

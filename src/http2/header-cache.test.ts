@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { RecentHeads } from './recent-heads.ts';
+import { HeaderCache } from './header-cache.ts';
 import { requestHead } from './request-head.ts';
 import type { Field } from './static-table.ts';
 
@@ -19,7 +19,7 @@ test('a head is what its own fields say, whatever came before it', () => {
   const request = fc.tuple(fc.constantFrom('/a', '/b'), fc.array(field, { maxLength: 2 }));
   fc.assert(
     fc.property(fc.array(request, { minLength: 60, maxLength: 100 }), (requests) => {
-      const heads = new RecentHeads();
+      const heads = new HeaderCache();
       const all = requests.map(([path, more]) => post(path, more));
       expect(all.map((fields) => heads.read(fields))).toEqual(all.map(requestHead));
     }),
@@ -27,7 +27,7 @@ test('a head is what its own fields say, whatever came before it', () => {
 });
 
 test('only the latest heads are kept, and no long one', () => {
-  const heads = new RecentHeads();
+  const heads = new HeaderCache();
   const first = heads.read(post('/'));
   expect(heads.read(post('/'))).toBe(first);
   for (let at = 0; at < 16; at++) heads.read(post(`/${at}`));

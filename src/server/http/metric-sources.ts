@@ -3,10 +3,10 @@ import type { PeerFigures } from '../../kv/api.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ProcessFigures } from '../../ports/process-figures.ts';
 import type { DiskWatch } from '../measured-ports.ts';
-import { Durations, headLines } from './durations.ts';
+import { Histogram, headLines } from './histogram.ts';
 
 /** Where these figures come from; what is left out does not show. */
-export interface Surroundings {
+export interface MetricSources {
   readonly process?: () => ProcessFigures;
   readonly disk?: DiskTimes;
   readonly peers?: PeerLinks;
@@ -14,8 +14,8 @@ export interface Surroundings {
 
 /** How long the disk takes, under etcd's names for its log and its database. */
 export class DiskTimes implements DiskWatch {
-  readonly #log = Durations.doubling(1, 14);
-  readonly #store = Durations.doubling(1, 14);
+  readonly #log = Histogram.doubling(1, 14);
+  readonly #store = Histogram.doubling(1, 14);
 
   readonly logSynced = (tookMs: number): void => this.#log.add(tookMs);
   readonly storeCommitted = (tookMs: number): void => this.#store.add(tookMs);
@@ -48,7 +48,7 @@ const peerNames = {
 export class PeerLinks {
   readonly #peers: () => readonly PeerFigures[];
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  readonly #seen = new Map<bigint, { failures: number; readonly roundTrips: Durations }>();
+  readonly #seen = new Map<bigint, { failures: number; readonly roundTrips: Histogram }>();
   #lookedMs: number;
 
   constructor(peers: () => readonly PeerFigures[], clock: Pick<Clock, 'monotonicMs'>) {
@@ -71,7 +71,7 @@ export class PeerLinks {
     for (const peer of this.#peers()) {
       const seen = this.#seen.get(peer.id) ?? {
         failures: 0,
-        roundTrips: Durations.doubling(0.1, 16),
+        roundTrips: Histogram.doubling(0.1, 16),
       };
       this.#seen.set(peer.id, seen);
       if (!peer.connected) seen.failures += passedSeconds;

@@ -7,7 +7,7 @@ import { encodeJson } from '../../base/json-bytes.ts';
 import type { CallResult } from '../peers/calls.ts';
 import type { MemberRecord, SystemState } from './system-machine.ts';
 
-export interface Standing {
+export interface BootstrapStatus {
   readonly name: string;
   readonly incarnation: number;
   /** Whom it was told to found a cluster with, by name; of a process with an empty directory. */
@@ -21,15 +21,15 @@ export interface Standing {
   };
 }
 
-export function encodeStanding(standing: Standing): Uint8Array {
+export function encodeBootstrapStatus(standing: BootstrapStatus): Uint8Array {
   return encodeJson(standing);
 }
 
 /** What somebody has answered of itself, or why it has not. */
-export function standingIn(result: CallResult): Standing | QuorateError {
+export function standingIn(result: CallResult): BootstrapStatus | QuorateError {
   if (!result.ok) return result.error;
   try {
-    return decodeStanding(result.value);
+    return decodeBootstrapStatus(result.value);
   } catch (error) {
     if (error instanceof QuorateError) return error;
     throw error;
@@ -37,10 +37,10 @@ export function standingIn(result: CallResult): Standing | QuorateError {
 }
 
 /** @throws QuorateError `malformed-message` */
-export function decodeStanding(payload: Uint8Array): Standing {
-  let value: Partial<Standing> | null;
+export function decodeBootstrapStatus(payload: Uint8Array): BootstrapStatus {
+  let value: Partial<BootstrapStatus> | null;
   try {
-    value = JSON.parse(new TextDecoder().decode(payload)) as Partial<Standing> | null;
+    value = JSON.parse(new TextDecoder().decode(payload)) as Partial<BootstrapStatus> | null;
   } catch (cause) {
     throw new QuorateError('malformed-message', 'not JSON', { cause });
   }
@@ -50,6 +50,6 @@ export function decodeStanding(payload: Uint8Array): Standing {
     Number.isSafeInteger(incarnation) &&
     Array.isArray(founders) &&
     (cluster === undefined || Array.isArray(cluster.members));
-  if (isSound) return value as Standing;
+  if (isSound) return value as BootstrapStatus;
   throw new QuorateError('malformed-message', 'what a process says of itself lacks its facts');
 }

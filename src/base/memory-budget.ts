@@ -6,10 +6,10 @@
 /** Who holds some of it. */
 export interface RoomHolder {
   /** There is no room for it any more; what it held is not counted any longer. */
-  crowdedOut(): void;
+  onEvicted(): void;
 }
 
-export class SharedRoom {
+export class MemoryBudget {
   readonly #bytesMax: number;
   /** Who got on longest ago comes first. */
   readonly #held = new Map<RoomHolder, number>();
@@ -33,7 +33,7 @@ export class SharedRoom {
     for (const longest of this.#held.keys()) {
       if (this.#bytes <= this.#bytesMax || this.#held.size === 1) return;
       this.release(longest);
-      longest.crowdedOut();
+      longest.onEvicted();
     }
   }
 

@@ -10,7 +10,7 @@ import {
   type WiredProcess,
 } from '../../../test/peers/wired-peers.ts';
 import { knownFeatures } from '../../base/features.ts';
-import type { PeerRecord } from './greeter.ts';
+import type { PeerRecord } from './handshake.ts';
 
 /** Members 1 and 2, of which 2 is made otherwise, and what 1 knows of it. */
 function meet(

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { SharedRoom } from './shared-room.ts';
+import { MemoryBudget } from './memory-budget.ts';
 
 test('who has not got on for longest gives way, and nobody does who is alone', () => {
-  const room = new SharedRoom(100);
+  const room = new MemoryBudget(100);
   const gone: string[] = [];
-  const holder = (name: string) => ({ crowdedOut: () => void gone.push(name) });
+  const holder = (name: string) => ({ onEvicted: () => void gone.push(name) });
   const [a, b, c] = [holder('a'), holder('b'), holder('c')];
   room.hold(a, 1_000);
   expect(gone).toEqual([]);

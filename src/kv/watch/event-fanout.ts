@@ -3,7 +3,7 @@ import type { KeyEvent, KeyEvents } from '../../mvcc/request.ts';
 import type { RangeIndex } from './range-index.ts';
 import type { Watch } from './watch.ts';
 
-export class Gathering<Told extends { readonly watch: Watch }> {
+export class EventFanout<Told extends { readonly watch: Watch }> {
   readonly revision: number;
   readonly found = new Map<Told, KeyEvent[]>();
   readonly #events: Iterator<KeyEvent>;

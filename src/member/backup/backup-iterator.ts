@@ -17,7 +17,7 @@ export interface WalkPart {
   readonly bytes: Uint8Array;
 }
 
-export class BackupWalk {
+export class BackupIterator {
   readonly group: GroupId;
   readonly head: BackupGroupHead;
   readonly #engine: Iterator<Uint8Array, void>;

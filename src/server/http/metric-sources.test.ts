@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { Durations } from './durations.ts';
-import { PeerLinks } from './surroundings.ts';
+import { Histogram } from './histogram.ts';
+import { PeerLinks } from './metric-sources.ts';
 
 test('durations are told as a histogram whose buckets hold all that is below them', () => {
-  const durations = Durations.doubling(0.1, 3);
+  const durations = Histogram.doubling(0.1, 3);
   for (const tookMs of [0.1, 0.15, 0.3, 50]) durations.add(tookMs);
   expect(durations.lines('x', 'a="b"')).toEqual([
     'x_bucket{a="b",le="0.0001"} 1',
@@ -13,7 +13,7 @@ test('durations are told as a histogram whose buckets hold all that is below the
     'x_sum{a="b"} 0.05055',
     'x_count{a="b"} 4',
   ]);
-  expect(new Durations([1]).lines('y')[0]).toBe('y_bucket{le="0.001"} 0');
+  expect(new Histogram([1]).lines('y')[0]).toBe('y_bucket{le="0.001"} 0');
 });
 
 test('a member that is not reached fails once a second, one that is there has round trips', () => {

@@ -11,7 +11,7 @@ import type { CallResult } from './peers/calls.ts';
 
 type AnswerCall = (result: CallResult) => void;
 
-export class Questions {
+export class PendingCalls {
   readonly #context: Context;
   #next = 1;
   readonly #open = new Map<number, AnswerCall>();

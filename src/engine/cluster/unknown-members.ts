@@ -12,7 +12,7 @@ import type { LinkId } from '../peers/link.ts';
 import type { Cluster } from './cluster.ts';
 import { decodeJoined } from './join-call.ts';
 
-export class Newcomers {
+export class UnknownMembers {
   readonly #context: Context;
   readonly #cluster: Cluster;
 

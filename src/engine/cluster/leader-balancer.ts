@@ -13,7 +13,7 @@ import { type GroupId, SYSTEM_GROUP } from '../ids.ts';
 /** Groups handed over at one look. */
 const HAND_OVERS_MAX = 4;
 
-export class Spreading {
+export class LeaderBalancer {
   readonly #context: Context;
   /** When leaders were last looked at. */
   #atMs: number;

@@ -6,7 +6,7 @@
 import type { AuthStore } from '../mvcc/auth-store.ts';
 import type { Caller } from './api.ts';
 
-export class LastingCallers {
+export class LongLivedCallers {
   readonly #rules: AuthStore;
   /** One for each user that was asked for: its revision follows the rules. */
   readonly #known = new Map<string, { readonly user: string; revision: number }>();

@@ -6,7 +6,7 @@
 const AGAIN_MS = 10 * 60_000;
 const KEPT_MAX = 256;
 
-export class SaidLately {
+export class LogThrottle {
   /** When something was said last of somebody, the oldest first. */
   readonly #saidMs = new Map<string, number>();
 

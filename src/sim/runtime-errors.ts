@@ -5,13 +5,13 @@
 import { AssertionError } from '../base/assert.ts';
 
 /** What the engine throws where a program is wrong. */
-export const slipNames = ['TypeError', 'RangeError', 'ReferenceError'] as const;
+export const runtimeErrorNames = ['TypeError', 'RangeError', 'ReferenceError'] as const;
 
-const kinds: readonly unknown[] = slipNames.map((name) => globalThis[name].prototype);
+const kinds: readonly unknown[] = runtimeErrorNames.map((name) => globalThis[name].prototype);
 const madeOnPurpose = new WeakSet<object>();
 
 /** Stands in for a constructor of errors while a trap is set, and remembers what is made with it. */
-export function remembering(name: (typeof slipNames)[number]): ErrorConstructor {
+export function remembering(name: (typeof runtimeErrorNames)[number]): ErrorConstructor {
   const remember = (error: object): object => {
     madeOnPurpose.add(error);
     return error;
@@ -23,7 +23,7 @@ export function remembering(name: (typeof slipNames)[number]): ErrorConstructor 
 }
 
 /** Whether a program is wrong that throws this; the trap's own errors say so too. */
-export function isSlip(error: unknown): error is Error {
+export function isRuntimeError(error: unknown): error is Error {
   if (error instanceof AssertionError) return true;
   if (!(error instanceof Error) || madeOnPurpose.has(error)) return false;
   return kinds.includes(Object.getPrototypeOf(error));

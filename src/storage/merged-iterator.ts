@@ -67,7 +67,7 @@ function passOver(sources: readonly TableCursor<Layered>[], first: TableCursor<L
 }
 
 /** The sources come with the uppermost first. */
-export class MergedWalk implements IterableIterator<StorePair> {
+export class MergedIterator implements IterableIterator<StorePair> {
   readonly #sources: readonly TableCursor<Layered>[];
   readonly #store: StoreCursor;
   readonly #sign: number;

@@ -1,6 +1,6 @@
 /** How long something took, as Prometheus's histograms tell it: counted here, put into words when asked. */
 
-export class Durations {
+export class Histogram {
   readonly #boundsMs: readonly number[];
   readonly #counts: Float64Array;
   #sumMs = 0;
@@ -12,8 +12,8 @@ export class Durations {
   }
 
   /** Bounds that double from the first one on. */
-  static doubling(firstMs: number, count: number): Durations {
-    return new Durations(Array.from({ length: count }, (_, power) => firstMs * 2 ** power));
+  static doubling(firstMs: number, count: number): Histogram {
+    return new Histogram(Array.from({ length: count }, (_, power) => firstMs * 2 ** power));
   }
 
   add(tookMs: number): void {

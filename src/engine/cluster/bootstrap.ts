@@ -9,14 +9,14 @@ import { callKinds } from '../call-kinds.ts';
 import type { Effect } from '../effect.ts';
 import type { Event } from '../event.ts';
 import type { CallResult, Question } from '../peers/calls.ts';
-import type { Self } from '../peers/greeter.ts';
+import type { Self } from '../peers/handshake.ts';
 import { type PeerHandler, type PeerSettings, Peers } from '../peers/peers.ts';
+import { encodeBootstrapStatus, standingIn } from './bootstrap-status.ts';
 import { type Heard, judge, type Own, type Verdict } from './first-start.ts';
 import type { Founder } from './founding.ts';
-import { encodeStanding, standingIn } from './standing.ts';
 import { WaitingNotice, whySilent } from './waiting-notice.ts';
 
-export interface GatheringInit {
+export interface BootstrapInit {
   readonly own: Own;
   readonly founders: readonly Founder[];
   readonly peers: {
@@ -41,15 +41,15 @@ interface Asked extends Heard {
   askMs: number;
 }
 
-export class Gathering implements PeerHandler {
-  readonly #init: GatheringInit;
+export class Bootstrap implements PeerHandler {
+  readonly #init: BootstrapInit;
   readonly #peers: Peers;
   readonly #asked: readonly Asked[];
   readonly #notice: WaitingNotice;
   #nowMs: number;
   #isOver = false;
 
-  constructor(init: GatheringInit) {
+  constructor(init: BootstrapInit) {
     this.#init = init;
     this.#nowMs = init.nowMs;
     this.#notice = new WaitingNotice(init.nowMs);
@@ -85,7 +85,7 @@ export class Gathering implements PeerHandler {
     asked.link ??= this.#peers.dialAddress(address, name);
     asked.askMs = Number.POSITIVE_INFINITY;
     const { address: _, ...own } = this.#init.own;
-    const payload = encodeStanding(own);
+    const payload = encodeBootstrapStatus(own);
     const question = { kind: callKinds.standing, payload, deadlineMs: this.#nowMs + ANSWER_MS_MAX };
     this.#peers.callLink(asked.link, question, (result) => this.#answered(asked, result));
   }
@@ -130,7 +130,7 @@ export class Gathering implements PeerHandler {
   call({ kind }: Question, answer: (result: CallResult) => void): void {
     if (kind === callKinds.standing) {
       const { address: _, ...own } = this.#init.own;
-      answer({ ok: true, value: encodeStanding(own) });
+      answer({ ok: true, value: encodeBootstrapStatus(own) });
     } else {
       const text = 'this process is not part of a cluster yet';
       answer({ ok: false, error: new QuorateError('unknown-member', text) });

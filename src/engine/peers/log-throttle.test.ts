@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { SaidLately } from './said-lately.ts';
+import { LogThrottle } from './log-throttle.ts';
 
 const minuteMs = 60_000;
 
 test('the same is said of somebody once, and again after some minutes', () => {
-  const said = new SaidLately();
+  const said = new LogThrottle();
   const at = (minutes: number): boolean =>
     said.isNew('10.0.0.1', 'wrong-secret', minutes * minuteMs);
   expect([at(0), at(1), at(9), at(10), at(11)]).toEqual([true, false, false, true, false]);
@@ -13,7 +13,7 @@ test('the same is said of somebody once, and again after some minutes', () => {
 });
 
 test('what was said of somebody who is well again is forgotten, and of nobody else', () => {
-  const said = new SaidLately();
+  const said = new LogThrottle();
   for (const who of ['member 1', 'member 11']) said.isNew(who, 'timeout', 0);
   said.forget('member 1');
   expect(said.isNew('member 1', 'timeout', 0)).toBe(true);
@@ -21,7 +21,7 @@ test('what was said of somebody who is well again is forgotten, and of nobody el
 });
 
 test('of more than it keeps, the oldest is forgotten', () => {
-  const said = new SaidLately();
+  const said = new LogThrottle();
   for (let n = 0; n < 257; n++) said.isNew(`host ${n}`, 'timeout', n);
   expect(said.isNew('host 1', 'timeout', 300)).toBe(false);
   expect(said.isNew('host 0', 'timeout', 300)).toBe(true);

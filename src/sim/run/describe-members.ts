@@ -2,7 +2,7 @@
 import type { SimCluster } from './cluster.ts';
 
 /** A line for each member. */
-export function standingOf(cluster: SimCluster<unknown>): string[] {
+export function describeMembers(cluster: SimCluster<unknown>): string[] {
   return cluster.present.map((name) => {
     const life = cluster.running(name);
     if (life === undefined) {
