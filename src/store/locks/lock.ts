@@ -12,6 +12,7 @@ import { LazySignal } from '../runtime/lazy-signal.ts';
 import type { Fence } from '../runtime/options.ts';
 import type { Session } from '../runtime/session.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
+import { traceLockWait } from '../tracing.ts';
 import type { Contender, Turn } from './lock-watch.ts';
 
 /** What a handler receives while it holds a lock. */
@@ -70,7 +71,7 @@ export function withLock<Result>(
   return core.tasks.run(async () => {
     checkOptions(options, semaphoreOptionNames);
     checkWork(work);
-    const held = await acquire(core, key, options);
+    const held = await traceLockWait(key, () => acquire(core, key, options));
     let result: Result;
     try {
       core.tasks.throwIfEnding();

@@ -13,6 +13,7 @@ import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
+import { traceLockWait } from '../tracing.ts';
 import { commitCompletion } from './completion.ts';
 import { acquire, type Held, type HeldLock, type LockOptions, lockOptionNames } from './lock.ts';
 
@@ -69,7 +70,7 @@ export function once<Result>(
           { name, runs },
           'once() lost its lock before recording completion; running it again',
         );
-      const held = await acquire(core, key, { signal, waitMs });
+      const held = await traceLockWait(key, () => acquire(core, key, { signal, waitMs }));
       try {
         const done =
           (await readDone(core, key, signal)) ?? (await attempt(core, { key, held, work, keepMs }));

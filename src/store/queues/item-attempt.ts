@@ -29,6 +29,7 @@ import { after } from '../runtime/deadline.ts';
 import { describeError, hasCode, isRejection } from '../runtime/failures.ts';
 import { LazySignal } from '../runtime/lazy-signal.ts';
 import type { Session } from '../runtime/session.ts';
+import { type OpenSpan, startItemSpan } from '../tracing.ts';
 import { type ItemRun, PermanentError } from './item-run.ts';
 import type { QueueContext } from './queue-context.ts';
 import { type StepHost, StepRunner } from './step-runner.ts';
@@ -62,6 +63,7 @@ export class ItemAttempt implements StepHost {
   readonly #details: GrantDetails;
   readonly #signal = new LazySignal();
   readonly #writes: WriteBuffer;
+  readonly #span: OpenSpan | undefined;
   #steps: StepRunner | undefined;
   #postponeMs: number | undefined;
   #cancelTimeout: Cancel = () => {};
@@ -76,6 +78,7 @@ export class ItemAttempt implements StepHost {
     this.id = nameOfWire(claim.id);
     this.#details = details;
     this.#writes = new WriteBuffer(owner.context.core, 2);
+    this.#span = startItemSpan(owner.context.name, this.id, details);
   }
 
   get signal(): AbortSignal {
@@ -103,7 +106,8 @@ export class ItemAttempt implements StepHost {
         report = () => this.#release(0);
       else {
         const { handler } = this.#owner;
-        const result = await handler(value, this.#itemRun());
+        const handle = () => handler(value, this.#itemRun());
+        const result = await (this.#span ? this.#span.enter(handle) : handle());
         const postponeMs = this.#postponeMs;
         const writes = this.#writes.size === 0 ? undefined : await this.#writes.encode();
         report =
@@ -125,7 +129,7 @@ export class ItemAttempt implements StepHost {
   }
 
   lose(reason: unknown): void {
-    void this.#decide(async () => {});
+    void this.#decide(async () => this.#span?.fail(reason));
     this.abort(reason);
   }
 
@@ -218,7 +222,10 @@ export class ItemAttempt implements StepHost {
   /** Only the first outcome counts. */
   #decide(report: () => Promise<unknown>): Promise<void> {
     this.#cancelTimeout();
-    this.#report ??= report().then(() => this.#owner.reported(this));
+    this.#report ??= report().then(() => {
+      this.#span?.end();
+      this.#owner.reported(this);
+    });
     return this.#report;
   }
 
@@ -284,6 +291,7 @@ export class ItemAttempt implements StepHost {
     if (permanent || this.#details.attempt >= policy.attempts)
       core.logger.error(fields, 'a queue item failed and was dead-lettered');
     else core.logger.warn(fields, 'a queue item failed and will be retried');
+    this.#span?.fail(err);
     core.failedAttempts.set(name, (core.failedAttempts.get(name) ?? 0) + 1);
     const args = {
       queue,

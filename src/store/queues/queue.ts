@@ -32,6 +32,7 @@ import {
   writeOptionNames,
 } from '../runtime/options.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
+import { activeTrace, tracePush } from '../tracing.ts';
 import type { ItemHandler } from './item-attempt.ts';
 import {
   type FailedItem,
@@ -89,46 +90,55 @@ export class Queue<Value, Given = Value> {
   }
 
   /** Adds an item. @returns its id */
-  async push(value: Given, options: PushOptions = {}): Promise<string> {
-    checkOptions(options, pushOptionNames);
-    const { id, push, body } = this.#prepare(value, options);
-    const blobs = [await body];
-    if (!this.#configured) await this.#configure(options);
-    await this.#context.core.executor.run(
-      write,
-      { changes: { pushes: [push] }, holding: fenceOf(options.holding) },
-      options,
-      blobs,
-    );
-    return id;
+  push(value: Given, options: PushOptions = {}): Promise<string> {
+    return tracePush(this.name, async () => {
+      checkOptions(options, pushOptionNames);
+      const { id, push, body } = this.#prepare(value, options);
+      const blobs = [await body];
+      if (!this.#configured) await this.#configure(options);
+      await this.#context.core.executor.run(
+        write,
+        { changes: { pushes: [push] }, holding: fenceOf(options.holding) },
+        options,
+        blobs,
+      );
+      return id;
+    });
   }
 
   /**
    * Adds all items or none, within the size limits of `writes`.
    * @returns their ids, in order
    */
-  async pushMany(
+  pushMany(
     items: Iterable<ItemOptions & { readonly value: Given }>,
     options: WriteOptions = {},
   ): Promise<string[]> {
-    checkOptions(options, writeOptionNames);
-    const { core } = this.#context;
-    const buffer = new WriteBuffer(core, 0);
-    const writes = buffer.root();
-    const ids = Array.from(items, (item) => {
-      if (!('value' in Object(item)))
-        throw wrongValue(
-          'an item of pushMany()',
-          item,
-          'an object such as { value, id, priority, group, delayMs }',
-        );
-      const { value, ...itemOptions } = item;
-      return writes.push<Given>(this, value, itemOptions);
+    return tracePush(this.name, async () => {
+      checkOptions(options, writeOptionNames);
+      const { core } = this.#context;
+      const buffer = new WriteBuffer(core, 0);
+      const writes = buffer.root();
+      const ids = Array.from(items, (item) => {
+        if (!('value' in Object(item)))
+          throw wrongValue(
+            'an item of pushMany()',
+            item,
+            'an object such as { value, id, priority, group, delayMs }',
+          );
+        const { value, ...itemOptions } = item;
+        return writes.push<Given>(this, value, itemOptions);
+      });
+      const { changes, blobs } = await buffer.encode();
+      if (!this.#configured) await this.#configure(options);
+      await core.executor.run(
+        write,
+        { changes, holding: fenceOf(options.holding) },
+        options,
+        blobs,
+      );
+      return ids;
     });
-    const { changes, blobs } = await buffer.encode();
-    if (!this.#configured) await this.#configure(options);
-    await core.executor.run(write, { changes, holding: fenceOf(options.holding) }, options, blobs);
-    return ids;
   }
 
   /** Used by `writes.push`; it does not push anything by itself. */
@@ -318,6 +328,7 @@ export class Queue<Value, Given = Value> {
       delayMs: delayMs ? wireDuration(delayMs) : undefined,
       priority,
       group: group === undefined ? undefined : wireName(group),
+      trace: activeTrace(),
     };
     return { id, push, body: this.#format.encode(value) };
   }

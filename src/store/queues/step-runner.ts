@@ -20,6 +20,7 @@ import { jsonText } from '../keys/formats.ts';
 import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
+import { traceStep } from '../tracing.ts';
 import type { StepRun } from './item-run.ts';
 import type { QueueContext } from './queue-context.ts';
 
@@ -71,7 +72,9 @@ export class StepRunner {
     }
     this.#names.add(name);
     try {
-      return await this.#perform('step', name, (ref) => this.#execute(ref, work));
+      return await this.#perform('step', name, (ref) =>
+        traceStep(ref, () => this.#execute(ref, work)),
+      );
     } finally {
       this.#names.delete(name);
     }

@@ -3,6 +3,7 @@ import { WriteBuffer } from '../keys/write-buffer.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
 import { describeError } from '../runtime/failures.ts';
+import { traceScheduledRun } from '../tracing.ts';
 import { DueTimes } from './due-times.ts';
 import { JobRecord } from './job-record.ts';
 import type { JobState, RunRecord } from './jobs.ts';
@@ -102,14 +103,9 @@ export class JobRunner {
       try {
         signal.throwIfAborted();
         const buffer = new WriteBuffer(this.#core, ownOperations);
-        await work({
-          key,
-          signal,
-          fencingToken,
-          writes: buffer.root(),
-          time: new Date(time),
-          attempt,
-        });
+        await traceScheduledRun(name, running, () =>
+          work({ key, signal, fencingToken, writes: buffer.root(), time: new Date(time), attempt }),
+        );
         const writes = await buffer.encode();
         return {
           completed: await this.#record.finish(state, this.#ended(running, startedAt), writes),

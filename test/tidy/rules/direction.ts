@@ -27,7 +27,11 @@ export function direction(project: Project): string[] {
  */
 export function outsideImports(project: Project): string[] {
   const { dependencies: always, optionalDependencies: optional } = project.manifest;
-  const dependencies = Object.keys({ ...always, ...optional });
+  const dependencies = Object.keys({
+    ...always,
+    ...optional,
+    ...project.manifest.peerDependencies,
+  });
   return [...project.files.keys()].filter(isSource).flatMap((path) =>
     syntaxOf(project, path).imports.flatMap(({ specifier, line }) => {
       if (specifier.startsWith('.')) return [];

@@ -1,0 +1,85 @@
+/** The store's spans, as the OpenTelemetry SDK exports them. */
+import { context, propagation, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
+import {
+  InMemorySpanExporter,
+  NodeTracerProvider,
+  SimpleSpanProcessor,
+} from '@opentelemetry/sdk-trace-node';
+import { expect, it, onTestFinished } from 'vitest';
+import { memoryStore } from '../../src/store.ts';
+
+function setUp(registration: Parameters<NodeTracerProvider['register']>[0] = {}) {
+  const exporter = new InMemorySpanExporter();
+  new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register(
+    registration,
+  );
+  const store = memoryStore({ startAt: new Date('2027-01-01T00:00:30Z') });
+  const other = store.another();
+  onTestFinished(async () => {
+    await other.close();
+    await store.close();
+    for (const api of [trace, context, propagation]) api.disable();
+  });
+  const spans = (name: string) => exporter.getFinishedSpans().filter((span) => span.name === name);
+  const ids = (name: string) => spans(name).map((span) => span.spanContext().spanId);
+  const parents = (name: string) => spans(name).map((span) => span.parentSpanContext?.spanId);
+  return { store, other, spans, ids, parents };
+}
+
+it.each([{}, { contextManager: null, propagator: null }])(
+  'links handlers to pushes with %o',
+  async (registration) => {
+    const { store, other, spans, ids, parents } = setUp(registration);
+    await store.queue('a').push(1);
+    await store.queue('a').pushMany([{ value: 2 }]);
+    void other.queue('a').work((value, { writes }) => writes.push(other.queue('b'), value));
+    void store.queue('b').work(() => {});
+    await store.advance(100);
+    expect(spans('send a').map(({ kind }) => kind)).toEqual([SpanKind.PRODUCER, SpanKind.PRODUCER]);
+    expect(spans('process a')[0]!.kind).toBe(SpanKind.CONSUMER);
+    expect(spans('process a').map(({ links }) => links[0]?.context.spanId)).toEqual(ids('send a'));
+    expect(parents('process a')).toEqual(ids('send a'));
+    expect(parents('process b')).toEqual(ids('process a'));
+  },
+);
+
+it('keeps one trace and its baggage through a sleep and a retry', async () => {
+  const { store, other, spans, ids, parents } = setUp();
+  const baggage = propagation.createBaggage({ tenant: { value: 'a&b' } });
+  const id = await context.with(propagation.setBaggage(context.active(), baggage), () =>
+    store.queue('a').push(1),
+  );
+  void other.queue('a').work(async (_, run) => {
+    await run.step('charge', () => 1);
+    await run.sleep('pause', 1_000);
+    if (run.attempt === 1) throw new Error('declined');
+    return propagation.getActiveBaggage()?.getEntry('tenant')?.value;
+  });
+  await store.advance(5_000);
+  expect(await store.queue('a').result(id)).toBe('a&b');
+  const { UNSET, ERROR } = SpanStatusCode;
+  expect(spans('process a').map(({ status }) => status.code)).toEqual([UNSET, ERROR, UNSET]);
+  expect(new Set(parents('process a'))).toEqual(new Set(ids('send a')));
+  expect(parents('step charge')).toEqual([ids('process a')[0]]);
+});
+
+it('starts a trace for each scheduled run, and traces lock waits', async () => {
+  const { store, other, spans, ids, parents } = setUp();
+  trace
+    .getTracer('test')
+    .startActiveSpan('startup', () =>
+      store.schedule(
+        'report',
+        '* * * * *',
+        () => store.lock('l', () => other.lock('l', () => {}, { waitMs: 0 })),
+        { attempts: 1 },
+      ),
+    );
+  await store.advance(40_000);
+  expect(parents('schedule report')).toEqual([undefined]);
+  expect(parents('lock wait')[0]).toBe(ids('schedule report')[0]);
+  expect(spans('lock wait').map(({ attributes }) => attributes['error.type'])).toEqual([
+    undefined,
+    'lock-taken',
+  ]);
+});
