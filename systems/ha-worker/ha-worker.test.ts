@@ -67,6 +67,10 @@ describe('the script', () => {
     }
   }
 
+  function serving(name: string): Promise<void> {
+    return until(`${name} to serve`, async () => (await status(name)) !== undefined);
+  }
+
   async function workers(of: readonly string[] = [...copies.keys()]): Promise<string[]> {
     const all = await Promise.all(of.map(status));
     return all.flatMap((each) => (each?.works === true ? [each.name] : []));
@@ -136,6 +140,8 @@ describe('the script', () => {
 
   test('three copies: exactly one works, the others serve', async () => {
     for (const name of ['a', 'b', 'c']) start(name, 'new', ['a', 'b', 'c']);
+    // Two copies elect a worker while the third is still starting.
+    for (const name of copies.keys()) await serving(name);
     const leader = await worker();
     await steps(3);
     expect(await workers()).toEqual([leader]);
@@ -163,7 +169,7 @@ describe('the script', () => {
     expect(await worker()).not.toBe(old);
     await steps(3);
     start(old, 'new', ['a', 'b', 'c']);
-    await until('it is back', async () => (await status(old)) !== undefined);
+    await serving(old);
   });
 
   test('a worker that was asleep writes nothing stale', async (context) => {
