@@ -97,6 +97,7 @@ async function runVitest(suite, { tier, coverage, minutes }, paths) {
           QUORATE_TIER: tier,
           QUORATE_SOAK_MINUTES: String(minutes),
           QUORATE_TEST_RESULTS: resultsPath,
+          QUORATE_TEST_SHARED: folder,
         },
       },
     );

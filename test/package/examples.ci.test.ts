@@ -26,9 +26,14 @@ beforeAll(() => {
     return Object.entries({ ...dependencies, ...devDependencies }).map((each) => each.join('@'));
   });
   project.npm('init', '-y');
-  project.run('npm', ['pack', '--silent', '--pack-destination', project.folder], { cwd: root });
-  const tarball = readdirSync(project.folder).find((each) => each.endsWith('.tgz')) ?? '';
-  project.npm('install', '--no-audit', '--no-fund', join(project.folder, tarball), ...wanted);
+  project.npm(
+    'install',
+    '--no-audit',
+    '--no-fund',
+    '--prefer-offline',
+    project.tarball(),
+    ...wanted,
+  );
   cpSync(examples, join(project.folder, 'examples'), { recursive: true });
 }, timeoutMs);
 

@@ -3,7 +3,7 @@
  * once from a git address. There the examples of the README run as they stand, as ES modules and as
  * CommonJS; its links lead somewhere; old compilers take its types, and esbuild bundles it.
  */
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { transformWithOxc } from 'vite';
@@ -36,11 +36,7 @@ function asCommonJs(code: string): string {
 }
 
 const sources = {
-  'a tarball': (project: NewProject): string => {
-    project.run('npm', ['pack', '--silent', '--pack-destination', project.folder], { cwd: root });
-    const name = readdirSync(project.folder).find((each) => each.endsWith('.tgz')) ?? '';
-    return join(project.folder, name);
-  },
+  'a tarball': (project: NewProject) => project.tarball(),
   'a git address': () => `git+file://${root}`,
 };
 
@@ -49,7 +45,7 @@ describe.each(Object.entries(sources))('installed from %s', (_, sourceFor) => {
   afterAll(() => project.remove());
   beforeAll(() => {
     project.npm('init', '-y');
-    project.npm('install', '--no-audit', '--no-fund', sourceFor(project));
+    project.npm('install', '--no-audit', '--no-fund', '--prefer-offline', sourceFor(project));
     // From a git address npm installs and builds everything once more.
   }, 900_000);
 
@@ -68,7 +64,7 @@ describe('installed in a project with tools', () => {
     project.npm('init', '-y');
     const tools = [typescript, '@types/node@20', 'esbuild@0.28.2'];
     const tarball = sources['a tarball'](project);
-    project.npm('install', '--no-audit', '--no-fund', tarball, ...tools);
+    project.npm('install', '--no-audit', '--no-fund', '--prefer-offline', tarball, ...tools);
   });
 
   const doors = (): string[] => {

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { npmCommand } from '../../scripts/set-up/install.mjs';
+import { sharedDirectory } from './shared-files.ts';
 
 export class NewProject {
   readonly folder = mkdtempSync(join(tmpdir(), 'quorate-project-'));
@@ -15,11 +16,17 @@ export class NewProject {
     return this.run(command, [...first, ...args], { shell });
   }
 
+  /** The path of this checkout's tarball. */
+  tarball(): string {
+    const root = fileURLToPath(new URL('../..', import.meta.url));
+    const directory = sharedDirectory('quorate', this.folder, (into) =>
+      this.npm('pack', root, '--silent', '--pack-destination', into),
+    );
+    return join(directory, readdirSync(directory)[0]!);
+  }
+
   /** Packs this checkout and installs it; `args` are further packages or flags of npm. */
   installPackage(...args: string[]): void {
-    const root = fileURLToPath(new URL('../..', import.meta.url));
-    this.npm('pack', root, '--silent');
-    const tarball = readdirSync(this.folder).find((name) => name.endsWith('.tgz'));
     writeFileSync(join(this.folder, 'package.json'), '{ "private": true }');
     this.npm(
       'install',
@@ -27,17 +34,17 @@ export class NewProject {
       '--no-fund',
       '--ignore-scripts',
       '--prefer-offline',
-      `./${tarball}`,
+      this.tarball(),
       ...args,
     );
   }
 
   /** Unpacks a package for any platform without installing it, and returns its directory. */
   unpack(spec: string): string {
-    const into = mkdtempSync(join(this.folder, 'package-'));
-    this.npm('pack', spec, '--silent', '--pack-destination', into);
-    this.run('tar', ['-xzf', readdirSync(into)[0]!, '--strip-components=1'], { cwd: into });
-    return into;
+    return sharedDirectory(spec, this.folder, (into) => {
+      this.npm('pack', spec, '--silent', '--pack-destination', into);
+      this.run('tar', ['-xzf', readdirSync(into)[0]!, '--strip-components=1'], { cwd: into });
+    });
   }
 
   /** A program that an installed package brings. */

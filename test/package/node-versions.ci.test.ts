@@ -7,10 +7,11 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, describe, expect, it } from 'vitest';
 import { resultOfVitest } from '../../scripts/test-runner/suites.mjs';
 import { readProject } from '../tidy/project.ts';
 import { NewProject } from './new-project.ts';
+import { node as nodeRuntime } from './runtimes.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
@@ -27,15 +28,6 @@ const files = [...readProject(root, []).files]
 
 const project = new NewProject();
 afterAll(() => project.remove());
-
-/** npm has each version as a package, which brings the program and nothing to be run at install. */
-const packageOf = `node-${process.platform}-${process.arch}`;
-const aliasOf = (version: string): string => `node-${version}`;
-beforeAll(() => {
-  const wanted = versions.map((each) => `${aliasOf(each)}@npm:${packageOf}@${each}`);
-  project.npm('init', '-y');
-  project.npm('install', '--no-audit', '--no-fund', '--ignore-scripts', ...wanted);
-});
 
 /** Runs the files with that Node, programs that they start included; gives what came of it. */
 function run(node: string, results: string) {
@@ -62,7 +54,7 @@ describe('the tests that touch Node', () => {
   });
 
   it.each(versions)('pass on Node %s', { timeout: 900_000 }, async (version) => {
-    const node = project.tool(aliasOf(version), 'bin', 'node');
+    const node = nodeRuntime(project, version).command;
     const used = project.run(node, ['--version']).trim();
     if (version !== 'latest') expect(used).toMatch(new RegExp(`^v${version}\\b`));
     const result = await run(node, join(project.folder, `${version}.json`));

@@ -3,32 +3,24 @@
  * a small program of a user, which must compile without skipping library checks, and run.
  */
 import { spawnSync } from 'node:child_process';
-import {
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { npmCommand } from '../../scripts/set-up/install.mjs';
 import type { Manifest } from '../tidy/project.ts';
+import { NewProject } from './new-project.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest;
 const doors = Object.keys(manifest.exports ?? {}).filter((name) => !name.endsWith('.json'));
 
-const folder = mkdtempSync(join(tmpdir(), 'quorate-package-'));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const project = new NewProject();
+const { folder } = project;
+afterAll(() => project.remove());
 
 /** Runs a program and gives what it printed, both streams, if it ended with 0. */
-function run(command: string, args: string[], { cwd = folder, shell = false } = {}): string {
-  const result = spawnSync(command, args, { cwd, shell, encoding: 'utf8' });
+function run(command: string, args: string[], { cwd = folder } = {}): string {
+  const result = spawnSync(command, args, { cwd, encoding: 'utf8' });
   const output = `${result.stdout}${result.stderr}`;
   if (result.status !== 0) throw new Error(`${args.join(' ')} failed:\n${output}`);
   return output;
@@ -38,9 +30,7 @@ const tool = (...path: string[]) => join(root, 'node_modules', ...path);
 
 let tarball = '';
 beforeAll(() => {
-  const { command, args, shell } = npmCommand(process.env, process.platform);
-  run(command, [...args, 'pack', '--silent', '--pack-destination', folder], { cwd: root, shell });
-  tarball = join(folder, readdirSync(folder).find((name) => name.endsWith('.tgz')) ?? '');
+  tarball = project.tarball();
 });
 
 describe('the package', () => {
