@@ -42,6 +42,7 @@ export type { StoreMember } from './store/backends/backend.ts';
 export type { ConnectMembersOptions, ConnectStoreOptions } from './store/connect.ts';
 export type { Counter } from './store/counters/counter.ts';
 export type { LimitAnswer, LimitOptions } from './store/counters/limit.ts';
+export type { StoreHealth } from './store/health.ts';
 export type { Key } from './store/key-layout.ts';
 export {
   bytes,
@@ -233,5 +234,8 @@ export function runHolding(
  * ```
  */
 export function memoryStore(options: MemoryStoreOptions = {}): MemoryStore {
-  return MemoryStore.open(options, nextTurn);
+  return MemoryStore.open(options, nextTurn, async () => {
+    const { NodeCrypto } = await import('./platform/crypto/node-crypto.ts');
+    return new NodeCrypto().createSha256();
+  });
 }

@@ -1,6 +1,7 @@
 /** A store in memory, for tests, on a clock that the test moves. */
 
 import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
+import type { Sha256 } from '../ports/crypto.ts';
 import type { Logger } from '../ports/logger.ts';
 import { ManualClock } from './backends/manual-clock.ts';
 import { MemoryBackend } from './backends/memory-backend.ts';
@@ -15,6 +16,12 @@ export interface MemoryStoreOptions extends StoreOptions {
   readonly logger?: Logger;
 }
 
+/** What the instances of one in-memory cluster share. */
+interface Shared {
+  instances: number;
+  readonly createSha256: () => Promise<Sha256>;
+}
+
 const memoryOptionNames: NamesOf<MemoryStoreOptions> = {
   ...storeOptionNames,
   startAt: true,
@@ -26,20 +33,24 @@ export class MemoryStore extends Store {
   readonly #backend: MemoryBackend;
   readonly #memory: MemoryCluster;
   readonly #options: StoreOptions;
-  readonly #count: { instances: number };
+  readonly #shared: Shared;
 
-  private constructor(memory: MemoryCluster, options: StoreOptions, count: { instances: number }) {
-    const number = ++count.instances;
-    const backend = new MemoryBackend(memory, number);
+  private constructor(memory: MemoryCluster, options: StoreOptions, shared: Shared) {
+    const number = ++shared.instances;
+    const backend = new MemoryBackend(memory, number, shared.createSha256);
     super(backend, { ...options, instance: `instance ${number}` });
     this.#backend = backend;
     this.#memory = memory;
     this.#options = options;
-    this.#count = count;
+    this.#shared = shared;
   }
 
   /** Use `memoryStore`. */
-  static open(given: MemoryStoreOptions, nextTurn: (callback: () => void) => void): MemoryStore {
+  static open(
+    given: MemoryStoreOptions,
+    nextTurn: (callback: () => void) => void,
+    createSha256: Shared['createSha256'],
+  ): MemoryStore {
     checkOptions(given, memoryOptionNames);
     const { startAt = new Date(), ...options } = given;
     if (typeof startAt.getTime !== 'function') throw wrongValue('startAt', startAt, 'a Date');
@@ -48,13 +59,14 @@ export class MemoryStore extends Store {
       options,
       {
         instances: 0,
+        createSha256,
       },
     );
   }
 
   /** Another store on the same memory and clock, as another instance of the service would have. */
   another(): MemoryStore {
-    return new MemoryStore(this.#memory, this.#options, this.#count);
+    return new MemoryStore(this.#memory, this.#options, this.#shared);
   }
 
   /** Lets so much time pass, and everything happen that is due meanwhile, in order. */

@@ -6,9 +6,11 @@
 import type { Registry } from 'prom-client';
 import { checkOptions, type NamesOf } from '../base/known-options.ts';
 import type { Backend, Served, StoreMember } from './backends/backend.ts';
+import { backupOf } from './backup.ts';
 import { checkNumber, durationMsMax } from './check-number.ts';
 import { Counter } from './counters/counter.ts';
 import { type LimitAnswer, type LimitOptions, limit, reset } from './counters/limit.ts';
+import { healthOf, type StoreHealth } from './health.ts';
 import { keyBytes, namedKey } from './key-layout.ts';
 import { type Format, type FormatLike, type Json, json, text } from './keys/formats.ts';
 import { Keyspace } from './keys/keyspace.ts';
@@ -350,6 +352,40 @@ export class Store extends Keyspace<string> {
     checkOptions(options, callOptionNames);
     const { client } = this.#core;
     return client.retry(options, (limits) => client.backend.members(limits));
+  }
+
+  /**
+   * Checks whether this instance can read and write now, for a readiness probe. It never rejects, and
+   * resolves within `timeoutMs`, which defaults to 900 here.
+   */
+  health(options: CallOptions = {}): Promise<StoreHealth> {
+    return healthOf(this.#core, options);
+  }
+
+  /**
+   * Streams a consistent backup with every write that was acknowledged before the first read. Restore it
+   * with `quorate restore`, or with `quorate snapshot restore` if the store connects to `endpoints`.
+   *
+   * @param options `timeoutMs` limits each wait for the cluster, not the whole backup
+   * @throws QuorateError while iterating: `timeout`, `aborted`, `closing`, `access-denied`
+   *
+   * @example
+   * ```ts
+   * import { backupFile } from 'quorate';
+   * import type { Store } from 'quorate/store';
+   *
+   * declare const store: Store;
+   * await backupFile('/var/backups/app.backup').write(store.backup());
+   * ```
+   */
+  backup(options: CallOptions = {}): AsyncIterable<Uint8Array> {
+    checkOptions(options, callOptionNames);
+    return { [Symbol.asyncIterator]: () => backupOf(this.#core, options) };
+  }
+
+  /** @internal For the adapters. */
+  get core(): Core {
+    return this.#core;
   }
 
   /** What the clock shows by which the store goes; that of one in memory is the test's. */

@@ -6,6 +6,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
+import { spaceLevels } from '../../primitives/native/machine-view.ts';
 import {
   decodeMessage,
   encodeResponse,
@@ -165,6 +166,9 @@ export class StoreService {
       nowMs: this.#time.nowMs,
       requestBytesMax: host.requestBytesMax,
       migrating: format?.migrating !== undefined,
+      alarm:
+        host.machine.model.alarms[0]?.alarm ??
+        (host.space() === spaceLevels.free ? undefined : 'no-space'),
     };
     return encodeResponse(status);
   }

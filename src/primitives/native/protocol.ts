@@ -64,6 +64,8 @@ export interface Status {
   readonly requestBytesMax: number;
   /** Existing data is still being converted. */
   readonly migrating: boolean;
+  /** Why the cluster rejects writes. */
+  readonly alarm?: 'no-space' | 'corrupt' | undefined;
 }
 
 const encoder = new TextEncoder();

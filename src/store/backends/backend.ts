@@ -109,6 +109,12 @@ export interface Backend {
   /** Why nothing is decided at present, as the end of a sentence; empty if nothing is known. */
   readonly obstacle?: string;
   members(limits: AttemptLimits): Promise<readonly StoreMember[]>;
+  /** The active alarm of a cluster that has no native status. */
+  alarm?(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined>;
+  /** Throws if retrying is pointless, because no timeout can pass on this backend's clock. */
+  checkConnected?(): void;
+  /** The whole state, in the format that restores this kind of cluster. */
+  backup?(): AsyncIterable<Uint8Array>;
   /** Figures of its own for Prometheus, if it has any. */
   readonly metricsRegistry?: Registry;
   /** Calls `listener` once if the backend ends by itself; returns how to stop that. */

@@ -20,6 +20,7 @@ import type {
 import { EtcdConnections, type EtcdPorts, type EtcdTarget } from './etcd-connections.ts';
 import { probeMembers } from './etcd-members.ts';
 import { rangeAnswer, rangeMessage, txnAnswer, txnMessage } from './etcd-messages.ts';
+import { etcdSnapshot } from './etcd-snapshot.ts';
 import { EtcdWatch } from './etcd-watch.ts';
 
 /** Etcd ends a call after 7 s by itself; nothing is gained by waiting much longer. */
@@ -32,6 +33,7 @@ const methods = {
   leaseGrant: methodOf(pb.Lease.method.leaseGrant),
   leaseKeepAlive: methodOf(pb.Lease.method.leaseKeepAlive),
   leaseRevoke: methodOf(pb.Lease.method.leaseRevoke),
+  alarm: methodOf(pb.Maintenance.method.alarm),
   memberList: methodOf(pb.Cluster.method.memberList),
 };
 
@@ -108,6 +110,17 @@ export class EtcdBackend implements Backend {
       leader,
       voter,
     }));
+  }
+
+  async alarm(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined> {
+    const request = create(pb.AlarmRequestSchema);
+    const { alarms } = await this.#connections.unary(methods.alarm, request, callOf(limits));
+    if (alarms.length === 0) return undefined;
+    return alarms.some(({ alarm }) => alarm === pb.AlarmType.CORRUPT) ? 'corrupt' : 'no-space';
+  }
+
+  backup(): AsyncIterable<Uint8Array> {
+    return etcdSnapshot(this.#connections);
   }
 
   onEnd(): () => void {

@@ -128,6 +128,10 @@ export class KvBackend implements Backend {
     return this.#registry;
   }
 
+  backup(): AsyncIterable<Uint8Array> {
+    return this.#member.backup();
+  }
+
   onEnd(listener: (error: QuorateError) => void): () => void {
     let wanted = true;
     void this.#member.closed.then((error) => {

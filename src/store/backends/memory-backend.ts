@@ -6,6 +6,7 @@ import type { Kv } from '../../kv/api.ts';
 import { coversRecords, withRecords } from '../../kv/store/record-range.ts';
 import { onlyReads } from '../../mvcc/check-request.ts';
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
+import type { Sha256 } from '../../ports/crypto.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { messageKinds } from '../../primitives/native/protocol.ts';
 import type {
@@ -19,6 +20,7 @@ import type {
 } from './backend.ts';
 import { watchKv } from './kv-backend.ts';
 import type { ManualClock } from './manual-clock.ts';
+import { memoryBackup } from './memory-backup.ts';
 import type { MemoryCluster } from './memory-cluster.ts';
 
 export class MemoryBackend implements Backend {
@@ -26,12 +28,17 @@ export class MemoryBackend implements Backend {
   readonly random: SeededRandom;
   readonly logger: Logger;
   readonly pollMs = 86_400_000;
+  readonly backup?: () => AsyncIterable<Uint8Array>;
   readonly #memory: MemoryCluster;
   readonly #watches = new Set<(error: QuorateError) => void>();
   #closed = false;
   #connected = true;
 
-  constructor(memory: MemoryCluster, seed: number) {
+  constructor(memory: MemoryCluster, seed: number, createSha256?: () => Promise<Sha256>) {
+    if (createSha256 !== undefined)
+      this.backup = async function* () {
+        yield* memoryBackup(memory, await createSha256());
+      };
     this.#memory = memory;
     this.clock = memory.clock;
     this.logger = memory.logger;
@@ -48,7 +55,7 @@ export class MemoryBackend implements Backend {
   }
 
   async native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
-    this.#check();
+    this.checkConnected();
     if (request[0] !== messageKinds.poll) return this.#memory.service.handle(request, {});
     const signal = new CancelController();
     const end = (): void => signal.fire(undefined);
@@ -63,13 +70,13 @@ export class MemoryBackend implements Backend {
   }
 
   async transact(request: TxnRequest): Promise<TxnResponse> {
-    this.#check();
+    this.checkConnected();
     if (onlyReads(request)) return this.#memory.machine.model.read(request);
     return this.#memory.apply(request) as TxnResponse;
   }
 
   async range(request: RangeRequest): Promise<RangeResponse> {
-    this.#check();
+    this.checkConnected();
     const { machine } = this.#memory;
     const keys = machine.model.range(request);
     return coversRecords(machine, request)
@@ -110,17 +117,17 @@ export class MemoryBackend implements Backend {
   }
 
   async grantLease(ttlSeconds: number): Promise<Lease> {
-    this.#check();
+    this.checkConnected();
     return this.#memory.grant(ttlSeconds);
   }
 
   async keepLease(id: bigint): Promise<number> {
-    this.#check();
+    this.checkConnected();
     return this.#memory.renew(id);
   }
 
   async revokeLease(id: bigint): Promise<void> {
-    this.#check();
+    this.checkConnected();
     this.#memory.revoke(id);
   }
 
@@ -136,7 +143,7 @@ export class MemoryBackend implements Backend {
     this.#closed = true;
   }
 
-  #check(): void {
+  checkConnected(): void {
     if (this.#closed) throw new QuorateError('closing', 'the store has closed');
     if (!this.#connected) throw cutOff();
   }

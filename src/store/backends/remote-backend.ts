@@ -150,6 +150,10 @@ export class RemoteBackend implements Backend {
     }));
   }
 
+  async *backup(): AsyncIterable<Uint8Array> {
+    yield* await this.#client.backup();
+  }
+
   onEnd(): () => void {
     return () => {};
   }

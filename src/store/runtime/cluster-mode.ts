@@ -54,9 +54,14 @@ export class ClusterMode {
       : (this.#optimisticOperationsMax ?? nativeOperationsMax);
   }
 
+  /** The leader's status, or undefined if the cluster has no native commands. */
+  status(limits: AttemptLimits): Promise<Status | undefined> {
+    return this.#request(messageKinds.status, limits);
+  }
+
   /** One attempt to learn the mode. */
   async check(limits: AttemptLimits): Promise<void> {
-    const status = await this.#request(messageKinds.status, limits);
+    const status = await this.status(limits);
     if (status?.mode !== 'native')
       this.#optimisticOperationsMax ??= await this.#probeOperationsMax(limits);
     this.#learn(status);

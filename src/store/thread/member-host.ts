@@ -6,6 +6,7 @@ import type { Ports } from '../../ports/ports.ts';
 import type { ThreadPort } from '../../ports/thread.ts';
 import type { KvBackend } from '../backends/kv-backend.ts';
 import { openBackend } from '../open.ts';
+import { serveBackups } from './backups.ts';
 import { Channel } from './channel.ts';
 import { snapshotOf } from './metrics.ts';
 import type { LogLevel, WorkerChannel } from './protocol.ts';
@@ -33,6 +34,7 @@ export function hostMember(
       const backend = await openBackend(ports, { ...options, logger, signal: stop.signal });
       serveBackend(channel, backend);
       serveConsoles(channel, backend);
+      serveBackups(channel, backend);
       serveWatches(channel, backend);
       serveRenewals(channel, backend, options.blockedMsMax);
       reportObstacle(channel, backend, '');

@@ -50,6 +50,9 @@ interface WorkerApi {
   keepLease(id: bigint): number;
   revokeLease(id: bigint): void;
   members(input: undefined): readonly StoreMember[];
+  startBackup(id: number): void;
+  readBackup(id: number): Uint8Array | undefined;
+  endBackup(id: number): void;
   metrics(input: undefined): readonly MetricSnapshot[];
   watch(input: { id: number; range: WatchedRange }): void;
   acknowledgeWatch(input: { id: number; batches: number }): void;

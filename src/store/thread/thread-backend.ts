@@ -8,6 +8,7 @@ import { type OpenStoreOptions, storeOn } from '../open.ts';
 import { aborted, storeClosed } from '../runtime/deadline.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { Store } from '../store.ts';
+import { proxyBackup } from './backups.ts';
 import { Channel } from './channel.ts';
 import { ConsoleProxy, consoleProxies } from './console-proxy.ts';
 import { proxyRegistry } from './metrics.ts';
@@ -55,6 +56,7 @@ export async function openThreadedStore(
     revokeLease: (id, limits) => channel.call('revokeLease', id, limits),
     renewInBackground: (id, intervalMs) => startRenewal(channel, clock, { id, intervalMs }),
     members: (limits) => channel.call('members', undefined, limits),
+    backup: () => proxyBackup(channel),
     onEnd: (listener) => whenFired([member.ended], (error) => listener(error as QuorateError)),
     close: () => member.close(),
   };

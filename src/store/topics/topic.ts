@@ -8,6 +8,7 @@ import { wireName } from '../key-layout.ts';
 import { decoded, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
 import { type Retention, retentionOf } from '../retention.ts';
 import type { Core } from '../runtime/core.ts';
+import type { Limits } from '../runtime/deadline.ts';
 import { isRejection } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 
@@ -63,10 +64,13 @@ export class Topic<Value, Given = Value> {
   /** Appends a message once a majority has stored it. @returns its offset */
   async publish(value: Given, options: CallOptions = {}): Promise<number> {
     checkOptions(options, callOptionNames);
+    return this.append(await this.#format.encode(value), options);
+  }
+
+  /** @internal Publishes a message that is already encoded. */
+  async append(body: Uint8Array, limits: Limits): Promise<number> {
     const args = { topic: this.#topic, retention: this.#retention };
-    return (
-      await this.#core.executor.run(publish, args, options, [await this.#format.encode(value)])
-    ).value;
+    return (await this.#core.executor.run(publish, args, limits, [body])).value;
   }
 
   /**

@@ -1,0 +1,86 @@
+/** `quorate/socket.io`: a Socket.IO cluster adapter on a store's topic. */
+import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
+import { timerDelayMsMax } from './ports/clock.ts';
+import { QuorateAdapter } from './store/adapters/socket-io/adapter.ts';
+import { Router } from './store/adapters/socket-io/router.ts';
+import { checkNumber } from './store/check-number.ts';
+import { bytes } from './store/keys/formats.ts';
+import type { Retention } from './store/retention.ts';
+import type { Store } from './store/store.ts';
+
+/** Options of `createAdapter()`. Use the same ones on every instance. */
+export interface AdapterOptions {
+  /** Servers with the same topic form one cluster. Default `socket.io`. */
+  readonly topic?: string;
+  /** Retention of the topic, whose entries are batches of events. Default 100,000, one hour and 32 MiB. */
+  readonly keep?: Retention;
+  /** Where sessions are stored for connection state recovery. Default `<topic>/session/`. */
+  readonly sessionKeyPrefix?: string;
+  /** How long the store may be unresponsive before operations fail. Default 4,000. */
+  readonly timeoutMs?: number;
+  /** Milliseconds between a server's heartbeats. Default 5,000. */
+  readonly heartbeatInterval?: number;
+  /** Milliseconds after which the others stop waiting for a silent server. Default 10,000. */
+  readonly heartbeatTimeout?: number;
+}
+
+/** What `io.adapter()` takes. The adapter's type is inferred from the installed Socket.IO. */
+export type AdapterFactory = <Adapter>(nsp: {
+  readonly name: string;
+  readonly adapter: Adapter;
+}) => Adapter;
+
+const optionNames: NamesOf<AdapterOptions> = {
+  topic: true,
+  keep: 'object',
+  sessionKeyPrefix: true,
+  timeoutMs: true,
+  heartbeatInterval: true,
+  heartbeatTimeout: true,
+};
+const keptBatchesDefault = 100_000;
+
+/**
+ * Connects the Socket.IO servers of all instances that share a store.
+ *
+ * @throws QuorateError `invalid-config`, `invalid-name`
+ *
+ * @example
+ * ```ts
+ * import { createAdapter } from 'quorate/socket.io';
+ * import { memoryStore } from 'quorate/store';
+ * import { Server } from 'socket.io';
+ *
+ * const io = new Server({ adapter: createAdapter(memoryStore()) });
+ * io.to('kitchen').emit('order', 42);
+ * ```
+ */
+export function createAdapter(store: Store, options: AdapterOptions = {}): AdapterFactory {
+  if (typeof store?.topic !== 'function') throw wrongValue('store', store, 'an open store');
+  checkOptions(options, optionNames);
+  const {
+    topic = 'socket.io',
+    sessionKeyPrefix = `${topic}/session/`,
+    timeoutMs = 4_000,
+    heartbeatInterval = 5_000,
+    heartbeatTimeout = 10_000,
+  } = options;
+  checkNumber('timeoutMs', timeoutMs, { min: 1 });
+  checkNumber('heartbeatInterval', heartbeatInterval, { min: 1, max: timerDelayMsMax });
+  checkNumber('heartbeatTimeout', heartbeatTimeout, { min: heartbeatInterval });
+  const keep = { count: keptBatchesDefault, ...options.keep };
+  const init = {
+    router: new Router(store.core, store.topic(topic, bytes, { keep }), {
+      timeoutMs,
+      heartbeatTimeout,
+    }),
+    clock: store.core.clock,
+    sessions: store.keyspace(sessionKeyPrefix, bytes),
+    timeoutMs,
+    heartbeat: { heartbeatInterval, heartbeatTimeout },
+  };
+  // Socket.IO calls it with `new`, so it cannot be an arrow function.
+  return function adapterFor(nsp) {
+    return new QuorateAdapter(nsp, init) as typeof nsp.adapter;
+  };
+}

@@ -1,0 +1,296 @@
+/**
+ * Carries the messages of all namespaces over one topic. Those of one turn form a batch, and batches are
+ * published without waiting for each other. An instance takes its own messages from the topic too, so all
+ * clients see one order. A batch that cannot be published is delivered locally.
+ */
+import type { ClusterMessage, ClusterResponse } from 'socket.io-adapter';
+import { CancelController } from '../../../base/cancel-signal.ts';
+import { QuorateError } from '../../../base/errors.ts';
+import type { Cancel } from '../../../ports/callbacks.ts';
+import type { Core } from '../../runtime/core.ts';
+import { after, timedOut } from '../../runtime/deadline.ts';
+import { hasCode, withOutcome } from '../../runtime/failures.ts';
+import type { Topic } from '../../topics/topic.ts';
+import { type Encoded, encode, pack, unpack } from './codec.ts';
+
+export type BusMessage = ClusterMessage | ClusterResponse;
+
+export interface BusListener {
+  /** `offset` is empty if the message could not be published. Must not throw. */
+  received(message: BusMessage, offset: string): void;
+  failed(error: unknown): void;
+  /** The cluster responds again after an outage. */
+  resumed(): void;
+  /** Messages were removed from the topic before this instance had read them. */
+  fellBehind(): void;
+}
+
+interface BatchHeader {
+  readonly sender: string;
+  readonly sequence: number;
+}
+
+interface Batch {
+  readonly parts: Encoded[];
+  readonly delivered: Promise<void>;
+  readonly settle: (error: unknown) => void;
+  size: number;
+  offset?: number;
+  error?: unknown;
+}
+
+const batchBytesMax = 64 * 1024;
+const pendingBytesMax = 256 * 2 ** 20;
+const resubscribeMs = 1_000;
+/** The timeout is counted in ticks, so that a blocked event loop is not taken for an outage. */
+const timeoutTicks = 8;
+
+export class Bus {
+  /** The topic has been delivered up to here. */
+  offset = 0;
+  readonly #core: Core;
+  readonly #topic: Topic<Uint8Array>;
+  readonly #timeoutMs: number;
+  readonly #listener: BusListener;
+  readonly #id: string;
+  /** Batches that have not been delivered locally, by sequence number. */
+  readonly #pending = new Map<number, Batch>();
+  #pendingBytes = 0;
+  #sequence = 0;
+  #filling: Batch | undefined;
+  #inFlight = 0;
+  #abortInFlight = new CancelController();
+  #subscription: AbortController | undefined;
+  #isReading = false;
+  #outage: unknown;
+  #silentTicks = 0;
+  #cancelTick: Cancel | undefined;
+
+  constructor(core: Core, topic: Topic<Uint8Array>, timeoutMs: number, listener: BusListener) {
+    this.#core = core;
+    this.#topic = topic;
+    this.#timeoutMs = timeoutMs;
+    this.#listener = listener;
+    this.#id = [0, 1, 2].map(() => core.client.backend.random.uint32().toString(36)).join('.');
+  }
+
+  subscribe(): void {
+    if (this.#subscription !== undefined) return;
+    this.#subscription = new AbortController();
+    void this.#read(this.#subscription.signal);
+  }
+
+  unsubscribe(): void {
+    this.#subscription?.abort();
+    this.#subscription = undefined;
+    this.#stoppedReading();
+  }
+
+  /** Settles after local delivery. The listener gets failures too, so the promise may be ignored. */
+  send(message: BusMessage): Promise<void> {
+    let part: Encoded;
+    try {
+      part = encode(message);
+      if (this.#pendingBytes > pendingBytesMax)
+        throw new QuorateError(
+          'over-quota',
+          `${this.#pendingBytes} bytes of Socket.IO messages are waiting to be published: emit more slowly`,
+        );
+    } catch (error) {
+      this.#listener.failed(error);
+      return handled(Promise.reject(error));
+    }
+    // A message that is too large then fails alone.
+    if (this.#filling !== undefined && this.#filling.size + part.size > batchBytesMax)
+      this.#flush();
+    const batch = this.#filling ?? this.#startBatch();
+    batch.parts.push(part);
+    batch.size += part.size;
+    this.#pendingBytes += part.size;
+    return batch.delivered;
+  }
+
+  /** Resolves when everything that was published before the call has been delivered here. */
+  sync(): Promise<void> {
+    return (this.#filling ?? this.#startBatch()).delivered;
+  }
+
+  /**
+   * Visits the messages after `from`, up to the current offset.
+   * @returns false if `from` is not the offset of a retained message
+   */
+  async replay(from: string, visit: BusListener['received']): Promise<boolean> {
+    const [, first = 0, seen = 0] = /^(\d{1,15})-(\d{1,9})$/.exec(from)?.map(Number) ?? [];
+    const last = this.offset;
+    if (first < 1 || first > last) return false;
+    const stop = new AbortController();
+    const cancel = after(this.#core.clock, this.#timeoutMs, () => stop.abort());
+    try {
+      for await (const { offset, value } of this.#topic.subscribe({
+        after: first - 1,
+        signal: stop.signal,
+      })) {
+        const { messages } = this.#decode(value);
+        if (offset === first && seen >= messages.length) return false;
+        for (let at = offset === first ? seen + 1 : 0; at < messages.length; at++)
+          visit(messages[at]!, `${offset}-${at}`);
+        if (offset === last) return true;
+      }
+    } catch (error) {
+      if (hasCode(error, 'subscriber-behind')) return false;
+      throw error;
+    } finally {
+      cancel();
+    }
+    this.#core.tasks.throwIfEnding();
+    throw timedOut(this.#timeoutMs);
+  }
+
+  #startBatch(): Batch {
+    let settle!: Batch['settle'];
+    const delivered = new Promise<void>((resolve, reject) => {
+      settle = (error) => (error === undefined ? resolve() : reject(error));
+    });
+    const header: BatchHeader = { sender: this.#id, sequence: ++this.#sequence };
+    this.#filling = { parts: [encode(header)], size: 0, delivered: handled(delivered), settle };
+    this.#core.clock.endOfTurn(() => this.#flush());
+    return this.#filling;
+  }
+
+  #flush(): void {
+    const batch = this.#filling;
+    if (batch === undefined) return;
+    this.#filling = undefined;
+    this.#pending.set(this.#sequence, batch);
+    if (this.#cancelTick === undefined) this.#watchProgress();
+    void this.#publish(batch);
+  }
+
+  async #publish(batch: Batch): Promise<void> {
+    this.#inFlight++;
+    try {
+      batch.offset = await this.#append(batch.parts, this.#outage);
+    } catch (error) {
+      batch.error ??= error;
+    }
+    this.#inFlight--;
+    this.#silentTicks = 0;
+    this.#deliverStranded();
+  }
+
+  #append(parts: readonly Encoded[], outage?: unknown): Promise<number> {
+    if (outage !== undefined) return Promise.reject(outage);
+    return this.#topic.append(pack(parts), {
+      signal: this.#abortInFlight,
+      timeoutMs: Number.POSITIVE_INFINITY,
+    });
+  }
+
+  /** A long backlog is not an outage as long as it moves. */
+  #watchProgress(): void {
+    this.#cancelTick = after(this.#core.clock, this.#timeoutMs / timeoutTicks, () => {
+      this.#watchProgress();
+      if (++this.#silentTicks === timeoutTicks) void this.#failUntilReachable();
+    });
+  }
+
+  async #failUntilReachable(): Promise<void> {
+    const error = this.#core.client.explain(timedOut(this.#timeoutMs), undefined);
+    this.#outage = error;
+    this.#abortInFlight.fire(error);
+    this.#abortInFlight = new CancelController();
+    for (const batch of this.#pending.values()) batch.error ??= withOutcome(error, true);
+    this.#deliverStranded();
+    await this.#append([encode({})]).catch((failure: unknown) => this.#listener.failed(failure));
+    this.#outage = undefined;
+    this.#listener.resumed();
+  }
+
+  async #read(signal: AbortSignal): Promise<void> {
+    const { client, tasks } = this.#core;
+    let resumeAfter: number | undefined;
+    while (!signal.aborted && !tasks.ending.aborted) {
+      this.#isReading = true;
+      try {
+        for await (const { offset, value } of this.#topic.subscribe({
+          after: resumeAfter,
+          signal,
+        })) {
+          resumeAfter = offset;
+          this.#receive(offset, value);
+        }
+      } catch (error) {
+        this.#stoppedReading();
+        this.#listener.failed(error);
+        if (hasCode(error, 'subscriber-behind') || hasCode(error, 'out-of-range')) {
+          resumeAfter = undefined;
+          this.#listener.fellBehind();
+        } else await client.rest(resubscribeMs, signal);
+      }
+    }
+    if (!signal.aborted) this.#stoppedReading();
+  }
+
+  #stoppedReading(): void {
+    this.#isReading = false;
+    this.#deliverStranded();
+  }
+
+  #receive(offset: number, bytes: Uint8Array): void {
+    this.offset = offset - 1;
+    this.#deliverStranded();
+    this.offset = offset;
+    if (this.#inFlight === 0) this.#silentTicks = 0;
+    const { header, messages } = this.#decode(bytes);
+    // An own batch that is no longer pending timed out, and has been delivered locally.
+    if (header?.sender !== this.#id || this.#finish(header.sequence))
+      this.#dispatch(messages, offset);
+    this.#deliverStranded();
+  }
+
+  /** Delivers, in order, the batches that will not come back from the topic. */
+  #deliverStranded(): void {
+    for (const [sequence, { parts, offset, error }] of this.#pending) {
+      const isExpected = offset === undefined || (this.#isReading && offset > this.offset);
+      if (error === undefined && isExpected) return;
+      this.#finish(sequence, error);
+      if (error !== undefined) this.#listener.failed(error);
+      this.#dispatch(this.#decode(pack(parts)).messages, undefined);
+    }
+  }
+
+  /** @returns whether the batch was pending */
+  #finish(sequence: number, error?: unknown): boolean {
+    const batch = this.#pending.get(sequence);
+    if (batch === undefined) return false;
+    this.#pending.delete(sequence);
+    this.#pendingBytes -= batch.size;
+    batch.settle(error);
+    if (this.#pending.size === 0) {
+      this.#cancelTick?.();
+      this.#cancelTick = undefined;
+      this.#silentTicks = 0;
+    }
+    return true;
+  }
+
+  #dispatch(messages: readonly BusMessage[], offset: number | undefined): void {
+    for (const [at, message] of messages.entries())
+      this.#listener.received(message, offset === undefined ? '' : `${offset}-${at}`);
+  }
+
+  #decode(bytes: Uint8Array): { header?: BatchHeader; messages: BusMessage[] } {
+    try {
+      const [header, ...messages] = unpack(bytes) as [BatchHeader, ...BusMessage[]];
+      return { header, messages };
+    } catch (error) {
+      this.#listener.failed(error);
+      return { messages: [] };
+    }
+  }
+}
+
+function handled(reported: Promise<void>): Promise<void> {
+  reported.catch(() => {});
+  return reported;
+}

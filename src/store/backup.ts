@@ -1,0 +1,32 @@
+/** Streams a backup from the backend, with the store's timeouts, cancellation and shutdown. */
+import { nativeRequired } from '../primitives/view.ts';
+import { readBarrier } from './health.ts';
+import type { Core } from './runtime/core.ts';
+import { Deadline } from './runtime/deadline.ts';
+import type { CallOptions } from './runtime/options.ts';
+
+/** A server lays out its whole snapshot before it sends the first chunk. */
+const chunkTimeoutMsDefault = 120_000;
+
+export async function* backupOf(
+  { client, logger }: Core,
+  options: CallOptions,
+): AsyncGenerator<Uint8Array, void> {
+  const { backend } = client;
+  const { signal, timeoutMs = chunkTimeoutMsDefault } = options;
+  if (backend.backup === undefined) throw nativeRequired('backups');
+  backend.checkConnected?.();
+  await client.retry(options, (limits) => readBarrier(backend, limits));
+  const chunks = backend.backup()[Symbol.asyncIterator]();
+  try {
+    for (;;) {
+      const deadline = new Deadline(client, { signal, timeoutMs });
+      const next = await deadline.for(chunks.next()).finally(() => deadline.end());
+      if (next.done) return;
+      yield next.value;
+    }
+  } finally {
+    // Not awaited: it queues behind a read that may have timed out.
+    chunks.return?.().catch((err: unknown) => logger.debug({ err }, 'could not end a backup'));
+  }
+}

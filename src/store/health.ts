@@ -1,0 +1,64 @@
+/** Whether a store can serve reads and writes right now, for readiness probes. */
+import { checkOptions } from '../base/known-options.ts';
+import { rangeRequest } from '../mvcc/make-request.ts';
+import type { AttemptLimits, Backend } from './backends/backend.ts';
+import { ownPrefix } from './key-layout.ts';
+import type { Core } from './runtime/core.ts';
+import { describeError, hasCode, isTransient } from './runtime/failures.ts';
+import { type CallOptions, callOptionNames } from './runtime/options.ts';
+
+/** The result of `store.health()`. It can be sent as JSON. */
+export interface StoreHealth {
+  /** Whether this instance can read and write. */
+  readonly ok: boolean;
+  /** `no-quorum` includes a cluster that cannot be reached. `error` is any other failure of the check. */
+  readonly status: 'ok' | 'no-quorum' | 'no-space' | 'corrupt' | 'closed' | 'error';
+  /** What is wrong. Absent if `ok`. */
+  readonly message?: string;
+}
+
+/** Kubernetes gives a probe one second by default. */
+const timeoutMsDefault = 900;
+const messages = {
+  'no-space': 'the store is full: delete keys, drain queues, free disk space or raise the quota',
+  corrupt: 'the cluster has raised the CORRUPT alarm: replace the affected member',
+  closed: 'the store is closed or closing',
+};
+
+export async function healthOf(core: Core, options: CallOptions): Promise<StoreHealth> {
+  try {
+    checkOptions(options, callOptionNames);
+    core.tasks.throwIfEnding();
+    const alarm = await probe(core, options);
+    return alarm === undefined
+      ? { ok: true, status: 'ok' }
+      : { ok: false, status: alarm, message: messages[alarm] };
+  } catch (error) {
+    if (hasCode(error, 'closing')) return { ok: false, status: 'closed', message: messages.closed };
+    const status = isTransient(error) ? 'no-quorum' : 'error';
+    return { ok: false, status, message: describeError(error).error };
+  }
+}
+
+/** Resolves when the member in use has applied every acknowledged write, which takes a quorum. */
+export async function readBarrier(backend: Backend, limits: AttemptLimits): Promise<void> {
+  try {
+    await backend.range(rangeRequest(`${ownPrefix}health`), limits);
+  } catch (error) {
+    // A restricted user is not unhealthy. Reading the alarms takes a quorum too.
+    if (!hasCode(error, 'access-denied')) throw error;
+  }
+}
+
+/** Bypasses the batchers, so that a backlog of calls does not delay it. */
+function probe({ client, executor }: Core, { signal, timeoutMs = timeoutMsDefault }: CallOptions) {
+  const { backend } = client;
+  backend.checkConnected?.();
+  return client.retry({ signal, timeoutMs }, async (limits) => {
+    const [status] = await Promise.all([
+      executor.cluster.status(limits),
+      readBarrier(backend, limits),
+    ]);
+    return status === undefined ? backend.alarm?.(limits) : status.alarm;
+  });
+}

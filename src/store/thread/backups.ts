@@ -1,0 +1,30 @@
+/** Streams a backup from the worker thread, one chunk per call. */
+import type { KvBackend } from '../backends/kv-backend.ts';
+import type { MainChannel, WorkerChannel } from './protocol.ts';
+
+export async function* proxyBackup(channel: MainChannel): AsyncGenerator<Uint8Array, void> {
+  const id = channel.nextId();
+  await channel.call('startBackup', id);
+  try {
+    for (;;) {
+      const chunk = await channel.call('readBackup', id);
+      if (chunk === undefined) return;
+      yield chunk;
+    }
+  } finally {
+    await channel.call('endBackup', id);
+  }
+}
+
+export function serveBackups(channel: WorkerChannel, backend: KvBackend): void {
+  const running = new Map<number, AsyncIterator<Uint8Array>>();
+  channel.serve({
+    startBackup: (id) => void running.set(id, backend.backup()[Symbol.asyncIterator]()),
+    readBackup: async (id) => (await running.get(id)!.next()).value,
+    endBackup: async (id) => {
+      const chunks = running.get(id)!;
+      running.delete(id);
+      await chunks.return?.();
+    },
+  });
+}
