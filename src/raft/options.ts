@@ -47,6 +47,11 @@ export interface RaftOptions {
    */
   readonly reads?: 'quorum' | 'lease';
   /**
+   * Skips the round of heartbeats for a follower that forms a quorum with the leader, as in a group of
+   * three. It assumes nothing about clocks. Default false, as in etcd.
+   */
+  readonly readerConfirms?: boolean;
+  /**
    * The clock assumption of lease reads (§6.4.1): while a tick of `tickMs` passes anywhere, no
    * other member's monotonic clock or tick timer runs ahead by more than `driftRatioMax` of it.
    * If that is untrue, reads may be stale; nothing else breaks.
@@ -95,6 +100,7 @@ export function settingsFrom(options: RaftOptions): Settings {
     inflightBytesMax: 16 * MIB,
     pendingReadsMax: 65_536,
     reads: 'quorum',
+    readerConfirms: false,
     disableProposalForwarding: false,
     disableChangeValidation: false,
     stepDownOnRemoval: true,

@@ -14,6 +14,7 @@ export interface ReadRequest {
   readonly incarnation: number;
   readonly readId: number;
   readonly context: number;
+  readonly suspect?: true | undefined;
 }
 
 interface Round {

@@ -9,13 +9,16 @@
  *    Rounds of heartbeats are numbered and never used again, and an answer confirms its round and
  *    all before, never one behind. All reads that come between two outputs share a round.
  * 3. Or the lease says it; see `lease.ts`.
+ * 4. With `readerConfirms`, a follower that forms a quorum with the leader needs no heartbeats. It
+ *    accepts the reply only in the leader's term, so neither had voted in a later term when the read
+ *    began, and no later leader can have committed anything by then.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Core } from './core.ts';
 import { NOBODY } from './entry.ts';
 import type { HeartbeatReply, ReadIndex, ReadIndexReply } from './message.ts';
 import type { Progress } from './progress.ts';
-import { jointCommitted } from './quorum.ts';
+import { jointCommitted, jointVote } from './quorum.ts';
 import type { ReadRequest } from './read-queue.ts';
 import { broadcastHeartbeats } from './sending.ts';
 
@@ -33,9 +36,12 @@ export function requestRead(core: Core, context: number, nowMs: number | undefin
 }
 
 /** A member asks. Only the leader can say, and one that has too much to do stays silent. */
-export function handleReadIndex(core: Core, { from, incarnation, readId }: ReadIndex): void {
+export function handleReadIndex(
+  core: Core,
+  { from, incarnation, readId, suspect }: ReadIndex,
+): void {
   if (core.role !== 'leader' || core.reads.size >= core.settings.pendingReadsMax) return;
-  admit(core, { from, incarnation, readId, context: 0 }, undefined);
+  admit(core, { from, incarnation, readId, context: 0, suspect }, undefined);
 }
 
 function admit(core: Core, request: ReadRequest, nowMs: number | undefined): void {
@@ -57,6 +63,7 @@ function confirm(core: Core, request: ReadRequest, nowMs: number | undefined): v
   if (core.isOnlyVoter || (nowMs !== undefined && core.lease.holds(nowMs))) {
     return answer(core, request, log.committed);
   }
+  if (readerCompletesQuorum(core, request)) return answer(core, request, log.committed);
   const last = reads.rounds[reads.rounds.length - 1];
   if (reads.roundOpen && last !== undefined) {
     last.index = log.committed;
@@ -67,6 +74,15 @@ function confirm(core: Core, request: ReadRequest, nowMs: number | undefined): v
   reads.rounds.push({ round: reads.latestRound, index: log.committed, requests: [request] });
   reads.roundOpen = true;
   broadcastHeartbeats(core, nowMs);
+}
+
+function readerCompletesQuorum(core: Core, { from, suspect }: ReadRequest): boolean {
+  // A member that lost its log may have forgotten a vote.
+  if (!core.settings.readerConfirms || from === core.id || suspect) return false;
+  const { voters, votersOutgoing } = core.membership.configuration;
+  return (
+    jointVote(voters, votersOutgoing, (voter) => voter === core.id || voter === from) === 'won'
+  );
 }
 
 /** A member's answer to a heartbeat confirms its round. */

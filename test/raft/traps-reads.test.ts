@@ -344,3 +344,42 @@ describe('reads that cannot be answered', () => {
     expect(lone.member.droppedReads).toEqual([5]);
   });
 });
+
+describe('a reader that forms a quorum with the leader', () => {
+  const settings = { readerConfirms: true };
+  const request = message('read-index', { from: 3, incarnation: 5, readId: 8 });
+
+  test('is answered without heartbeats', () => {
+    const lone = leading(settings);
+    lone.tell(request);
+    expect(lone.sent()).toMatchObject([{ type: 'read-index-reply', to: 3, index: 1 }]);
+  });
+
+  test.each([
+    ['has lost its log', { ...request, suspect: true as const }],
+    ['is not a voter', { ...request, from: 9 }],
+  ])('needs heartbeats if it %s', (_, each) => {
+    const lone = leading(settings);
+    lone.tell(each);
+    expect(lone.sent('read-index-reply')).toEqual([]);
+  });
+
+  test('reads nothing in a minority of five', () => {
+    const cluster = new Cluster({ members: [1, 2, 3, 4, 5], settings });
+    cluster.elect(1);
+    cluster.drop(({ from }) => from > 2);
+    cluster.read(2, 1);
+    cluster.settle();
+    expect(cluster.member(2).reads).toEqual([]);
+  });
+
+  test('ignores the reply once it has entered a later term', () => {
+    const lone = new Lone({ settings });
+    lone.tell(message('heartbeat', { from: 2, term: 1 }));
+    lone.tell(read(1));
+    const { incarnation, readId } = lone.sent('read-index')[0]!;
+    lone.tell(message('vote', { from: 3, term: 2, transfer: true }));
+    lone.tell(message('read-index-reply', { from: 2, term: 1, incarnation, readId, index: 0 }));
+    expect(lone.member.reads).toEqual([]);
+  });
+});

@@ -210,6 +210,7 @@ export class GroupOpening {
       random,
       applied: applied.index,
       asyncStorageWrites: true,
+      readerConfirms: true,
       electionTicks,
       heartbeatTicks,
       quiesceAfterTicks,
