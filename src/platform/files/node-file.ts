@@ -12,8 +12,13 @@ import type { Answer, Done } from '../../ports/callbacks.ts';
 import { type DiskFile, fileBytesMax, transferBytesMax } from '../../ports/disk.ts';
 import { diskError, type Place, syncError } from '../system-errors.ts';
 
-/** How many zeros are written at once while a file is preallocated. */
-const zerosBytes = 1024 * 1024;
+/**
+ * How many zeros are written at once while a file is preallocated. Linux sizes page-cache folios by the
+ * write that creates them, and each later sync scans a whole folio: after small pieces a synced write
+ * takes a quarter less CPU. Large pieces keep up when the event loop turns slowly.
+ */
+const pieceBytes = { small: 128 * 1024, large: 1024 * 1024 };
+const slowPieceMs = 4;
 
 let zeros: Uint8Array | undefined;
 
@@ -126,16 +131,18 @@ export class NodeFile implements DiskFile {
   }
 
   /** Writes zeros from `position` up to `end`, and syncs. */
-  #fill(position: number, end: number, done: Done): void {
+  #fill(position: number, end: number, done: Done, bytes = pieceBytes.small): void {
     if (position === end) {
       this.sync(done);
       return;
     }
-    zeros ??= new Uint8Array(zerosBytes);
+    zeros ??= new Uint8Array(pieceBytes.large);
     // Pieces end on whole multiples, so that none but the first and last straddles a page.
-    const length = Math.min(zerosBytes - (position % zerosBytes), end - position);
+    const length = Math.min(bytes - (position % bytes), end - position);
+    const startMs = performance.now();
     this.write([zeros.subarray(0, length)], position, (error) => {
-      if (error === null) this.#fill(position + length, end, done);
+      const next = performance.now() - startMs > slowPieceMs ? pieceBytes.large : pieceBytes.small;
+      if (error === null) this.#fill(position + length, end, done, next);
       else done(error);
     });
   }
