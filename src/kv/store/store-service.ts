@@ -28,7 +28,7 @@ export interface StoreHost {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly requestBytesMax: number;
-  /** The least time between two ticks, and the most while timers are pending. */
+  /** The least time between two ticks, and the most while a timer is near. */
   readonly tickMs: { readonly min: number; readonly max: number };
   isLeader(): boolean;
   /** Whether every member can apply store commands. */
@@ -41,6 +41,8 @@ export interface StoreHost {
 }
 
 const noBatch = new Uint8Array(0);
+/** The most time between ticks if all timers are distant, such as the retention of finished items. */
+const distantTickMs = 60_000;
 const retryMs = 250;
 /** The members of a new cluster agree on their features a moment after the first election. */
 const featureWait = { times: 60, eachMs: 25 };
@@ -202,7 +204,9 @@ export class StoreService {
     const dueMs = format.migrating === undefined ? machine.store.nextTimerMs : 0;
     if (dueMs === undefined) return;
     // Regular ticks bound the time that a restart of the whole cluster can lose.
-    const atMs = Math.min(Math.max(dueMs, format.nowMs + tickMs.min), format.nowMs + tickMs.max);
+    const leftMs = dueMs - format.nowMs;
+    const regularMs = Math.max(tickMs.max, Math.min(Math.floor(leftMs / 100), distantTickMs));
+    const atMs = format.nowMs + Math.min(Math.max(leftMs, tickMs.min), regularMs);
     const delayMs = atMs - this.#time.nowMs;
     if (this.#tick !== undefined && this.#tick.atMs <= atMs) return;
     this.#tick?.cancel();
