@@ -9,7 +9,7 @@ export const getCounter = rule({
   name: 'counter-get',
   query: true,
   args: is.name,
-  run: (view, name): number => read(view, counterPrefix + name),
+  run: (view, name): number => readCounter(view, counterPrefix + name),
 });
 
 export const addToCounter = rule({
@@ -17,7 +17,7 @@ export const addToCounter = rule({
   args: is.object({ name: is.name, by: is.integer }),
   run(view, { name, by }): number {
     const key = counterPrefix + name;
-    const sum = read(view, key) + by;
+    const sum = readCounter(view, key) + by;
     if (Number.isSafeInteger(sum)) return store(view, key, sum);
     throw new QuorateError(
       'out-of-range',
@@ -32,7 +32,7 @@ export const setCounter = rule({
   run: (view, { name, value }): number => store(view, counterPrefix + name, value),
 });
 
-function read(view: View, key: string): number {
+export function readCounter(view: View, key: string): number {
   view.authorize('read', key);
   const value = Number(view.record(key) ?? 0);
   if (Number.isSafeInteger(value)) return value;

@@ -1,5 +1,6 @@
 /** The rules for reading and writing keys. Settings, `once` and schedules build on them. */
 import { applyChanges, changesShape } from './changes.ts';
+import { readCounter } from './counter.ts';
 import { checkFence, fenceShape } from './fence.ts';
 import * as is from './shape.ts';
 import { rule } from './view.ts';
@@ -26,16 +27,23 @@ export const write = rule({
     holding: is.optional(fenceShape),
     /** Keys with the revision at which they were last modified; 0 for an absent key. */
     unchanged: is.optional(is.list(is.object({ key: is.key, revision: is.integer }))),
+    /** Counters have no revisions, so their values are compared. */
+    counters: is.optional(is.list(is.object({ key: is.key, value: is.integer }))),
     exists: is.optional(is.key),
     /** Records the outcome of work done under `holding`. */
     completion: is.optional(is.flag),
   }),
-  run(view, { changes, holding, unchanged = [], exists, completion = false }, blobs): boolean {
+  run(
+    view,
+    { changes, holding, unchanged = [], counters = [], exists, completion = false },
+    blobs,
+  ): boolean {
     checkFence(view, holding);
     for (const { key, revision } of unchanged) {
       view.authorize('read', key);
       if (!view.matches(key, 'mod', revision)) return false;
     }
+    if (counters.some(({ key, value }) => readCounter(view, key) !== value)) return false;
     if (exists !== undefined) {
       view.authorize('read', exists);
       if (!view.exists(exists)) return false;

@@ -6,6 +6,7 @@
 import { joinBytes } from '../../base/join-bytes.ts';
 import { checkOptions, checkOptionsStrictly, type NamesOf } from '../../base/known-options.ts';
 import { latin1 } from '../../base/latin1.ts';
+import { isDate, isPlainObject } from '../../base/type-checks.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyValue, RangeResponse } from '../../mvcc/request.ts';
 import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
@@ -415,8 +416,12 @@ function keyAfter(key: Uint8Array): Uint8Array {
 function sameValue(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
-  if (Object.getPrototypeOf(a) !== Object.getPrototypeOf(b)) return false;
-  if (a instanceof Date) return a.getTime() === (b as Date).getTime();
+  if (isDate(a) && isDate(b)) return a.getTime() === b.getTime();
+  const isSameKind =
+    Object.getPrototypeOf(a) === Object.getPrototypeOf(b) ||
+    (Array.isArray(a) && Array.isArray(b)) ||
+    (isPlainObject(a) && isPlainObject(b));
+  if (!isSameKind) return false;
   const fieldsOf = (of: object): string[] =>
     Object.keys(of).filter((name) => (of as Record<string, unknown>)[name] !== undefined);
   const names = fieldsOf(a);

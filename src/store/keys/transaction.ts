@@ -1,11 +1,12 @@
 /** Optimistic transactions: snapshot reads, and writes that commit only if nothing read has changed. */
 
 import { QuorateError } from '../../base/errors.ts';
+import { latin1 } from '../../base/latin1.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
 import { write } from '../../primitives/keys.ts';
-import { isRecordKey } from '../../primitives/record-keys.ts';
+import { counterPrefix, isRecordKey } from '../../primitives/record-keys.ts';
 import type { Key } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { Deadline, type Limits } from '../runtime/deadline.ts';
@@ -63,6 +64,20 @@ class Attempt {
   }
 }
 
+/** What must still hold at commit. */
+function conditionsOf(reads: Attempt['reads']) {
+  const unchanged: { key: ByteString; revision: number }[] = [];
+  const counters: { key: ByteString; value: number }[] = [];
+  for (const [key, found] of reads) {
+    const value = key.startsWith(counterPrefix)
+      ? Number(found ? latin1(found.value) : 0)
+      : Number.NaN;
+    if (Number.isSafeInteger(value)) counters.push({ key, value });
+    else unchanged.push({ key, revision: found?.modRevision ?? 0 });
+  }
+  return { unchanged, counters };
+}
+
 /** Runs `work` until its reads are still current at commit. The timeout covers all runs of `work`. */
 export async function transact<Value, Given, Result>(
   core: Core,
@@ -80,11 +95,11 @@ export async function transact<Value, Given, Result>(
       const result = await deadline.for(Promise.resolve(work(attempt.view(part))));
       if (attempt.writes.size === 0 && holding === undefined) return result;
       const { changes, blobs } = await deadline.for(attempt.writes.encode());
-      const unchanged = [...attempt.reads].map(([key, found]) => ({
-        key,
-        revision: found?.modRevision ?? 0,
-      }));
-      if ((await core.executor.run(write, { changes, holding, unchanged }, limits(), blobs)).value)
+      const { unchanged, counters } = conditionsOf(attempt.reads);
+      if (
+        (await core.executor.run(write, { changes, holding, unchanged, counters }, limits(), blobs))
+          .value
+      )
         return result;
       const record = unchanged.find(({ key }) => isRecordKey(key));
       if (record !== undefined && core.executor.cluster.isNative) {
