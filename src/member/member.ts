@@ -244,6 +244,11 @@ export class Member implements TypedGroupHost {
     return wholeMs(this.#ports.clock.wallMs());
   }
 
+  /** @internal */
+  postponeTurn(): void {
+    this.#driver.postponeTurn();
+  }
+
   dispatch(event: Event): void {
     this.#checkOpen();
     this.#driver.dispatch(event);

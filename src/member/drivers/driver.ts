@@ -42,11 +42,17 @@ export interface DriverInit {
   readonly handle: (effect: MemberEffect) => void;
 }
 
+/** One for a store's commands and one for its queries. More could starve the engine. */
+const postponementsMax = 2;
+
 export class Driver {
   readonly #init: DriverInit;
   /** Who takes events: the member that comes to life, and from then on its engine. */
   #taker: Pick<Startup, 'handle'>;
   #turnDue = false;
+  /** How often the due turn was postponed, and how many of its earlier callbacks are still queued. */
+  #postponed = 0;
+  #superseded = 0;
   #stopped = false;
   #cancelTick: Cancel = () => {};
 
@@ -77,6 +83,14 @@ export class Driver {
     if (!this.#stopped) this.#scheduleTurn();
   }
 
+  /** Moves a due turn behind the callbacks queued so far, so that their requests share its writes. */
+  postponeTurn(): void {
+    if (!this.#turnDue || this.#postponed === postponementsMax) return;
+    this.#postponed++;
+    this.#superseded++;
+    this.#init.clock.endOfTurn(this.#endTurn);
+  }
+
   /** Nothing more is handed in or carried out. */
   stop(): void {
     this.#stopped = true;
@@ -105,7 +119,12 @@ export class Driver {
   }
 
   readonly #endTurn = (): void => {
+    if (this.#superseded > 0) {
+      this.#superseded--;
+      return;
+    }
     this.#turnDue = false;
+    this.#postponed = 0;
     this.dispatch({ type: 'end-of-turn' });
   };
 

@@ -24,6 +24,11 @@ export interface KeyState {
   leaseGranted(id: bigint, ttlSeconds: number): void;
 }
 
+interface LiveLease {
+  readonly text: string;
+  readonly id: bigint;
+}
+
 export class MachineView implements NativeView {
   readonly native = true;
   readonly records: Records;
@@ -34,6 +39,8 @@ export class MachineView implements NativeView {
   /** The current call's attachments. */
   attached: Uint8Array[] = [];
   notified = new Set<string>();
+  /** Saves a lookup per call. Valid within one log entry, in which no lease can end. */
+  liveLease: LiveLease | undefined;
   readonly #state: KeyState;
   #changes: KeyChange[] = [];
 
@@ -58,11 +65,16 @@ export class MachineView implements NativeView {
   }
 
   requireLease(lease: string): void {
+    if (lease !== this.liveLease?.text) this.liveLease = this.#findLease(lease);
+    if (this.#state.rules.enabled) this.#state.access(this.identity).lease(this.liveLease.id);
+  }
+
+  #findLease(lease: string): LiveLease {
     const id = leaseId(lease);
     if (this.#state.model.lease(id) === undefined) {
       throw new QuorateError('lease-not-found', `session lease ${lease} expired or was revoked`);
     }
-    if (this.#state.rules.enabled) this.#state.access(this.identity).lease(id);
+    return { text: lease, id };
   }
 
   requireSpace(completion = false): void {

@@ -24,8 +24,18 @@ const callShape = (value: unknown): value is WireCall =>
 /** The most calls in one batch, which bounds the time to apply a log entry. */
 export const batchCallsMax = 1_000;
 
-const callsShape = (value: unknown): value is readonly WireCall[] =>
-  Array.isArray(value) && value.length <= batchCallsMax && value.every(callShape);
+/** Stands for a call that equals the one before it, so the calls on a hot key are parsed once. */
+export const sameCall = 0;
+
+/** Also replaces each {@link sameCall} with the call that it stands for. */
+function callsShape(value: unknown): value is readonly WireCall[] {
+  if (!Array.isArray(value) || value.length > batchCallsMax) return false;
+  for (let at = 0; at < value.length; at++) {
+    if (value[at] === sameCall && at > 0) value[at] = value[at - 1];
+    else if (!callShape(value[at])) return false;
+  }
+  return true;
+}
 
 export const commandsShape = is.object({
   client: is.name,

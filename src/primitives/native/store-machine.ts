@@ -192,6 +192,7 @@ export class StoreMachine {
     const changesBefore = this.records.changes;
     format.nowMs = Math.max(format.nowMs, nowMs);
     view.nowMs = format.nowMs;
+    view.liveLease = undefined;
     view.space = Math.max(space, this.#state.model.isFull ? spaceLevels.full : spaceLevels.free);
     try {
       return change(format);

@@ -97,6 +97,8 @@ export interface Backend {
   readonly pollMs?: number;
   /** Sends an encoded native request. @throws QuorateError `native-store-required` if the server has none */
   native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array>;
+  /** A hint that a native request follows at the end of this event-loop turn. */
+  expectRequest?(): void;
   transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse>;
   range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse>;
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch;

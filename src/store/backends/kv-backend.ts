@@ -66,6 +66,10 @@ export class KvBackend implements Backend {
     return this.#kv.storeRequest(request, limits);
   }
 
+  expectRequest(): void {
+    this.#member.postponeTurn();
+  }
+
   transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse> {
     return this.#kv.txn(request, limits);
   }

@@ -39,6 +39,11 @@ export class LockWatches {
     return this.#watches.has(prefix);
   }
 
+  /** Hands a released lock to a waiter in this process without waiting for the watch event. */
+  released(contender: Contender): void {
+    this.#watches.get(contender.prefix)?.released(contender);
+  }
+
   /** @throws QuorateError `access-denied` */
   turnOf(
     { prefix, key, token, permits }: Contender,
@@ -99,6 +104,12 @@ class LockWatch {
     this.#waiters.delete(key);
     if (this.#waiters.size === 0) this.#stopped.fire(undefined);
     return this.#stopped.aborted;
+  }
+
+  released({ key, token }: Contender): void {
+    if (this.#contenders.get(key) !== token) return;
+    this.#contenders.delete(key);
+    this.decide([]);
   }
 
   /** Grants the lock to the oldest contenders, and settles those of `keys` that cannot get it. */

@@ -204,10 +204,8 @@ function hold(core: Core, place: Place, signal: CancelSignal | undefined): HeldL
 }
 
 /** Deletes the key, retrying while the session lives. Returns whether something else had deleted it. */
-async function leave(
-  { client, executor }: Core,
-  { session, prefix, number, key, token }: Place,
-): Promise<boolean> {
+async function leave({ client, executor, lockWatches }: Core, place: Place): Promise<boolean> {
+  const { session, prefix, number, key, token } = place;
   let attempts = 0;
   const reply = await client.persist(
     { action: 'release a lock', fields: { key }, signal: session.lost },
@@ -217,5 +215,6 @@ async function leave(
     },
   );
   if (reply !== undefined) session.numbers.release(prefix, number);
+  if (reply?.value === true) lockWatches.released(place);
   return reply?.value === false && attempts === 1;
 }

@@ -9,6 +9,7 @@ import {
   encodeMessage,
   messageKinds,
   type Response,
+  sameCall,
   tooLarge,
 } from '../../primitives/native/protocol.ts';
 import type { Call, PendingCalls } from './calls.ts';
@@ -60,7 +61,10 @@ export class Batcher {
     // A batch that may have been applied is repeated unchanged. Any other is rebuilt from live calls.
     let unsure: Batch | undefined;
     for (let failures = 0; unsure !== undefined || this.#queue.length > 0; ) {
-      await new Promise<void>((resolve) => client.clock.endOfTurn(resolve));
+      await new Promise<void>((resolve) => {
+        client.clock.endOfTurn(resolve);
+        client.backend.expectRequest?.();
+      });
       while (this.#writes && client.held !== undefined) await client.held;
       if (unsure?.calls.every(({ settled }) => settled)) unsure = undefined;
       const batch: Batch | undefined = unsure ?? this.#take();
@@ -100,6 +104,7 @@ export class Batcher {
     const calls: Call[] = [];
     const blobs: Uint8Array[] = [];
     let json = '';
+    let previous = '';
     for (
       let size = 0;
       this.#taken < this.#queue.length && calls.length < batchCallsMax;
@@ -111,7 +116,8 @@ export class Batcher {
       size += part.length;
       for (const blob of call.blobs) size += blob.length + 4;
       if (size > sizeMax && calls.length > 0) break;
-      json = calls.push(call) === 1 ? part : `${json},${part}`;
+      json = calls.push(call) === 1 ? part : `${json},${part === previous ? sameCall : part}`;
+      previous = part;
       for (const blob of call.blobs) blobs.push(blob);
     }
     if (2 * this.#taken >= this.#queue.length) {
