@@ -9,7 +9,7 @@ import type { Cancel } from '../ports/callbacks.ts';
 import type { EventsOptions } from './api.ts';
 import { eventsOptionNames } from './call-options.ts';
 import type { AgentEvent, UserEvent } from './events.ts';
-import { AsyncQueue } from './queue.ts';
+import { BoundedQueue } from './queue.ts';
 
 /** How many events may wait for one reader. */
 const eventsMax = 10_000;
@@ -23,7 +23,7 @@ type Wants = (event: AgentEvent) => boolean;
 export class EventHub {
   readonly #keepsUnheard: boolean;
   readonly #listeners = new Map<Listener, Wants>();
-  readonly #readers = new Set<AsyncQueue<UserEvent>>();
+  readonly #readers = new Set<BoundedQueue<UserEvent>>();
   #unheard: AgentEvent[] = [];
 
   /** @param keepsUnheard whether events wait for the first listener. */
@@ -43,11 +43,11 @@ export class EventHub {
   }
 
   /** The events from now on, and those unheard; of one name only, if one is given. */
-  events(options: EventsOptions): AsyncQueue<UserEvent> {
+  events(options: EventsOptions): BoundedQueue<UserEvent> {
     options = readOptions(options, eventsOptionNames);
     const { name, signal } = options;
     let cancel: Cancel = () => {};
-    const queue = new AsyncQueue<UserEvent>({
+    const queue = new BoundedQueue<UserEvent>({
       itemsMax: eventsMax,
       signal,
       onEnd: () => {

@@ -6,7 +6,7 @@ import { readOptions } from '../base/lenient-options.ts';
 import type { GossipMachine, Member } from '../swim/api.ts';
 import type { Members } from './api.ts';
 import type { MemberEvent } from './events.ts';
-import { AsyncQueue } from './queue.ts';
+import { BoundedQueue } from './queue.ts';
 
 /** How many changes may wait for one reader. */
 const changesMax = 10_000;
@@ -14,7 +14,7 @@ const changesMax = 10_000;
 /** Implements {@link Members}. */
 export class MembersView implements Members {
   readonly #core: () => GossipMachine;
-  readonly #readers = new Set<AsyncQueue<MemberEvent>>();
+  readonly #readers = new Set<BoundedQueue<MemberEvent>>();
 
   /** @param core throws `gossip-stopped` when there is none any more. */
   constructor(core: () => GossipMachine) {
@@ -43,7 +43,7 @@ export class MembersView implements Members {
     options = readOptions(options, { signal: 'signal' });
     const { signal } = options;
     this.#core();
-    const queue = new AsyncQueue<MemberEvent>({
+    const queue = new BoundedQueue<MemberEvent>({
       itemsMax: changesMax,
       signal,
       onEnd: () => this.#readers.delete(queue),

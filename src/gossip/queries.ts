@@ -9,7 +9,7 @@ import type { QueryAnswer, QueryHandler, QueryOptions } from './api.ts';
 import { readQueryOptions } from './call-options.ts';
 import type { ReceivedQuery } from './events.ts';
 import type { PendingCommands } from './pending-commands.ts';
-import { AsyncQueue } from './queue.ts';
+import { BoundedQueue } from './queue.ts';
 
 /** How many answers may wait for one reader. */
 const answersMax = 10_000;
@@ -26,7 +26,7 @@ export interface QueriesOptions {
 export class Queries {
   readonly #options: QueriesOptions;
   /** The readers of answers, by the number of the request. */
-  readonly #asked = new Map<number, AsyncQueue<QueryAnswer>>();
+  readonly #asked = new Map<number, BoundedQueue<QueryAnswer>>();
   readonly #handlers = new Map<string, QueryHandler>();
   #closed = false;
 
@@ -35,12 +35,16 @@ export class Queries {
   }
 
   /** Asks all members. Throws what the core throws for a query that is wrong in itself. */
-  ask(name: string, payload: Uint8Array | string, options: QueryOptions): AsyncQueue<QueryAnswer> {
+  ask(
+    name: string,
+    payload: Uint8Array | string,
+    options: QueryOptions,
+  ): BoundedQueue<QueryAnswer> {
     const { signal, ...rest } = readQueryOptions(name, options);
     const { requests, command } = this.#options;
     // Unknown while the query is being given: an answer can only come after that.
     let asked: number | undefined;
-    const queue = new AsyncQueue<QueryAnswer>({
+    const queue = new BoundedQueue<QueryAnswer>({
       itemsMax: answersMax,
       signal,
       onEnd: () => {

@@ -19,6 +19,7 @@ import {
   txnRequest,
 } from '../mvcc/make-request.ts';
 import type { KeyValue, PutRequest, RangeRequest, TxnResponse } from '../mvcc/request.ts';
+import { AsyncQueue } from '../ports/async-queue.ts';
 import type {
   CallOptions,
   KvElections,
@@ -31,7 +32,6 @@ import type {
   WatchStreamOptions,
 } from './api.ts';
 import type { LongLivedCallers } from './long-lived-callers.ts';
-import { PushQueue } from './push-queue.ts';
 
 const nothing = new Uint8Array();
 /** What a slow observer may leave unread; then it is told the newest only. */
@@ -232,14 +232,16 @@ export class Elections implements KvElections {
     { caller, signal, requireLeader }: LastingOptions,
     single = false,
   ): AsyncIterable<WatchResponse> {
-    const queue = new PushQueue<WatchResponse>(OBSERVED_MAX);
+    const queue = new AsyncQueue<WatchResponse>({
+      limit: OBSERVED_MAX,
+      room: () => stream.resume(),
+    });
     const stream = this.#keys.watch(
-      { send: (response) => queue.push(response), ended: (error) => queue.fail(error) },
+      { send: (response) => queue.push(response), ended: (error) => queue.end({ error }) },
       { caller, requireLeader },
     );
-    queue.onRoom(() => stream.resume());
     const abort = (): void => {
-      queue.fail(new QuorateError('request-canceled', 'the caller gave up'));
+      queue.end({ error: new QuorateError('request-canceled', 'the caller gave up') });
     };
     if (signal?.aborted === true) abort();
     signal?.addEventListener('abort', abort, { once: true });

@@ -8,7 +8,7 @@
 
 import { QuorateError } from '../../base/errors.ts';
 import { readOptions } from '../../base/lenient-options.ts';
-import { AsyncQueue } from '../queue.ts';
+import { BoundedQueue } from '../queue.ts';
 import { decodeValue, encodeValue } from './codec.ts';
 import { type Entry, keyBytesMax, nameBytesMax } from './entry.ts';
 import type { ValuesReplica } from './replica.ts';
@@ -171,7 +171,7 @@ export class SharedValues {
       queue.push({ key: entry.key, value: decoded<T>(entry), writer: entry.stamp.writer });
     };
     const end = (): void => queue.end();
-    const queue = new AsyncQueue<ValueChange<T>>({
+    const queue = new BoundedQueue<ValueChange<T>>({
       itemsMax: changesMax,
       signal: options.signal,
       onEnd: () => {

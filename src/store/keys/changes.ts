@@ -1,13 +1,14 @@
 /** A watch that survives broken connections: it resumes at the first revision that it has not delivered. */
+
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';
+import { AsyncQueue } from '../../ports/async-queue.ts';
 import type { BackendWatch } from '../backends/backend.ts';
 import { Deadline, type Limits } from '../runtime/deadline.ts';
 import { hasCode, isRejection, isTransient } from '../runtime/failures.ts';
 import type { RetryingClient } from '../runtime/retrying-client.ts';
-import { Feed } from './feed.ts';
 
 /** Changes buffered for a slow reader. The rest stay in the cluster's history. */
 const bufferedMax = 1_000;
@@ -26,13 +27,13 @@ export function changesOf(
   client: RetryingClient,
   range: ByteRange,
   options: Pick<Limits, 'signal'> & { readonly after?: number | undefined } = {},
-): Feed<KeyEvent> {
+): AsyncQueue<KeyEvent> {
   const deadline = new Deadline(client, { signal: options.signal });
   const stopped = new CancelController();
   let delivered = options.after ?? client.backend.currentRevision;
   let watch: BackendWatch | undefined;
   let started = (): void => {};
-  const feed = new Feed<KeyEvent>({
+  const feed = new AsyncQueue<KeyEvent>({
     limit: bufferedMax,
     room: () => watch?.resume(),
     stopped: () => {

@@ -1,15 +1,11 @@
-/**
- * From callbacks to `for await`: what is pushed is given out in order, and whoever waits is released
- * when it ends, whichever side ends it.
- */
+/** A queue from callbacks to `for await`, with backpressure. Either side can end it. */
 
 interface Waiting<T> {
   resolve(result: IteratorResult<T>): void;
   reject(error: unknown): void;
 }
 
-/** One reader at a time may wait. */
-export class Feed<T> implements AsyncIterableIterator<T> {
+export class AsyncQueue<T> implements AsyncIterableIterator<T> {
   readonly #limit: number;
   readonly #stopped: () => void;
   readonly #room: () => void;
@@ -19,9 +15,9 @@ export class Feed<T> implements AsyncIterableIterator<T> {
   #full = false;
 
   /**
-   * @param init.limit items from which on {@link Feed.push} asks to wait
-   * @param init.room there is room again
-   * @param init.stopped the reader wants no more, or the feed has ended; called once
+   * @param init.limit the size from which `push` returns false
+   * @param init.room called when a full queue has drained to half
+   * @param init.stopped called once, when either side ends the queue
    */
   constructor(init: { readonly limit: number; room?(): void; stopped?(): void }) {
     this.#limit = init.limit;
@@ -29,7 +25,15 @@ export class Feed<T> implements AsyncIterableIterator<T> {
     this.#stopped = () => init.stopped?.();
   }
 
-  /** Takes the item in any case; false: no more, please, before there is room. */
+  get size(): number {
+    return this.#items.length;
+  }
+
+  get ended(): boolean {
+    return this.#end !== undefined;
+  }
+
+  /** Always accepts the item. False asks the producer to pause until there is room. */
   push(item: T): boolean {
     if (this.#end !== undefined) return true;
     const waiting = this.#waiting.shift();
@@ -39,7 +43,7 @@ export class Feed<T> implements AsyncIterableIterator<T> {
     return !this.#full;
   }
 
-  /** What was pushed before is still given out; then the walk ends, or fails. */
+  /** Delivers the queued items, and then ends or fails the iteration. */
   end(failure?: { readonly error: unknown }): void {
     if (this.#end !== undefined) return;
     this.#end = failure ?? {};
@@ -74,7 +78,7 @@ export class Feed<T> implements AsyncIterableIterator<T> {
     return this;
   }
 
-  /** A failure is told once; then the walk is over. */
+  /** Reports a failure only once. */
   #finish(waiting: Waiting<T>): void {
     const end = this.#end;
     this.#end = {};
