@@ -2,8 +2,6 @@
  * The key-value service on whole members in the simulated world: clients in each process put, delete,
  * read, compare and swap, hold leases, compact and watch, while faults come and go; see `truth.ts`
  * for how their answers are judged.
- *
- * Length: the world with its clients and what they do, which are read together.
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
@@ -14,8 +12,7 @@ import { openMemberOn } from '../../src/member/open-member.ts';
 import type { Tuning } from '../../src/member/startup-options.ts';
 import type { TxnRequest } from '../../src/mvcc/request.ts';
 import type { Ports } from '../../src/ports/ports.ts';
-import type { SimNode } from '../../src/sim/sim-node.ts';
-import { World } from '../../src/sim/world.ts';
+import { SimulatedCluster } from '../member-world/simulated-cluster.ts';
 import { bytes, del, put, range, txn } from './kv-cluster.ts';
 import { Truth } from './truth.ts';
 import { WatchChecker } from './watch-checker.ts';
@@ -43,9 +40,7 @@ interface HeldLease {
   aliveMs: number;
 }
 
-export class KvWorld {
-  readonly world: World;
-  readonly names: readonly string[] = ['a', 'b', 'c'];
+export class KvWorld extends SimulatedCluster {
   readonly truth = new Truth();
   readonly counts = {
     done: 0,
@@ -68,47 +63,31 @@ export class KvWorld {
   #resumable: number[] = [];
 
   constructor(seed: number) {
-    this.world = new World({ seed, trap: true });
+    super({ seed });
     this.#random = this.world.randomFor('clients');
-    for (const name of this.names) {
-      const node = this.world.node(name, { capacityBytes: 2 ** 24 });
-      node.run((ports) => void this.#live(name, ports));
-    }
+    this.start(2 ** 24, (name, ports) => this.#live(name, ports));
   }
 
-  node(name: string): SimNode {
-    return this.world.node(name);
+  protected violations(): readonly string[] {
+    return this.truth.wrong;
   }
 
-  crash(name: string, power: 'lost' | 'kept' = 'lost'): void {
-    this.node(name).crash({ power });
+  protected hasEnded(name: string): boolean {
+    return this.#lives.get(name)?.ended === true;
   }
 
-  restart(name: string): void {
-    const node = this.node(name);
-    if (node.running) {
-      if (this.#lives.get(name)?.ended !== true) return;
-      node.crash({ power: 'kept' });
-    }
-    node.restart();
-  }
-
-  async pass(durationMs: number): Promise<void> {
-    let over = false;
-    this.world.after(durationMs, 'time is up', () => {
-      over = true;
-    });
-    await this.#until(() => over, durationMs + 1);
+  describe(): string {
+    return JSON.stringify(this.counts);
   }
 
   /** After all is well again: all that is pending ends, all members agree, all watches are told. */
   async finish(): Promise<void> {
     this.#active = false;
-    await this.#until(() => this.names.every((name) => this.#running(name) !== undefined), 60_000);
-    await this.#until(() => this.#quiet(), 60_000);
-    await this.#until(() => this.#together(), 60_000);
+    await this.until(() => this.names.every((name) => this.#running(name) !== undefined), 60_000);
+    await this.until(() => this.#quiet(), 60_000);
+    await this.until(() => this.#together(), 60_000);
     for (const { checker } of this.#alive()) checker.resume();
-    await this.#until(
+    await this.until(
       () => this.#alive().every(({ checker }) => checker.over || checker.complete),
       30_000,
     );
@@ -142,18 +121,6 @@ export class KvWorld {
     const node = this.node(name);
     const there = life?.kv !== undefined && !life.ended && node.running;
     return there && node.starts === life.number ? life.kv : undefined;
-  }
-
-  async #until(condition: () => boolean, limitMs: number): Promise<void> {
-    const { wrong } = this.truth;
-    try {
-      await this.world.settleUntil(() => wrong.length > 0 || condition(), { limitMs });
-    } catch (error) {
-      throw new Error(`not within ${limitMs} ms: ${condition}, ${JSON.stringify(this.counts)}`, {
-        cause: error,
-      });
-    }
-    if (wrong.length > 0) throw new Error(wrong.slice(0, 5).join('\n'));
   }
 
   async #live(name: string, ports: Ports): Promise<void> {

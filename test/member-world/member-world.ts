@@ -11,10 +11,9 @@ import type { MemberOptions } from '../../src/member/options.ts';
 import type { Tuning } from '../../src/member/startup-options.ts';
 import type { Ports } from '../../src/ports/ports.ts';
 import type { MemberId } from '../../src/raft/entry.ts';
-import type { SimNode } from '../../src/sim/sim-node.ts';
-import { World } from '../../src/sim/world.ts';
 import { History, judge, type Operation } from './history.ts';
 import { encodeWrite, type Observer, type Reading, Registers } from './registers.ts';
+import { SimulatedCluster } from './simulated-cluster.ts';
 
 const port = 7000;
 const groupName = 'registers';
@@ -51,9 +50,7 @@ export interface MemberWorldOptions {
   readonly machine?: (name: string, ports: Ports, observe: Observer) => Registers;
 }
 
-export class MemberWorld {
-  readonly world: World;
-  readonly names: readonly string[] = ['a', 'b', 'c'];
+export class MemberWorld extends SimulatedCluster {
   readonly history = new History();
   /** Further options for the members that start from now on. */
   readonly options = new Map<string, Partial<MemberOptions>>();
@@ -75,19 +72,21 @@ export class MemberWorld {
   constructor(options: MemberWorldOptions) {
     const { seed } = options;
     const onEvent = options.onEvent === undefined ? {} : { onEvent: options.onEvent };
-    this.world = new World({ seed, trap: true, ...onEvent });
+    super({ seed, ...onEvent });
     this.#clients = options.clientsPerMember ?? 2;
     this.#thinkMs = options.thinkMs ?? 60;
     this.#engine = options.engine ?? (() => ({}));
     this.#machine = options.machine ?? ((_name, _ports, observe) => new Registers(observe));
-    for (const name of this.names) {
-      const node = this.world.node(name, { capacityBytes: 2 ** 24 });
-      node.run((ports) => void this.#live(name, ports));
-    }
+    this.start(2 ** 24, (name, ports) => this.#live(name, ports));
   }
 
-  node(name: string): SimNode {
-    return this.world.node(name);
+  protected violations(): readonly string[] {
+    this.#look();
+    return this.wrong;
+  }
+
+  protected hasEnded(name: string): boolean {
+    return this.#lives.get(name)?.ended !== undefined;
   }
 
   life(name: string): Life | undefined {
@@ -116,38 +115,6 @@ export class MemberWorld {
     return this.running(name)!.group.leadership.term;
   }
 
-  crash(name: string, power: 'lost' | 'kept' = 'lost'): void {
-    this.node(name).crash({ power });
-  }
-
-  /** Starts the member again if it does not run, or has ended. */
-  restart(name: string): void {
-    const node = this.node(name);
-    if (node.running) {
-      if (this.#lives.get(name)?.ended === undefined) return;
-      node.crash({ power: 'kept' });
-    }
-    node.restart();
-  }
-
-  /** Lets the world go on until `condition` holds, and looks at every event at what must hold. */
-  async until(condition: () => boolean, limitMs: number): Promise<void> {
-    try {
-      await this.world.settleUntil(
-        () => {
-          this.#look();
-          return this.wrong.length > 0 || condition();
-        },
-        { limitMs },
-      );
-    } catch (error) {
-      throw new Error(`not within ${limitMs} ms: ${condition}\n${this.describe()}`, {
-        cause: error,
-      });
-    }
-    if (this.wrong.length > 0) throw new Error(this.wrong.join('\n'));
-  }
-
   /** Where all replicas stand, for messages of failed runs. */
   describe(): string {
     const lines = this.names.map((name) => {
@@ -173,14 +140,6 @@ export class MemberWorld {
       ({ outcome, node, life }) => outcome === 'under way' && this.node(node).starts === life,
     );
     return lines.concat(waiting.map((each) => JSON.stringify(each))).join('\n');
-  }
-
-  async pass(durationMs: number): Promise<void> {
-    let over = false;
-    this.world.after(durationMs, 'time is up', () => {
-      over = true;
-    });
-    await this.until(() => over, durationMs + 1);
   }
 
   async allRunning(limitMs = 30_000): Promise<void> {

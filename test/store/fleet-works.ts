@@ -14,7 +14,7 @@ export interface Life {
 }
 
 /** The world in which they work. */
-export interface MetricSources {
+export interface WorkloadHost {
   readonly nowMs: number;
   readonly random: SeededRandom;
   readonly promises: Invariants;
@@ -24,7 +24,7 @@ export interface MetricSources {
 }
 
 interface Ground {
-  readonly world: MetricSources;
+  readonly world: WorkloadHost;
   readonly life: Life;
   isActive(): boolean;
 }

@@ -8,12 +8,11 @@ import type { SeededRandom } from '../../src/base/seeded-random.ts';
 import { connectOn } from '../../src/client/client.ts';
 import type { Tuning } from '../../src/member/startup-options.ts';
 import type { Ports } from '../../src/ports/ports.ts';
-import type { SimNode } from '../../src/sim/sim-node.ts';
-import { World } from '../../src/sim/world.ts';
 import { connectMembersOn } from '../../src/store/connect.ts';
 import { openStoreOn } from '../../src/store/open.ts';
 import type { Store } from '../../src/store.ts';
-import { type Life, type MetricSources, works } from './fleet-works.ts';
+import { SimulatedCluster } from '../member-world/simulated-cluster.ts';
+import { type Life, type WorkloadHost, works } from './fleet-works.ts';
 import { Invariants } from './invariants.ts';
 
 const port = 7000;
@@ -31,9 +30,9 @@ interface Process {
   ended: boolean;
 }
 
-export class FleetWorld implements MetricSources {
-  readonly world: World;
-  readonly names: readonly string[] = [...members, 'visitor'];
+export class FleetWorld extends SimulatedCluster implements WorkloadHost {
+  override readonly names: readonly string[] = [...members, 'visitor'];
+  protected override readonly settling = { eventsPerSettling: 50 };
   readonly promises = new Invariants();
   /** How often each kind of work was done. */
   readonly counts: Record<string, number> = {};
@@ -44,12 +43,9 @@ export class FleetWorld implements MetricSources {
   #active = true;
 
   constructor(seed: number) {
-    this.world = new World({ seed, trap: true });
+    super({ seed });
     this.random = this.world.randomFor('clients');
-    for (const name of this.names) {
-      const node = this.world.node(name, { capacityBytes: 2 ** 25 });
-      node.run((ports) => void this.#live(name, ports));
-    }
+    this.start(2 ** 25, (name, ports) => this.#live(name, ports));
     const look = (): void => {
       this.#look();
       this.world.after(100, 'look at the clocks', look);
@@ -61,29 +57,16 @@ export class FleetWorld implements MetricSources {
     return this.world.nowMs;
   }
 
-  node(name: string): SimNode {
-    return this.world.node(name);
+  protected violations(): readonly string[] {
+    return this.promises.wrong;
   }
 
-  crash(name: string, power: 'lost' | 'kept' = 'lost'): void {
-    this.node(name).crash({ power });
+  protected hasEnded(name: string): boolean {
+    return this.#processes.get(name)?.ended === true;
   }
 
-  restart(name: string): void {
-    const node = this.node(name);
-    if (node.running) {
-      if (this.#processes.get(name)?.ended !== true) return;
-      node.crash({ power: 'kept' });
-    }
-    node.restart();
-  }
-
-  async pass(durationMs: number): Promise<void> {
-    let over = false;
-    this.world.after(durationMs, 'time is up', () => {
-      over = true;
-    });
-    await this.#until('time is up', () => over, durationMs + 1);
+  describe(): string {
+    return JSON.stringify(this.counts);
   }
 
   /** Whether the process still runs that has begun something. */
@@ -116,31 +99,19 @@ export class FleetWorld implements MetricSources {
   async finish(): Promise<void> {
     const all = (): Process[] => this.names.map((name) => this.#processes.get(name)!);
     const ready = (each: Process): boolean => this.isAlive(each) && each.life !== undefined;
-    await this.#until('all to serve', () => all().every(ready), 60_000);
+    await this.until(() => all().every(ready), 60_000);
     await this.pass(5_000);
     this.#active = false;
-    await this.#until('all calls to be answered', () => this.#underWay === 0, 60_000);
+    await this.until(() => this.#underWay === 0, 60_000);
     let checked = false;
     const { store } = all()[0]!.life!;
     void this.promises.check(store).then(() => {
       checked = true;
     });
-    await this.#until('the last checks', () => checked, 60_000);
+    await this.until(() => checked, 60_000);
     let closed = 0;
     for (const { life } of all()) void life!.store.close().then(() => closed++);
-    await this.#until('all stores to close', () => closed === this.names.length, 60_000);
-  }
-
-  async #until(what: string, condition: () => boolean, limitMs: number): Promise<void> {
-    const { wrong } = this.promises;
-    try {
-      const limits = { limitMs, eventsPerSettling: 50 };
-      await this.world.settleUntil(() => wrong.length > 0 || condition(), limits);
-    } catch (error) {
-      const text = `waited in vain for ${what}: ${JSON.stringify(this.counts)}`;
-      throw new Error(text, { cause: error });
-    }
-    if (wrong.length > 0) throw new Error(wrong.slice(0, 5).join('\n'));
+    await this.until(() => closed === this.names.length, 60_000);
   }
 
   async #live(name: string, ports: Ports): Promise<void> {

@@ -9,7 +9,7 @@ import { MemoryBackend } from '../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../src/store/backends/memory-cluster.ts';
 import { Store } from '../../src/store/store.ts';
 import { faultyBackend } from './faulty-backend.ts';
-import { type Life, type MetricSources, works } from './fleet-works.ts';
+import { type Life, type WorkloadHost, works } from './fleet-works.ts';
 import { Invariants } from './invariants.ts';
 
 interface Instance extends Life {
@@ -17,7 +17,7 @@ interface Instance extends Life {
   ended: boolean;
 }
 
-export class MemoryWorld implements MetricSources {
+export class MemoryWorld implements WorkloadHost {
   readonly promises = new Invariants();
   readonly random: SeededRandom;
   readonly counts: Record<string, number> = {};
