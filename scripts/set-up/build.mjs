@@ -68,8 +68,9 @@ export async function runBuild(root) {
   if (result.status !== 0 || !arePagesBuilt) return 'The build failed; see above.';
   for (const orphan of orphans(root)) rmSync(orphan);
   // Not before: it needs a package that a fresh clone does not have when this file is loaded.
-  const { bundleCommonJs, bundleProgram } = await import('./bundle.mjs');
-  await bundleProgram(root, join('src', 'cli', 'main.js'), bundlePath(root));
+  const { bundleCommonJs, bundleLibrary, bundleProgram } = await import('./bundle.mjs');
+  await bundleProgram(root, join('src', 'cli', 'main.ts'), bundlePath(root));
+  await bundleLibrary(root);
   await bundleCommonJs(root, join(dist, 'cjs'));
   writeFileSync(stampPath(root), before);
   return undefined;

@@ -1,8 +1,5 @@
-/**
- * A program as few files, packages included: loading some five hundred modules one by one is half of
- * what a start costs. The library's doors stay modules of their own.
- */
-import { readdirSync, rmSync, writeFileSync } from 'node:fs';
+/** Bundles the CLI and the library: loading hundreds of modules one by one is most of what a start costs. */
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, isAbsolute, join } from 'node:path';
 import { rolldown } from 'rolldown';
 import { licencesOf } from './licences.mjs';
@@ -16,19 +13,19 @@ const quickDescriptors = {
   /** @param {string} code @param {string} id */
   transform(code, id) {
     if (!/protobuf[\\/]dist[\\/]esm[\\/]codegenv2[\\/]file\.js$/.test(id)) return null;
-    return code.replace('base64Decode(b64)', "Buffer.from(b64, 'base64')");
+    return { code: code.replace('base64Decode(b64)', "Buffer.from(b64, 'base64')"), map: null };
   },
 };
 
 /**
- * Bundles a program that was built, with what it imports of this package.
+ * Bundles a program with what it imports of this package.
  * @param {string} root
- * @param {string} program below dist/
+ * @param {string} program relative to the root
  * @param {string} into a folder below the root, from where packages are found; it is emptied first
  */
 export async function bundleProgram(root, program, into) {
   const bundle = await rolldown({
-    input: join(root, 'dist', program),
+    input: join(root, program),
     platform: 'node',
     resolve: { alias: { quorate: join(root, 'dist', 'src', 'index.js') } },
     external: leftOut,
@@ -44,8 +41,43 @@ export async function bundleProgram(root, program, into) {
     comments: { jsdoc: false, annotation: false },
   });
   await bundle.close();
-  const modules = output.flatMap((part) => (part.type === 'chunk' ? part.moduleIds : []));
-  writeFileSync(join(into, 'LICENSES.txt'), licencesOf(modules));
+  writeLicences(output, into);
+}
+
+/**
+ * Replaces the compiled entry points in dist/src with bundles that share the chunks in dist/lib.
+ * The other modules in dist/src stay for the benchmarks and the planted bugs.
+ * @param {string} root
+ */
+export async function bundleLibrary(root) {
+  // The error class is an entry too, so that unbundled modules throw the same one.
+  const shared = ['worker/main', 'base/errors'].filter((name) =>
+    existsSync(join(root, 'src', `${name}.ts`)),
+  );
+  const bundle = await rolldown({
+    input: Object.fromEntries(
+      [...entryNames(root), ...shared].map((name) => [name, join(root, 'src', `${name}.ts`)]),
+    ),
+    platform: 'node',
+    // The protobuf runtime alone is some seventy modules.
+    external: (id) => isPackage(id) && !id.startsWith('@bufbuild/protobuf'),
+    preserveEntrySignatures: 'strict',
+    plugins: [quickDescriptors],
+  });
+  const chunks = join(root, 'dist', 'lib');
+  rmSync(chunks, { recursive: true, force: true });
+  mkdirSync(chunks);
+  const { output } = await bundle.write({
+    dir: join(root, 'dist'),
+    entryFileNames: 'src/[name].js',
+    chunkFileNames: 'lib/[name].js',
+    keepNames: true,
+    sourcemap: true,
+    sourcemapExcludeSources: true,
+    comments: { jsdoc: false },
+  });
+  await bundle.close();
+  writeLicences(output, chunks);
 }
 
 /**
@@ -55,12 +87,11 @@ export async function bundleProgram(root, program, into) {
  * @param {string} into emptied first
  */
 export async function bundleCommonJs(root, into) {
-  const built = join(root, 'dist', 'src');
-  const entries = readdirSync(built).filter((name) => name.endsWith('.js'));
+  const entries = entryNames(root);
   const bundle = await rolldown({
-    input: entries.map((name) => join(built, name)),
+    input: entries.map((name) => join(root, 'src', `${name}.ts`)),
     platform: 'node',
-    external: (id) => !id.startsWith('.') && !isAbsolute(id),
+    external: isPackage,
   });
   rmSync(into, { recursive: true, force: true });
   await bundle.write({
@@ -77,9 +108,24 @@ export async function bundleCommonJs(root, into) {
   });
   await bundle.close();
   for (const name of entries) {
-    writeFileSync(
-      join(into, `${basename(name, '.js')}.d.cts`),
-      `export * from '../src/${name}';\n`,
-    );
+    writeFileSync(join(into, `${name}.d.cts`), `export * from '../src/${name}.js';\n`);
   }
+}
+
+/** @param {string} root */
+function entryNames(root) {
+  return readdirSync(join(root, 'src'))
+    .filter((name) => /(?<!\.test)\.ts$/.test(name))
+    .map((name) => basename(name, '.ts'));
+}
+
+/** @param {string} id */
+function isPackage(id) {
+  return !id.startsWith('.') && !isAbsolute(id);
+}
+
+/** @param {import('rolldown').RolldownOutput['output']} output @param {string} into */
+function writeLicences(output, into) {
+  const modules = output.flatMap((part) => (part.type === 'chunk' ? part.moduleIds : []));
+  writeFileSync(join(into, 'LICENSES.txt'), licencesOf(modules));
 }

@@ -51,7 +51,7 @@ describe('the package', () => {
     );
     // The page for browsers is one bundle of many sources.
     const isModule = (path: string): boolean =>
-      path.endsWith('.js') && !/^package\/dist\/(cli|console)\//.test(path);
+      path.endsWith('.js') && !/^package\/dist\/(cli|console|lib)\//.test(path);
     for (const path of files.filter(isModule)) {
       const source = path.replace('package/dist/', 'package/').replace(/\.js$/, '.ts');
       expect(files).toContain(source);

@@ -19,7 +19,7 @@ export class JournalProgram {
     const cache = path.join(root, '.cache');
     mkdirSync(cache, { recursive: true });
     const folder = mkdtempSync(path.join(cache, 'journal-'));
-    await bundleProgram(root, 'test/real-disk/journal-member.js', folder);
+    await bundleProgram(root, 'dist/test/real-disk/journal-member.js', folder);
     return new JournalProgram(folder);
   }
 
