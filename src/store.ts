@@ -12,13 +12,14 @@ import {
   operateServers,
 } from './operator/operator.ts';
 import { nodeRandom } from './platform/crypto/node-random.ts';
+import { sessionFile } from './platform/files/session-file.ts';
 import { NodeHttp } from './platform/http/node-http.ts';
 import { jsonLogger } from './platform/logging/json-logger.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import { NodeCompression } from './platform/node-compression.ts';
 import { runCommand } from './platform/process/child-command.ts';
 import { nextTurn } from './platform/process/next-turn.ts';
-import { hostName } from './platform/process/process-facts.ts';
+import { hostName, isUnderPm2 } from './platform/process/process-facts.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
 import type { Logger } from './ports/logger.ts';
 import {
@@ -118,8 +119,16 @@ export type {
 export async function openStore(options: OpenStoreOptions): Promise<Store> {
   // Loaded on demand: programs that only connect do not need the member's code.
   const { checkMemberOptions } = await import('./member/check-options.ts');
-  const { openStoreOn, openStoreOptionNames } = await import('./store/open.ts');
+  const { openStoreOptionNames } = await import('./store/open.ts');
   checkMemberOptions(options, openStoreOptionNames);
+  // `pm2 reload` starts the new process before it stops the old one.
+  const waits = options.directoryWaitMs === undefined && isUnderPm2();
+  const store = await openEmbedded(waits ? { ...options, directoryWaitMs: 60_000 } : options);
+  await store.replacePredecessor(sessionFile(options.dataDir));
+  return store;
+}
+
+async function openEmbedded(options: OpenStoreOptions): Promise<Store> {
   const { dataDir, logger, thread = false } = options;
   if (typeof thread !== 'boolean') throw wrongValue('thread', thread, 'true or false');
   if (thread) {
@@ -127,6 +136,7 @@ export async function openStore(options: OpenStoreOptions): Promise<Store> {
     const { openThreadedStore } = await import('./store/thread/thread-backend.ts');
     return openThreadedStore(portsWith(logger), options, startStoreThread);
   }
+  const { openStoreOn } = await import('./store/open.ts');
   const { nodePorts } = await import('./platform/node-ports.ts');
   return openStoreOn(nodePorts(logger === undefined ? { dataDir } : { dataDir, logger }), options);
 }

@@ -5,6 +5,7 @@ import type { NamesOf } from '../base/known-options.ts';
 import { isLoopback, parseAddress } from '../engine/peers/address.ts';
 import { caughtUp } from '../kv/caught-up.ts';
 import { openKv } from '../kv/open-kv.ts';
+import type { Member } from '../member/member.ts';
 import { openMemberOn } from '../member/open-member.ts';
 import { type MemberOptions, memberOptionNames } from '../member/options.ts';
 import type { Tuning } from '../member/startup-options.ts';
@@ -14,6 +15,7 @@ import type { Backend } from './backends/backend.ts';
 import { KvBackend } from './backends/kv-backend.ts';
 import { answerStores } from './backends/store-calls.ts';
 import { checkNumber } from './check-number.ts';
+import { hasCode } from './runtime/failures.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
 
 /** How a store is opened whose backend is this process. */
@@ -26,6 +28,8 @@ export interface OpenStoreOptions extends MemberOptions, StoreOptions {
   readonly thread?: boolean;
   /** With `thread`: how long the session is renewed while the main thread is blocked. Default 60,000. */
   readonly blockedMsMax?: number;
+  /** How long to wait for another process to release `dataDir`. Default 60,000 under PM2, otherwise 0. */
+  readonly directoryWaitMs?: number;
 }
 
 export const openStoreOptionNames: NamesOf<OpenStoreOptions> = {
@@ -35,8 +39,10 @@ export const openStoreOptionNames: NamesOf<OpenStoreOptions> = {
   historyMs: true,
   thread: true,
   blockedMsMax: 'number',
+  directoryWaitMs: 'number',
 };
 
+const directoryPollMs = 50;
 const historyMsDefault = 3_600_000;
 /** The others may be started later, by hand. */
 const openingMsMax = 2 ** 31 - 1;
@@ -70,6 +76,7 @@ export async function openBackend(
   tuning: Tuning = {},
 ): Promise<KvBackend> {
   checkNumber('blockedMsMax', options.blockedMsMax);
+  checkNumber('directoryWaitMs', options.directoryWaitMs);
   checkExposure(options);
   checkNumber('quotaBytes', options.quotaBytes, { min: 1 });
   const { signal } = options;
@@ -86,9 +93,28 @@ function endsWith(error: unknown, { reason }: AbortSignal): boolean {
   return error === reason || (error instanceof QuorateError && error.code === 'closing');
 }
 
+async function openWhenUnlocked(
+  ports: Ports,
+  options: OpenStoreOptions,
+  tuning: Tuning,
+): Promise<Member> {
+  const { logger = ports.logger, dataDir, directoryWaitMs = 0 } = options;
+  const untilMs = ports.clock.monotonicMs() + directoryWaitMs;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await openMemberOn(ports, options, tuning);
+    } catch (error) {
+      if (!hasCode(error, 'directory-locked') || ports.clock.monotonicMs() >= untilMs) throw error;
+    }
+    if (attempt === 1)
+      logger.info({ dataDir }, 'waiting for another process to release the data directory');
+    await new Promise<void>((resolve) => void ports.clock.after(directoryPollMs, resolve));
+  }
+}
+
 async function open(ports: Ports, options: OpenStoreOptions, tuning: Tuning): Promise<KvBackend> {
   const { logger = ports.logger, signal, tickMs = tickMsDefault, name } = options;
-  const member = await openMemberOn(ports, options, tuning);
+  const member = await openWhenUnlocked(ports, options, tuning);
   member.onStoreCall(async () => {
     throw new QuorateError('no-leader', `instance ${name} is still opening the store`);
   });

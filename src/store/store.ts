@@ -5,6 +5,7 @@
 
 import type { Registry } from 'prom-client';
 import { checkOptions, type NamesOf } from '../base/known-options.ts';
+import type { SessionFile } from '../ports/session-file.ts';
 import type { Backend, Served, StoreMember } from './backends/backend.ts';
 import { backupOf } from './backup.ts';
 import { checkNumber, durationMsMax } from './check-number.ts';
@@ -24,6 +25,7 @@ import type { QueueOptions } from './queues/options.ts';
 import { Queue } from './queues/queue.ts';
 import { Core } from './runtime/core.ts';
 import { type CallOptions, callOptionNames } from './runtime/options.ts';
+import { replacePredecessor } from './runtime/predecessor.ts';
 import { deleteJob, type Job, jobsOf } from './schedules/jobs.ts';
 import type { ScheduledRun, ScheduleOptions } from './schedules/options.ts';
 import { Schedule } from './schedules/schedule.ts';
@@ -412,6 +414,11 @@ export class Store extends Keyspace<string> {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** @internal */
+  replacePredecessor(file: SessionFile): Promise<void> {
+    return replacePredecessor(this.#core, file);
   }
 
   async #close(graceMs: number): Promise<void> {

@@ -19,7 +19,10 @@ const timeoutMs = 600_000;
 beforeAll(() => {
   // What is built here is nobody's business.
   vi.stubEnv('NEXT_TELEMETRY_DISABLED', '1');
-  const names = readdirSync(examples, { withFileTypes: true }).filter((each) => each.isDirectory());
+  // reloads.soak.test.ts runs the PM2 example.
+  const names = readdirSync(examples, { withFileTypes: true }).filter(
+    (each) => each.isDirectory() && each.name !== 'pm2',
+  );
   const wanted = names.flatMap(({ name }) => {
     const text = readFileSync(join(examples, name, 'package.json'), 'utf8');
     const { dependencies, devDependencies = {} } = JSON.parse(text) as Record<string, object>;

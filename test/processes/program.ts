@@ -6,7 +6,7 @@ import { until } from './waiting.ts';
 const root = path.resolve(import.meta.dirname, '../..');
 
 /** Where a program runs. */
-interface MetricSources {
+interface ProgramOptions {
   /** By default the root of the repository. */
   readonly cwd?: string;
   /** Beside what this process has. */
@@ -18,7 +18,7 @@ export class Program {
   readonly args: readonly string[];
   readonly #script: string;
   readonly #readyText: string;
-  readonly #surroundings: MetricSources;
+  readonly #surroundings: ProgramOptions;
   #process: ChildProcess;
   #log = '';
   #from = 0;
@@ -29,7 +29,7 @@ export class Program {
     script: string,
     args: readonly string[],
     readyText = ' serves ',
-    surroundings: MetricSources = {},
+    surroundings: ProgramOptions = {},
   ) {
     this.name = name;
     this.args = args;

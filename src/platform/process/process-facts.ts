@@ -8,6 +8,10 @@ export function hostName(): string {
   return os.hostname();
 }
 
+export function isUnderPm2(): boolean {
+  return process.env.pm_id !== undefined;
+}
+
 /** What runs here: system, architecture, version of Node, processors. */
 export function runtimeFacts(): Readonly<Record<string, string>> {
   return {

@@ -115,6 +115,7 @@ export class Session {
 
 /** Opens a store's session on first use, and a new one after it is lost. */
 export class SessionKeeper {
+  onOpened: (lease: bigint) => void = () => {};
   readonly #client: RetryingClient;
   readonly #ttlSeconds: number;
   readonly #grantNatively: (lease: string, ttlSeconds: number) => Promise<void>;
@@ -167,6 +168,7 @@ export class SessionKeeper {
         return backend.grantLease(this.#ttlSeconds, limits);
       })
       .catch((error: unknown) => this.#openInFullStore(error));
+    this.onOpened(lease.id);
     this.#session = new Session(this.#client, lease, sentMs);
     return this.#session;
   }
