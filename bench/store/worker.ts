@@ -1,19 +1,19 @@
-/** One application process of the store benchmark. A failed call ends it, and with it the run. */
-import { createRequire } from 'node:module';
-import { join } from 'node:path';
+/** An application process for the rows that compare single operations with Redis. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { openStore } from '../../src/store.ts';
+import {
+  any,
+  concurrency,
+  connection,
+  connectQuorate,
+  connectRedis,
+  contender,
+  library,
+  repeat,
+  value,
+} from './application.ts';
+import { type Measured, serve } from './protocol.ts';
 
-export type Contender = 'quorate' | 'thread' | 'synced' | 'single';
 export type Row = keyof Awaited<ReturnType<typeof onQuorate>>;
-
-export interface Setup {
-  readonly contender: Contender;
-  readonly at: number;
-  readonly ports: readonly number[];
-  readonly directory: string;
-  readonly libraries: string;
-}
 
 export interface Order {
   readonly row: Row;
@@ -23,16 +23,6 @@ export interface Order {
   readonly blocks?: boolean;
 }
 
-export interface Measured {
-  readonly count: number;
-  readonly elapsedMs: number;
-  readonly medianMs: number;
-}
-
-const { contender, at, ports, directory, libraries } = JSON.parse(process.argv[2]!) as Setup;
-const value = 'x'.repeat(256);
-const any = (): number => Math.floor(Math.random() * 10_000);
-const concurrency = 32;
 let drained = 0;
 let drainedAtMs = 0;
 
@@ -42,14 +32,7 @@ async function handle(): Promise<void> {
 }
 
 async function onQuorate() {
-  const peers = ports.map((port, index) => ({ name: `m${index}`, address: `127.0.0.1:${port}` }));
-  const options = {
-    name: `m${at}`,
-    dataDir: join(directory, `${at}`),
-    peers,
-    thread: contender === 'thread',
-  };
-  const store = await openStore(options);
+  const store = await connectQuorate();
   const queue = store.queue('q');
   const limit = (key: string) => store.limit(key, { points: 1e9, perMs: 60_000 });
   return {
@@ -66,15 +49,8 @@ async function onQuorate() {
 }
 
 async function onRedis(): Promise<Record<Row, () => unknown>> {
-  const library = createRequire(join(libraries, 'index.js'));
   const { Queue, Worker } = library('bullmq');
-  const connection = { host: '127.0.0.1', port: ports[0] };
-  const redis = new (library('ioredis'))(connection);
-  while (
-    contender === 'synced' &&
-    (await redis.info('replication')).split('state=online').length < 3
-  )
-    await sleep(50);
+  const redis = await connectRedis();
   const queue = new Queue('q', { connection });
   const limiter = new (library('rate-limiter-flexible').RateLimiterRedis)({
     storeClient: redis,
@@ -113,28 +89,13 @@ async function measure({ row, lanes, durationMs, blocks }: Order): Promise<Measu
   if (row === 'drain') {
     operations.drain();
     await sleep(durationMs);
-    return { count: drained, elapsedMs: drainedAtMs - startMs, medianMs: 0 };
+    return { count: drained, elapsedMs: drainedAtMs - startMs };
   }
   while (blocks && performance.now() < endMs) {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
     await sleep(1);
   }
-  const latencies: number[] = [];
-  const lane = async (): Promise<void> => {
-    for (let beforeMs = performance.now(); beforeMs < endMs; beforeMs = performance.now()) {
-      await operations[row]();
-      latencies.push(performance.now() - beforeMs);
-    }
-  };
-  await Promise.all(Array.from({ length: lanes }, lane));
-  const elapsedMs = performance.now() - startMs;
-  return {
-    count: latencies.length,
-    elapsedMs,
-    medianMs: latencies.sort((a, b) => a - b)[latencies.length >> 1] ?? 0,
-  };
+  return repeat(operations[row], durationMs, lanes);
 }
 
-process.on('message', async (order: Order) => process.send!(await measure(order)));
-process.on('disconnect', () => process.exit());
-process.send!('ready');
+serve(measure);

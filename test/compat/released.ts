@@ -1,15 +1,16 @@
 /** Built checkouts of the releases, made from the repository's history and cached in `.cache/`. */
 import { execFile, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import type { TestContext } from 'vitest';
 
 /** The released commits, oldest first. */
 export const releases = ['b2e5ee1', '350120c'] as const;
 export type Release = (typeof releases)[number];
 
-const root = path.resolve(import.meta.dirname, '../..');
+// Found by name, because benchmarks run this file from dist/.
+const root = path.dirname(createRequire(import.meta.url).resolve('quorate/package.json'));
 const run = promisify(execFile);
 const buildScript = `
   const { runBuild } = await import('./scripts/set-up/build.mjs');
@@ -21,7 +22,7 @@ const buildScript = `
  * each caller builds in a private directory, and the first atomic rename wins.
  */
 export async function releasedCheckout(
-  context: Pick<TestContext, 'skip'>,
+  context: { skip(condition: boolean, reason: string): void },
   commit: Release = 'b2e5ee1',
 ): Promise<string> {
   const cached = path.join(root, '.cache/released', commit);

@@ -1,0 +1,66 @@
+/** What the application processes of all workloads share. */
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import * as current from '../../src/store.ts';
+import type { Measured, Setup } from './protocol.ts';
+
+export const { contender, at, ports, directory, libraries, build } = JSON.parse(
+  process.argv[2]!,
+) as Setup;
+export const library = createRequire(join(libraries, 'index.js'));
+export const value = 'x'.repeat(256);
+export const concurrency = 32;
+export const any = (): number => Math.floor(Math.random() * 10_000);
+export const connection = { host: '127.0.0.1', port: ports[0] };
+
+export async function connectQuorate(): Promise<current.Store> {
+  const quorate: typeof current = build === undefined ? current : await import(build);
+  const options = { name: `m${at}`, timeoutMs: 60_000 };
+  if (contender === 'etcd')
+    return quorate.connectStore({ ...options, endpoints: `127.0.0.1:${ports[0]}` });
+  const peers = ports.map((port, index) => ({ name: `m${index}`, address: `127.0.0.1:${port}` }));
+  return quorate.openStore({
+    ...options,
+    dataDir: join(directory, `${at}`),
+    peers,
+    thread: contender === 'thread',
+  });
+}
+
+export async function connectRedis() {
+  const redis = new (library('ioredis'))(connection);
+  while (
+    contender === 'synced' &&
+    (await redis.info('replication')).split('state=online').length < 3
+  )
+    await sleep(50);
+  return redis;
+}
+
+/** Keeps `lanes` calls in flight. */
+export async function repeat(
+  operation: () => unknown,
+  durationMs: number,
+  lanes = concurrency,
+): Promise<Measured> {
+  const startMs = performance.now();
+  const latencies: number[] = [];
+  const lane = async (): Promise<void> => {
+    for (
+      let beforeMs = performance.now();
+      beforeMs < startMs + durationMs;
+      beforeMs = performance.now()
+    ) {
+      await operation();
+      latencies.push(performance.now() - beforeMs);
+    }
+  };
+  await Promise.all(Array.from({ length: lanes }, lane));
+  const elapsedMs = performance.now() - startMs;
+  return {
+    count: latencies.length,
+    elapsedMs,
+    medianMs: latencies.sort((a, b) => a - b)[latencies.length >> 1] ?? 0,
+  };
+}

@@ -1,0 +1,68 @@
+/** Three application processes and their servers, on fresh data. */
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { freePorts } from '../../test/processes/ports.ts';
+import { profileLines } from '../member/profile.ts';
+import { profiling } from './flags.ts';
+import type { Reply, Setup } from './protocol.ts';
+import { serversReady, startServers } from './servers.ts';
+
+/** Sends each process its order. `row` names a measurement, which may be profiled. */
+export type Run<Order> = (orderOf: (at: number) => Order, row?: string) => Promise<Reply[]>;
+export type Subject = Pick<Setup, 'contender' | 'build'>;
+
+export const libraries = resolve('.cache/bench-store');
+/** The summaries that `--profile` has collected. */
+export const profiles: string[] = [];
+
+export function total(replies: readonly Reply[], field: 'count' | 'cpuMs'): number {
+  return replies.reduce((sum, reply) => sum + reply[field], 0);
+}
+
+/** Per second, for all processes together. */
+export function rateOf(replies: readonly Reply[], field: 'count' | 'cpuMs' = 'count'): number {
+  return (1000 * total(replies, field)) / Math.max(...replies.map(({ elapsedMs }) => elapsedMs));
+}
+
+export async function withFleet<Order, Result>(
+  worker: URL,
+  { contender, build }: Subject,
+  use: (run: Run<Order>) => Promise<Result>,
+): Promise<Result> {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'));
+  const setup = { contender, build, directory, libraries, ports: await freePorts(3) };
+  const isOurs = contender === 'quorate' || (contender === 'etcd' && build === undefined);
+  const servers = startServers(setup);
+  const exits = servers.map((server) => once(server, 'exit'));
+  const apps: ChildProcess[] = [];
+  const replyOf = (app: ChildProcess): Promise<Reply> =>
+    Promise.race([
+      once(app, 'message').then(([reply]) => reply),
+      Promise.race(exits).then(() =>
+        Promise.reject(new Error(`a process of "${contender}" exited`)),
+      ),
+    ]);
+  try {
+    await serversReady(setup);
+    for (const at of [0, 1, 2]) apps.push(fork(worker, [JSON.stringify({ ...setup, at })]));
+    exits.push(...apps.map((app) => once(app, 'exit')));
+    await Promise.all(apps.map(replyOf));
+    return await use(async (orderOf, row) => {
+      const profiled = profiling && isOurs && row !== undefined;
+      for (const [at, app] of apps.entries()) app.send({ order: orderOf(at), profiled });
+      const replies = await Promise.all(apps.map(replyOf));
+      const { profile } = replies.reduce((a, b) => (a.cpuMs > b.cpuMs ? a : b));
+      if (profile !== undefined) profiles.push(`${row}: ${profileLines(profile, 15).join('\n')}`);
+      return replies;
+    });
+  } finally {
+    for (const app of apps) app.kill('SIGKILL');
+    // Postgres has to stop its own children.
+    for (const server of servers) server.kill(contender === 'dbos' ? 'SIGQUIT' : 'SIGKILL');
+    await Promise.allSettled(exits);
+    rmSync(directory, { recursive: true, force: true });
+  }
+}

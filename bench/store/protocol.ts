@@ -1,0 +1,53 @@
+/** The messages between the store benchmark and its application processes. */
+import { Session } from 'node:inspector/promises';
+import { type CpuProfile, type Profile, profileOf } from '../member/profile.ts';
+
+export type Contender = 'quorate' | 'thread' | 'synced' | 'single' | 'dbos' | 'etcd';
+
+export interface Setup {
+  readonly contender: Contender;
+  readonly at: number;
+  readonly ports: readonly number[];
+  readonly directory: string;
+  readonly libraries: string;
+  /** The URL of another build's `quorate/store`. */
+  readonly build?: string | undefined;
+}
+
+export interface Measured {
+  readonly count: number;
+  readonly elapsedMs: number;
+  readonly medianMs?: number;
+}
+
+export interface Reply extends Measured {
+  /** Of all threads of the process. */
+  readonly cpuMs: number;
+  readonly profile?: Profile;
+}
+
+/** Answers the parent's orders. A failed one ends the process, and with it the run. */
+export function serve<Order>(execute: (order: Order) => Promise<Measured>): void {
+  const measure = async (order: Order): Promise<Reply> => {
+    const before = process.cpuUsage();
+    const measured = await execute(order);
+    const { user, system } = process.cpuUsage(before);
+    return { ...measured, cpuMs: (user + system) / 1000 };
+  };
+  process.on('message', async ({ order, profiled }: { order: Order; profiled: boolean }) =>
+    process.send!(await (profiled ? withProfile(() => measure(order)) : measure(order))),
+  );
+  process.on('disconnect', () => process.exit());
+  process.send!('ready');
+}
+
+async function withProfile(measure: () => Promise<Reply>): Promise<Reply> {
+  const session = new Session();
+  session.connect();
+  await session.post('Profiler.enable');
+  await session.post('Profiler.start');
+  const reply = await measure();
+  const { profile } = await session.post('Profiler.stop');
+  session.disconnect();
+  return { ...reply, profile: profileOf(profile as CpuProfile, 0) };
+}

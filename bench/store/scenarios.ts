@@ -1,0 +1,171 @@
+/** The table of scenarios. Each row has its own baseline, measured in the same run. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { releasedCheckout } from '../../test/compat/released.ts';
+import { durationMs, only, scale } from './flags.ts';
+import { type Run, rateOf, type Subject, total, withFleet } from './fleet.ts';
+import type { Order } from './scenario-worker.ts';
+
+const quorate: Subject = { contender: 'quorate' };
+const backlogTargets: Record<string, string> = {
+  'CPU µs per item': '≤ 1.5',
+  'heap MiB per member': '< 256 MiB',
+};
+const formatted = (figure: number): string =>
+  figure.toLocaleString('en', { maximumFractionDigits: figure < 100 ? 1 : 0 });
+const scaled = (count: number): number => Math.ceil(count * scale);
+const fill = (run: Run<Order>, count: number, grouped = false) =>
+  run((at) => ['fill', Math.floor((count + at) / 3), grouped]);
+
+function on<Result>(subject: Subject, use: (run: Run<Order>) => Promise<Result>): Promise<Result> {
+  return withFleet(new URL('./scenario-worker.js', import.meta.url), subject, use);
+}
+
+/** Warms up, then measures. */
+async function measure(run: Run<Order>, row: string, orderFor: (durationMs: number) => Order) {
+  await run(() => orderFor(durationMs));
+  return run(() => orderFor(durationMs), row);
+}
+
+/** Replaces the items that the warm-up used. */
+async function drainRate(run: Run<Order>, row: string, grouped = false): Promise<number> {
+  await fill(run, total(await run(() => ['drain', durationMs / 2, false]), 'count'), grouped);
+  return rateOf(await run(() => ['drain', durationMs, false], row));
+}
+
+function print(row: string, figure: number, baseline: string, base: number, target: string): void {
+  console.log(
+    `| ${[row, formatted(figure), baseline, formatted(base), (figure / base).toFixed(2), target].join(' | ')} |`,
+  );
+}
+
+async function groups(): Promise<void> {
+  const rates = (grouped: boolean) =>
+    on(quorate, async (run) => {
+      const kind = grouped ? 'grouped' : 'plain';
+      const push = rateOf(await measure(run, `${kind} push`, (ms) => ['push', ms, grouped]));
+      await fill(run, scaled(50_000), grouped);
+      return {
+        push,
+        drain: await drainRate(run, `${kind} drain`, grouped),
+      };
+    });
+  const [grouped, plain] = [await rates(true), await rates(false)];
+  for (const name of ['push', 'drain'] as const)
+    print(
+      `${name} with 10 priorities and 10,000 groups, items/s`,
+      grouped[name],
+      'plain queue',
+      plain[name],
+      '≥ 0.5',
+    );
+}
+
+async function steps(): Promise<void> {
+  const rate = async (run: Run<Order>): Promise<number> => {
+    // One at a time, because DBOS creates its schema at launch.
+    for (const instance of [0, 1, 2]) await run(() => ['startSteps', instance]);
+    return rateOf(await measure(run, 'steps', (ms) => ['steps', ms]));
+  };
+  print(
+    'three-step runs/s, from start to result',
+    await on(quorate, rate),
+    'DBOS on one Postgres',
+    await on({ contender: 'dbos' }, rate),
+    '≥ 2',
+  );
+}
+
+async function broadcasts(): Promise<void> {
+  const rate = async (run: Run<Order>): Promise<number> => {
+    await run(() => ['startSocketIo']);
+    return rateOf(await measure(run, 'broadcasts', (ms) => ['broadcasts', ms]));
+  };
+  print(
+    'Socket.IO broadcasts/s',
+    await on(quorate, rate),
+    'Streams adapter on synced Redis',
+    await on({ contender: 'synced' }, rate),
+    '≥ 0.7',
+  );
+}
+
+function sleeping(): Promise<void> {
+  return on(quorate, async (run) => {
+    const idleCpu = async (count: number): Promise<number> => {
+      await fill(run, count);
+      await run(() => ['untilSleeping', count]);
+      await run(() => ['memory', 'heapUsed']);
+      return rateOf(await measure(run, `${count} sleeping`, (ms) => ['idle', 4 * ms]), 'cpuMs');
+    };
+    await run(() => ['startSleepers']);
+    const empty = await idleCpu(0);
+    const count = scaled(100_000);
+    print(
+      `idle CPU ms/s of three members, ${formatted(count)} sleeping runs`,
+      await idleCpu(count),
+      'no runs',
+      empty,
+      '≈ 1',
+    );
+  });
+}
+
+function backlog(): Promise<void> {
+  return on(quorate, async (run) => {
+    const costs = async (count: number) => {
+      const replies = await measure(run, `${count} waiting`, (ms) => ['drain', ms, true]);
+      const megabytes = async (field: 'heapUsed' | 'rss') =>
+        total(await run(() => ['memory', field]), 'count') / 3 / 2 ** 20;
+      return Object.entries({
+        'items/s': rateOf(replies),
+        'CPU µs per item': (1000 * total(replies, 'cpuMs')) / total(replies, 'count'),
+        'heap MiB per member': await megabytes('heapUsed'),
+        'RSS MiB per member, with mapped files': await megabytes('rss'),
+      });
+    };
+    const [few, many] = [scaled(10_000), scaled(1_000_000)];
+    await fill(run, few);
+    const base = await costs(few);
+    await fill(run, many - few);
+    for (const [at, [name, figure]] of (await costs(many)).entries())
+      print(
+        `${formatted(many)} waiting, ${name}`,
+        figure,
+        `${formatted(few)} waiting`,
+        base[at]![1],
+        backlogTargets[name] ?? '',
+      );
+  });
+}
+
+async function etcd(): Promise<void> {
+  const checkout = await releasedCheckout(
+    { skip: (missing, reason) => assert(!missing, reason) },
+    '350120c',
+  );
+  const build = pathToFileURL(join(checkout, 'dist/src/store.js')).href;
+  const rate = async (run: Run<Order>): Promise<number> => {
+    await fill(run, scaled(10_000));
+    return drainRate(run, 'drain on etcd');
+  };
+  print(
+    'drain on one plain etcd, items/s',
+    await on({ contender: 'etcd' }, rate),
+    'build 350120c',
+    await on({ contender: 'etcd', build }, rate),
+    '≥ 10',
+  );
+}
+
+export async function printScenarios(): Promise<void> {
+  const chosen = [groups, steps, broadcasts, sleeping, backlog, etcd].filter(({ name }) =>
+    only.test(name),
+  );
+  if (chosen.length > 0)
+    console.log(
+      '\n| Scenario | Quorate | Baseline | Its figure | Ratio | Target |\n|---|--:|---|--:|--:|--:|',
+    );
+  for (const scenario of chosen) await scenario();
+}
