@@ -180,10 +180,7 @@ export async function recoverLostMajority(options: {
   const { dataDir, repair = false } = options;
   const logger = nodePorts({ dataDir }).logger;
   const report = await recoverLostMajorityOn(nodePorts({ dataDir }), { repair });
-  logger.warn(
-    { ...report, dataDir },
-    'recovered from a lost majority: this member is the only one',
-  );
+  logger.warn({ ...report, dataDir }, 'recovered from quorum loss: this is now the only member');
   return report;
 }
 

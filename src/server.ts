@@ -117,8 +117,8 @@ export async function openServer(
   if (isEtcdDirectory(settings.dataDir)) {
     throw new QuorateError(
       'invalid-config',
-      `${settings.dataDir} holds the data of an etcd, which would not be seen: ` +
-        '"quorate snapshot restore" makes a new directory of its snapshot or database',
+      `${settings.dataDir} contains etcd data, which Quorate cannot open directly: import ` +
+        'its snapshot or database into a new directory with "quorate snapshot restore"',
     );
   }
   const logger = options.logger ?? zapLogger({ level: settings.logLevel });

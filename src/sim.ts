@@ -132,14 +132,14 @@ const telling = { replay, readPlayer: simulationHost.readPlayer, keepPage };
 async function keepPage({ seed, text, html }: FailureReport): Promise<string> {
   const folder = process.env.QUORATE_PAGES;
   if (folder === undefined || folder === '') {
-    return 'QUORATE_PAGES=FOLDER before the command keeps a page that plays this run.';
+    return 'Set QUORATE_PAGES=FOLDER to save an HTML replay of this run.';
   }
   // Other tests may fail with the same seed.
   const mark = crc32c(new TextEncoder().encode(text)).toString(16);
   const kept = keepText(folder, `quorate-sim-${seed}-${mark}.html`, html);
   return kept.then(
-    (path) => `A page that plays this run: ${path}`,
-    (error: unknown) => `The page of this run could not be kept: ${String(error)}`,
+    (path) => `HTML replay of this run: ${path}`,
+    (error: unknown) => `Could not save the HTML replay of this run: ${String(error)}`,
   );
 }
 

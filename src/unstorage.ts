@@ -138,6 +138,6 @@ function bytesOf(key: string, value: unknown): Uint8Array {
   if (typeof value === 'string') return encoder.encode(value);
   throw new QuorateError(
     'unsupported-value',
-    `"${key}" is to be text or bytes, not ${typeof value}`,
+    `the value of "${key}" must be a string or Uint8Array, not ${typeof value}`,
   );
 }

@@ -123,7 +123,7 @@ export class ByteReader {
 
   byte(): number {
     const value = this.#buffer[this.#offset];
-    if (value === undefined) throw this.#fault('ends early');
+    if (value === undefined) throw this.#fault('unexpected end of data');
     this.#offset++;
     return value;
   }
@@ -131,7 +131,7 @@ export class ByteReader {
   /** A byte that says no (0) or yes (1). */
   flag(): boolean {
     const value = this.byte();
-    if (value > 1) throw this.#fault(`a flag is ${value}`);
+    if (value > 1) throw this.#fault(`invalid boolean byte ${value}`);
     return value === 1;
   }
 
@@ -142,9 +142,9 @@ export class ByteReader {
       const byte = this.byte();
       // 2^49 is the eighth byte's place: beyond it, and above 15 in it, lies 2^53.
       if (scale > 2 ** 49 || (scale === 2 ** 49 && byte > 15))
-        throw this.#fault('a number is too large');
+        throw this.#fault('an encoded integer is too large');
       if (byte < 128) {
-        if (byte === 0 && scale > 1) throw this.#fault('a number is longer than need be');
+        if (byte === 0 && scale > 1) throw this.#fault('an integer has an overlong encoding');
         return value + byte * scale;
       }
       value += (byte - 128) * scale;
@@ -161,7 +161,7 @@ export class ByteReader {
     try {
       return textDecoder.decode(bytes);
     } catch {
-      throw this.#fault('a text is not UTF-8');
+      throw this.#fault('a string is not valid UTF-8');
     }
   }
 
@@ -173,7 +173,7 @@ export class ByteReader {
 
   /** The next `length` bytes: a view, not a copy. */
   raw(length: number): Uint8Array {
-    if (length > this.remaining) throw this.#fault('a length goes beyond the end');
+    if (length > this.remaining) throw this.#fault('a length prefix exceeds the remaining data');
     const from = this.#offset;
     this.#offset += length;
     return this.#buffer.subarray(from, this.#offset);
@@ -181,14 +181,15 @@ export class ByteReader {
 
   /** Passes over the next `length` bytes. */
   skip(length: number): void {
-    if (length > this.remaining) throw this.#fault('a length goes beyond the end');
+    if (length > this.remaining) throw this.#fault('a length prefix exceeds the remaining data');
     this.#offset += length;
   }
 
   /** A count of things that take at least `bytesEach`: it cannot be more than what is left. */
   count(bytesEach: number): number {
     const count = this.number();
-    if (count * bytesEach > this.remaining) throw this.#fault('a count goes beyond the end');
+    if (count * bytesEach > this.remaining)
+      throw this.#fault('an element count exceeds the remaining data');
     return count;
   }
 
@@ -201,7 +202,7 @@ export class ByteReader {
 
   /** Nothing may follow. */
   end(): void {
-    if (this.remaining > 0) throw this.#fault(`${this.remaining} bytes follow the end`);
+    if (this.remaining > 0) throw this.#fault(`${this.remaining} unexpected trailing bytes`);
   }
 
   #fault(what: string): QuorateError {

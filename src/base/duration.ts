@@ -19,7 +19,7 @@ const unitMs: Readonly<Record<string, number>> = {
 export function durationMs(text: string, what: string): number {
   if (text === '0') return 0;
   if (!/^(?:\d+(?:\.\d+)?(?:ns|[uµ]s|ms|s|m|h))+$/.test(text)) {
-    const message = `${what}: "${text}" is no duration such as 500ms, 30s or 1h30m`;
+    const message = `${what}: "${text}" is not a valid duration (examples: 500ms, 30s, 1h30m)`;
     throw new QuorateError('invalid-config', message);
   }
   let total = 0;

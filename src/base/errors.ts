@@ -11,12 +11,15 @@ export const errorCodes = {
     retryable: false,
     meaning: 'A setting is out of range or contradicts another.',
   },
-  'malformed-message': { retryable: false, meaning: 'A message breaks the rules of its type.' },
+  'malformed-message': {
+    retryable: false,
+    meaning: 'A message is malformed or violates the protocol.',
+  },
   'unknown-sender': {
     retryable: false,
     meaning: 'A message comes from the wrong member, or is meant for another one.',
   },
-  'out-of-range': { retryable: false, meaning: 'A term, index or id lies outside 0 … 2^53 − 1.' },
+  'out-of-range': { retryable: false, meaning: 'A term, index or id is outside 0 … 2^53 − 1.' },
   'invalid-input': {
     retryable: false,
     meaning: 'The input of a command, or a value that is stored, does not match its schema.',
@@ -39,15 +42,16 @@ export const errorCodes = {
   'changes-compacted': {
     retryable: false,
     meaning:
-      'The changes after that index are no longer kept: read the state and continue from there.',
+      'The changes after that index are no longer retained: read the state and continue from there.',
   },
   'version-not-active': {
     retryable: true,
-    meaning: 'The machine does not run that version yet, because some members do not know it.',
+    meaning:
+      'That version of the state machine is not active yet, because some members do not support it.',
   },
   'machine-too-old': {
     retryable: false,
-    meaning: 'The group runs a newer version of the machine than this program knows.',
+    meaning: 'The group runs a newer version of the state machine than this program supports.',
   },
   'machine-too-new': {
     retryable: false,
@@ -68,15 +72,15 @@ export const errorCodes = {
   },
   'gossip-values-full': {
     retryable: true,
-    meaning: 'The shared values are at their limit of entries or bytes; deleting makes room.',
+    meaning: 'The shared values have reached their entry or byte limit.',
   },
   'gossip-value-too-large': {
     retryable: false,
-    meaning: 'A shared value is larger than one value may be.',
+    meaning: 'A shared value exceeds the size limit.',
   },
   'gossip-snapshot-damaged': {
     retryable: false,
-    meaning: 'The snapshot file of the gossip agent is damaged, or is another kind of file.',
+    meaning: 'The snapshot file of the gossip agent is corrupt, or is another kind of file.',
   },
   'gossip-join-failed': {
     retryable: true,
@@ -89,18 +93,19 @@ export const errorCodes = {
   },
   'insecure-listener': {
     retryable: false,
-    meaning: 'An address beyond loopback without encryption, which strict security refuses.',
+    meaning:
+      'Unencrypted traffic on a non-loopback address is not allowed by the security settings.',
   },
   'gossip-slow-consumer': {
     retryable: true,
-    meaning: 'A reader of changes, events or answers was too slow and was disconnected.',
+    meaning: 'A reader of changes, events or responses was too slow and was disconnected.',
   },
   'no-leader': { retryable: true, meaning: 'No leader is known at the moment.' },
-  transferring: { retryable: true, meaning: 'Leadership is being handed over.' },
+  transferring: { retryable: true, meaning: 'A leadership transfer is in progress.' },
   'over-quota': { retryable: true, meaning: 'Too many proposals are waiting to be committed.' },
   'unsafe-change': {
     retryable: true,
-    meaning: 'Changing the members would not be safe at the moment.',
+    meaning: 'A membership change would not be safe at the moment.',
   },
   'forwarding-disabled': {
     retryable: true,
@@ -110,7 +115,7 @@ export const errorCodes = {
     retryable: true,
     meaning: 'The leader was replaced before the proposal could be committed.',
   },
-  timeout: { retryable: true, meaning: 'There was no answer before the deadline.' },
+  timeout: { retryable: true, meaning: 'There was no response before the deadline.' },
   'name-taken': { retryable: false, meaning: 'Another member has that name.' },
   'unknown-member': {
     retryable: true,
@@ -138,7 +143,7 @@ export const errorCodes = {
   'wrong-cluster': { retryable: false, meaning: 'The other side belongs to another cluster.' },
   'wrong-member': {
     retryable: false,
-    meaning: 'The wrong member answered, or its certificate does not match it.',
+    meaning: 'The wrong member responded, or its certificate does not match it.',
   },
   'removed-member': {
     retryable: false,
@@ -165,16 +170,16 @@ export const errorCodes = {
   closing: { retryable: true, meaning: 'The member is closing, or has closed.' },
   'snapshot-damaged': {
     retryable: false,
-    meaning: 'A snapshot, on disk or in transit, is damaged or incomplete.',
+    meaning: 'A snapshot, on disk or in transit, is corrupt or incomplete.',
   },
   'backup-damaged': {
     retryable: false,
-    meaning: 'A backup is damaged or incomplete; nothing was restored from it.',
+    meaning: 'A backup is corrupt or incomplete; nothing was restored from it.',
   },
   'wrong-machine': {
     retryable: false,
     meaning:
-      'The state or the log belongs to a different machine: this one lacks a command, or has other parts.',
+      'The state or log belongs to a different state machine: a command is missing, or the state fields differ.',
   },
   'group-exists': {
     retryable: false,
@@ -193,22 +198,22 @@ export const errorCodes = {
   },
   'machine-failed': {
     retryable: false,
-    meaning: 'A machine broke its contract; the member stops.',
+    meaning: 'A state machine violated its contract, so the member stops.',
   },
   'member-failed': {
     retryable: false,
-    meaning: 'An invariant did not hold; the member has stopped.',
+    meaning: 'An internal invariant was violated, and the member has stopped.',
   },
-  aborted: { retryable: true, meaning: 'The caller gave up waiting.' },
+  aborted: { retryable: true, meaning: 'The caller aborted the request.' },
   'not-a-voter': { retryable: false, meaning: 'Only a voter can take over leadership.' },
   'session-expired': {
     retryable: false,
     meaning:
-      'The session has expired, so the outcome of its command is no longer known; it takes no effect now.',
+      "The session has expired, so the command's original outcome is unknown. This attempt was not applied.",
   },
   'answer-not-kept': {
     retryable: false,
-    meaning: 'The command has already taken effect, but its answer was too large to be remembered.',
+    meaning: 'The command was already applied, but its result was too large to be retained.',
   },
   'invalid-name': {
     retryable: false,
@@ -222,11 +227,11 @@ export const errorCodes = {
   removed: { retryable: false, meaning: 'This member is no longer part of the group.' },
   'lock-taken': {
     retryable: true,
-    meaning: 'Somebody else holds the lock, and the caller did not want to wait any longer.',
+    meaning: 'Another process holds the lock, and the wait timed out.',
   },
   'lock-lost': {
     retryable: true,
-    meaning: 'The lock or the leadership was lost, so the write that depends on it was refused.',
+    meaning: 'The lock or the leadership was lost, so the write that depends on it was rejected.',
   },
   'outcome-unknown': {
     retryable: false,
@@ -270,7 +275,7 @@ export const errorCodes = {
   },
   'short-write': {
     retryable: true,
-    meaning: 'Fewer bytes were written than asked for, most likely because the disk is full.',
+    meaning: 'Fewer bytes were written than requested, most likely because the disk is full.',
   },
   'file-not-found': { retryable: false, meaning: 'There is no file or directory of that name.' },
   'file-exists': {
@@ -279,13 +284,13 @@ export const errorCodes = {
   },
   'file-in-use': {
     retryable: true,
-    meaning: 'The file is open, and the system does not allow it.',
+    meaning: 'The operating system does not allow this operation while the file is open.',
   },
-  'file-too-large': { retryable: false, meaning: 'A file is larger than it may be.' },
-  'directory-not-empty': { retryable: false, meaning: 'A directory still has something in it.' },
+  'file-too-large': { retryable: false, meaning: 'A file exceeds the size limit.' },
+  'directory-not-empty': { retryable: false, meaning: 'The directory is not empty.' },
   'directory-locked': {
     retryable: true,
-    meaning: 'Another process, or another member in this one, works in that directory.',
+    meaning: 'The directory is locked by another process, or by another member in this process.',
   },
   'permission-denied': {
     retryable: false,
@@ -295,26 +300,30 @@ export const errorCodes = {
     retryable: true,
     meaning: 'The process or the system has too many open files and sockets.',
   },
-  'address-in-use': { retryable: true, meaning: 'Something else listens on that address.' },
+  'address-in-use': { retryable: true, meaning: 'The address is already in use.' },
   'address-unavailable': { retryable: false, meaning: 'This machine has no such address.' },
   'name-not-resolved': {
     retryable: true,
     meaning: 'A host name cannot be resolved at the moment.',
   },
   'host-unreachable': { retryable: true, meaning: 'The host cannot be reached at the moment.' },
-  'connection-refused': { retryable: true, meaning: 'Nothing listens at that address.' },
+  'connection-refused': {
+    retryable: true,
+    meaning: 'The connection was refused: nothing is listening at that address.',
+  },
   'connection-reset': {
     retryable: true,
     meaning: 'The connection was closed by the other side or by the network.',
   },
   'connection-timeout': {
     retryable: true,
-    meaning: 'The other side did not answer in time: it is slow, dead, or cannot be reached.',
+    meaning: 'The peer did not respond in time: it is slow, down or unreachable.',
   },
   'handshake-timeout': { retryable: true, meaning: 'A TLS handshake took too long.' },
   'tls-failed': {
     retryable: false,
-    meaning: 'TLS could not be agreed on: certificate, authority, name, revocation or version.',
+    meaning:
+      'The TLS handshake failed because of a certificate, CA, host name, revocation or protocol version.',
   },
   'too-many-connections': {
     retryable: true,
@@ -324,16 +333,15 @@ export const errorCodes = {
     retryable: true,
     meaning: 'The other side reads too slowly, and too much data is waiting for it.',
   },
-  'packet-too-large': { retryable: false, meaning: 'A packet is larger than the network carries.' },
+  'packet-too-large': { retryable: false, meaning: "A packet exceeds the network's size limit." },
   'store-damaged': {
     retryable: false,
-    meaning: 'The store on disk is damaged, or is not a store.',
+    meaning: 'The store on disk is corrupt, or is not a store.',
   },
   'log-damaged': {
     retryable: false,
     meaning:
-      'The log is damaged: acknowledged entries cannot be read. With `repair`, a member ' +
-      'that has peers starts without them and gets them back.',
+      'The log is corrupt: acknowledged entries cannot be read. With `repair`, a member that has peers starts without them and fetches them from the leader.',
   },
   'vote-damaged': {
     retryable: false,
@@ -345,11 +353,12 @@ export const errorCodes = {
   },
   'quarantine-damaged': {
     retryable: false,
-    meaning: 'The file that lists the states not to be trusted cannot be read.',
+    meaning: 'The file that lists quarantined groups cannot be read.',
   },
   'wrong-directory': {
     retryable: false,
-    meaning: 'A file belongs to another member, another cluster or another life of this member.',
+    meaning:
+      'A file belongs to another member, another cluster or another incarnation of this member.',
   },
   'format-too-new': {
     retryable: false,
@@ -357,16 +366,16 @@ export const errorCodes = {
   },
   'recording-damaged': {
     retryable: false,
-    meaning: 'What should be the recording of a cluster is none, or is not whole.',
+    meaning: 'The file is not a cluster recording, or is incomplete.',
   },
   'link-damaged': {
     retryable: false,
-    meaning: 'The link to a laboratory is not whole, or is none.',
+    meaning: 'The laboratory link is invalid or truncated.',
   },
   'socket-failed': { retryable: true, meaning: 'The system reported an error on a socket.' },
   'gossip-too-large': {
     retryable: false,
-    meaning: 'An event, query, answer or set of tags is larger than gossip may carry.',
+    meaning: 'An event, query, response or set of tags exceeds the gossip size limit.',
   },
   'gossip-overloaded': {
     retryable: true,
@@ -378,7 +387,7 @@ export const errorCodes = {
   },
   'gossip-unknown': {
     retryable: false,
-    meaning: 'There is no such member, or no such query waiting for an answer.',
+    meaning: 'There is no such member, or no such query waiting for a response.',
   },
 } as const satisfies Record<string, { retryable: boolean; meaning: string }>;
 

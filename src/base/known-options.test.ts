@@ -26,7 +26,7 @@ it.each([
   ['nmae', 'name'],
 ])('refuses %s, which means %s', (given, meant) => {
   expect(() => checkOptions({ [given]: 1 }, known)).toThrow(
-    `there is no option \`${given}\`: did you mean \`${meant}\`?`,
+    `unknown option \`${given}\`: did you mean \`${meant}\`?`,
   );
 });
 
@@ -40,7 +40,7 @@ it.each([
 });
 
 it.each([null, undefined, 'a', 5])('refuses %s, which has no options', (given) => {
-  expect(() => checkOptions(given, known)).toThrow('options are an object');
+  expect(() => checkOptions(given, known)).toThrow('options must be an object');
 });
 
 it.each([

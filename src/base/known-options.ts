@@ -49,7 +49,7 @@ const kinds: Readonly<Record<string, Kind>> = {
   number: { wanted: 'a number', is: isNumber },
   function: { wanted: 'a function', is: isFunction },
   signal: { wanted: 'an AbortSignal', is: (value) => isFunction(Object(value).addEventListener) },
-  logger: { wanted: 'a logger such as pino makes', is: (value) => isFunction(Object(value).warn) },
+  logger: { wanted: 'a pino-compatible logger', is: (value) => isFunction(Object(value).warn) },
   list: { wanted: 'a list', is: Array.isArray },
   object: { wanted: 'an object', is: isObject },
   text: { wanted: 'text', is: (value) => typeof value === 'string' },
@@ -116,7 +116,7 @@ function check(
 /** The error for an argument that is not an options object. */
 export function notOptions(given: unknown, known: OptionTable): QuorateError {
   const some = Object.keys(known).slice(0, shownMax).join(', ');
-  const text = `options are an object such as { ${some} }, not ${shown(given)}`;
+  const text = `options must be an object such as { ${some} }, not ${shown(given)}`;
   return new QuorateError('invalid-config', text);
 }
 
@@ -210,7 +210,7 @@ function rejectUnknown(name: string, _: Given, known: OptionTable): never {
 }
 
 function noSuchOption(name: string, names: readonly string[]): QuorateError {
-  const text = `there is no option \`${name}\`: ${hint(name, names)}`;
+  const text = `unknown option \`${name}\`: ${hint(name, names)}`;
   return new QuorateError('invalid-config', text, { details: { setting: name } });
 }
 

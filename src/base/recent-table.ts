@@ -24,7 +24,10 @@ export class RecentTable<Value extends object> {
 
   /** @param slotsMax a power of two: the ring never grows beyond it, whatever the table holds. */
   constructor(slotsMax = 2 ** 17) {
-    assert(slotsMax >= slotsMin && Number.isInteger(Math.log2(slotsMax)), 'no size for a ring');
+    assert(
+      slotsMax >= slotsMin && Number.isInteger(Math.log2(slotsMax)),
+      'invalid ring buffer size',
+    );
     this.#slotsMax = slotsMax;
   }
 

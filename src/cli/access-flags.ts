@@ -11,8 +11,8 @@ export const accessKinds = {
 } as const;
 
 /** What is said of them. */
-export const accessUsage = `  --secret-file FILE     the members' secret, if they have one
-  --ca-file, --cert-file, --key-file FILE   PEM, if they use TLS`;
+export const accessUsage = `  --secret-file FILE     file with the cluster secret, if one is set
+  --ca-file, --cert-file, --key-file FILE   PEM files, if the members use TLS`;
 
 /** What was given of them. */
 export type AccessFlags = { readonly [Name in keyof typeof accessKinds]: string | undefined };

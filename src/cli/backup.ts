@@ -7,17 +7,17 @@ import { accessKinds, accessUsage, clientOf } from './access-flags.ts';
 import { parseFlags } from './flags.ts';
 
 export const backupUsage = `quorate backup --member HOST:PORT --out FILE   back up groups of a running member
-quorate backup --data DIR --out FILE           back up the directory of a member that does not run
-quorate backup --check FILE                   read all of a backup, and say what it holds
+quorate backup --data DIR --out FILE           back up the directory of a stopped member
+quorate backup --check FILE                    verify a backup and list its contents
 
-  --out FILE             the new file, which must not be there
-  --group NAME           only this group; may be given more than once
-  --local                what the member has applied, without asking a majority
+  --out FILE             output file; must not exist
+  --group NAME           only this group; may be repeated
+  --local                use the member's local state, without a quorum check
 ${accessUsage}
-  --json                 say what was done as JSON
+  --json                 print the result as JSON
 
-  Each group is taken as it stands at one index. A directory's backup holds all that its log holds,
-  and can be restored into a directory only.
+  Each group is a consistent snapshot at one index. A backup of a directory includes its entire log,
+  and can only be restored into a directory.
 
   Examples: quorate backup --member 127.0.0.1:7001 --out /var/backups/app-2026-11-21.backup
             quorate backup --data /var/lib/app/a --out a.backup --group counters
@@ -39,7 +39,9 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
   const { member, data, out, check, group, local, json } = flags;
   const sources = [member, data, check].filter((each) => each !== undefined);
   if (sources.length !== 1 || (check === undefined) === (out === undefined) || words.length > 0) {
-    console.error(`It is one of -member, -data (each with -out) and -check.\n\n${backupUsage}`);
+    console.error(
+      `Specify exactly one of --member (with --out), --data (with --out) or --check.\n\n${backupUsage}`,
+    );
     return 2;
   }
   if (check !== undefined) return say(check, json, []);
@@ -65,7 +67,7 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
 /** A member that runs says how it is backed up. */
 function lockedOr(error: unknown, data: string): unknown {
   if (!(error instanceof QuorateError) || error.code !== 'directory-locked') return error;
-  const text = `the member of ${data} runs: back it up through it, with -member HOST:PORT`;
+  const text = `${data} is in use by a running member: back it up with --member HOST:PORT`;
   return new QuorateError('directory-locked', text, { cause: error });
 }
 
@@ -73,7 +75,9 @@ async function say(path: string, json: boolean, missing: readonly string[]): Pro
   const info = await backupFile(path).inspect();
   console.log(json ? JSON.stringify({ file: path, ...info, missing }) : described(path, info));
   if (missing.length > 0) {
-    console.error(`Not in it, for they are not open on that member: ${missing.join(', ')}.`);
+    console.error(
+      `Groups not backed up, because they are not open on that member: ${missing.join(', ')}.`,
+    );
   }
   return 0;
 }
@@ -86,7 +90,7 @@ function described(path: string, info: BackupInfo): string {
   });
   const when = new Date(timeMs).toISOString();
   return [
-    `${path}: ${sizeBytes} bytes, whole, of member ${member} of cluster ${clusterId}, ${when}`,
+    `${path}: ${sizeBytes} bytes, verified, from member ${member} of cluster ${clusterId}, ${when}`,
     ...lines,
     `  sha256 ${sha256}`,
   ].join('\n');

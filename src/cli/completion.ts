@@ -1,6 +1,6 @@
 /** `quorate completion`: what a shell needs to complete this command, made of what the commands say. */
 
-export const completionUsage = `quorate completion bash|zsh|fish   what bash, zsh or fish needs to complete these commands
+export const completionUsage = `quorate completion bash|zsh|fish   print a shell completion script
 
   Examples: quorate completion bash > /etc/bash_completion.d/quorate
             quorate completion zsh > "\${fpath[1]}/_quorate"
@@ -16,7 +16,7 @@ export async function completionCommand(
   );
   const script = completionFor(shell, await Promise.all(completed));
   if (script === undefined || rest.length > 0) {
-    console.error(`It is bash, zsh or fish.\n\n${completionUsage}`);
+    console.error(`Specify a shell: bash, zsh or fish.\n\n${completionUsage}`);
     return 2;
   }
   console.log(script);

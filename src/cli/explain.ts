@@ -3,11 +3,11 @@ import { errorCodes, refusalCodes } from '../base/errors.ts';
 import { errorRemedies } from './error-remedies.ts';
 import { parseFlags } from './flags.ts';
 
-export const explainUsage = `quorate explain CODE          what an error means, and what to do
+export const explainUsage = `quorate explain CODE          explain an error code and its remedy
 
-  CODE   the code of an error, such as no-leader; without one, all are listed
-  -md    as a table in Markdown
-  -json  as JSON`;
+  CODE   an error code such as no-leader; omit it to list all codes
+  -md    print a Markdown table
+  -json  print JSON`;
 
 const known = { ...errorCodes, ...refusalCodes };
 type Code = keyof typeof known;
@@ -22,8 +22,8 @@ export async function explainCommand(args: readonly string[]): Promise<number> {
   const unknown = words.filter((word) => !Object.hasOwn(known, word));
   if (unknown.length > 0) {
     console.error(
-      `Quorate has no error "${unknown[0]}". All of them: quorate explain. ` +
-        'A `Refusal` has the code that the command of your machine gave it.',
+      `Unknown error code "${unknown[0]}". Run quorate explain to list all codes. The code ` +
+        'of a `Refusal` is defined by your own state machine.',
     );
     return 2;
   }
@@ -48,5 +48,5 @@ export function errorTable(): string {
     const cells = [`\`${code}\``, meaning, retryable ? 'yes' : '', errorRemedies[code] ?? ''];
     return `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`;
   });
-  return ['| Code | Meaning | Again | What to do |', '|---|---|---|---|', ...rows].join('\n');
+  return ['| Code | Meaning | Retryable | What to do |', '|---|---|---|---|', ...rows].join('\n');
 }

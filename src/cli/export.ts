@@ -3,15 +3,15 @@ import { backupFile, exportBackup } from '../index.ts';
 import { accessKinds, accessUsage, clientOf } from './access-flags.ts';
 import { parseFlags } from './flags.ts';
 
-export const exportUsage = `quorate export --member HOST:PORT --group NAME   a typed machine's state as lines of JSON
-quorate export --in FILE [--group NAME]         the same, out of a backup
+export const exportUsage = `quorate export --member HOST:PORT --group NAME   export a typed machine's state as JSON Lines
+quorate export --in FILE [--group NAME]          export it from a backup
 
-  --at INDEX             wait until the member has applied so far
-  --local                what the member has applied, without asking a majority
-  --out FILE             into a new file; else to the standard output
+  --at INDEX             wait until the member has applied this index
+  --local                use the member's local state, without a quorum check
+  --out FILE             write to a new file instead of stdout
 ${accessUsage}
 
-  The first line says at which index it was taken, the last one that it is whole.
+  The first line holds the log index of the export. The last line marks it as complete.
 
   Examples: quorate export --member 127.0.0.1:7001 --group counters
             quorate export --in app.backup --group counters --out counters.jsonl`;
@@ -31,7 +31,7 @@ export async function exportCommand(args: readonly string[]): Promise<number> {
   const { member, in: file, group, at, local, out } = flags;
   const isWhole = (member === undefined) !== (file === undefined) && words.length === 0;
   if (!isWhole || (member !== undefined && group === undefined)) {
-    console.error(`It is -member with -group, or -in.\n\n${exportUsage}`);
+    console.error(`Specify either --member with --group, or --in.\n\n${exportUsage}`);
     return 2;
   }
   const only = group === undefined ? {} : { group };

@@ -2,7 +2,7 @@
 import { QuorateError } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 
-export const finalizeUsage = `quorate finalize [flags]     switches an upgraded store to native commands
+export const finalizeUsage = `quorate finalize [flags]     switch an upgraded store to native commands
 
 ${operatorUsage}
 

@@ -29,13 +29,13 @@ test('one dash or two, = or a space, repeats, and words', () => {
 });
 
 test.each([
-  [['-nmae=a'], 'there is no flag -nmae'],
-  [['-__proto__=a'], 'there is no'],
+  [['-nmae=a'], 'unknown flag -nmae'],
+  [['-__proto__=a'], 'unknown flag'],
   [['-name'], '-name needs a value'],
-  [['-name=a', '-name=b'], '-name is given twice'],
+  [['-name=a', '-name=b'], '-name was specified more than once'],
   [['-port=x'], '-port needs a number'],
   [['-port='], '-port needs a number'],
-  [['-replay=maybe'], '-replay is true or false'],
+  [['-replay=maybe'], '-replay must be true or false'],
 ])('%j is refused', (args, message) => {
   try {
     const { words } = parseFlags(args, kinds);

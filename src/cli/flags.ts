@@ -52,7 +52,7 @@ export function parseFlags<K extends FlagKinds>(args: readonly string[], kinds: 
     if (value === undefined) value = args[++index];
     if (value === undefined) throw invalid(`-${name} needs a value`);
     const given = texts.get(name) ?? [];
-    if (given.length > 0 && kind !== 'list') throw invalid(`-${name} is given twice`);
+    if (given.length > 0 && kind !== 'list') throw invalid(`-${name} was specified more than once`);
     texts.set(name, [...given, value]);
   }
   const flags = Object.fromEntries(
@@ -73,7 +73,7 @@ function readValue(name: string, kind: FlagKind, given: readonly string[]): Kind
       return text;
     case 'switch':
       if (text !== undefined && text !== 'true' && text !== 'false') {
-        throw invalid(`-${name} is true or false`);
+        throw invalid(`-${name} must be true or false`);
       }
       return text === 'true';
     case 'number': {
@@ -87,9 +87,7 @@ function readValue(name: string, kind: FlagKind, given: readonly string[]): Kind
 
 function unknown(name: string, known: readonly string[]): QuorateError {
   const word = nearest(name, known);
-  return invalid(
-    `there is no flag -${name}${word === undefined ? '' : `: did you mean -${word}?`}`,
-  );
+  return invalid(`unknown flag -${name}${word === undefined ? '' : `: did you mean -${word}?`}`);
 }
 
 function invalid(message: string): QuorateError {

@@ -14,30 +14,30 @@ import type { LineLevel } from '../ports/levelled-logger.ts';
 import { type ParsedFlags, parseFlags } from './flags.ts';
 import { jsonLineLogger, textLogger } from './text-logger.ts';
 
-export const gossipUsage = `quorate gossip [flags]      run an agent
+export const gossipUsage = `quorate gossip [flags]      run a gossip agent
 quorate gossip keygen       print a new encryption key
 
-  --node NAME            name, unique in the cluster (the host's name)
+  --node NAME            name, unique in the cluster (the host name)
   --bind ADDR            address for gossip, UDP and TCP (127.0.0.1:7946)
-  --advertise ADDR       address under which the others reach this agent (as bound)
-  --join ADDR            agent to join at the start; may be repeated
-  --retry-join ADDR      agent to join, again and again until it works; may be repeated
-  --retry-interval TIME  between these attempts (30s)
-  --retry-max N          attempts before it is given up (0: never)
-  --replay               take in events of before the join too; with --snapshot, those missed
+  --advertise ADDR       address that other agents connect to (the bind address)
+  --join ADDR            agent to join at startup; may be repeated
+  --retry-join ADDR      agent to join, retrying until it succeeds; may be repeated
+  --retry-interval TIME  delay between join attempts (30s)
+  --retry-max N          maximum join attempts (0: unlimited)
+  --replay               replay events from before the join; with --snapshot, only missed ones
   --tag KEY=VALUE        tag of this agent; may be repeated
-  --encrypt KEY          key in base64 that encrypts all traffic
-  --keyring-file FILE    keeps the keys, in Serf's form
+  --encrypt KEY          base64 key that encrypts all traffic
+  --keyring-file FILE    file that persists the keys, in Serf's format
   --profile NAME         lan, wan or local (lan)
-  --rpc-addr ADDR        address of the agent RPC (127.0.0.1:7373); none: no RPC
-  --rpc-auth KEY         key that clients of the RPC must show
-  --snapshot FILE        keeps what is needed to rejoin after a restart
+  --rpc-addr ADDR        address of the agent RPC (127.0.0.1:7373); none disables it
+  --rpc-auth KEY         authentication key for RPC clients
+  --snapshot FILE        file that persists the state needed to rejoin after a restart
   --rejoin               rejoin even after having left
-  --leave-on-terminate   leave the cluster at SIGTERM, rather than just stop
-  --skip-leave-on-interrupt  just stop at an interrupt (Ctrl-C), rather than leave
+  --leave-on-terminate   leave the cluster gracefully on SIGTERM
+  --skip-leave-on-interrupt  stop on Ctrl-C without leaving the cluster
   --log-level LEVEL      debug, info, warn or err (info)
-  --strict-security      refuse addresses beyond loopback without encryption
-  --json                 log lines of JSON
+  --strict-security      reject non-loopback addresses without encryption
+  --json                 write logs as JSON
 
   Example: quorate gossip --node b --bind 127.0.0.2:7946 --join 127.0.0.1:7946`;
 
@@ -72,7 +72,8 @@ export async function gossipCommand(args: readonly string[]): Promise<number> {
     console.log(createGossipKey());
     return 0;
   }
-  if (words.length > 0) throw new QuorateError('invalid-config', `what is "${words[0]}"?`);
+  if (words.length > 0)
+    throw new QuorateError('invalid-config', `unexpected argument "${words[0]}"`);
   const makeLogger = flags.json ? jsonLineLogger : textLogger;
   const logger = makeLogger(logLevel(flags['log-level']), (line) => console.log(line));
   const ending = new AbortController();
@@ -152,6 +153,6 @@ function logLevel(text = 'info'): LineLevel {
     error: 'error',
   };
   const level = Object.hasOwn(levels, text.toLowerCase()) ? levels[text.toLowerCase()] : undefined;
-  if (level === undefined) throw new QuorateError('invalid-config', `no log level "${text}"`);
+  if (level === undefined) throw new QuorateError('invalid-config', `unknown log level "${text}"`);
   return level;
 }

@@ -3,20 +3,20 @@ import { durationMs } from '../base/duration.ts';
 import { type Held, runHolding } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 
-const commandUsage = `  COMMAND                runs while it is held, and is told to end (SIGTERM) before it is lost;
-                         QUORATE_FENCING_TOKEN in its environment grows from holder to holder
+const commandUsage = `  COMMAND                runs while the lock is held, and receives SIGTERM before it is lost;
+                         QUORATE_FENCING_TOKEN in its environment increases with each holder
 ${operatorUsage}
 
-  Without a command it is held until this process is ended. Else the exit code is the command's.`;
+  Exits with the command's exit code. Without a command, holds the lock until interrupted.`;
 
-export const lockUsage = `quorate lock NAME [-- COMMAND …]    hold a lock that only one process of all holds
+export const lockUsage = `quorate lock NAME [-- COMMAND …]    acquire a distributed lock
 
-  --wait 10s             give up after so long, with 1; 0: at once
+  --wait 10s             exit with 1 if not acquired within this time; 0: do not wait
 ${commandUsage}
 
   Example: quorate lock backup --wait 0 -- ./backup.sh`;
 
-export const electUsage = `quorate elect NAME [-- COMMAND …]   lead: one process of all does, another one when that has gone
+export const electUsage = `quorate elect NAME [-- COMMAND …]   join a leader election, and run a command while leader
 
 ${commandUsage}
 
@@ -81,6 +81,6 @@ async function hold(
 }
 
 function whichName(usage: string): number {
-  console.error(`Which name is it?\n\n${usage}`);
+  console.error(`Missing NAME argument.\n\n${usage}`);
   return 2;
 }

@@ -116,7 +116,7 @@ metadata:
 spec:
   serviceName: ${name}
   replicas: ${members}
-  # The first one waits for a majority: all have to be started at once.
+  # Pods must start in parallel, because each waits for a quorum.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: ${name} }
@@ -125,7 +125,7 @@ spec:
       labels: { app: ${name} }
     spec:
       terminationGracePeriodSeconds: 30
-      # Variables that Kubernetes makes of services' names would be taken for settings.
+      # Service environment variables would be mistaken for settings.
       enableServiceLinks: false
       securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 }
       topologySpreadConstraints:
@@ -178,7 +178,7 @@ spec:
 
 /** The image for the StatefulSet. */
 export function dockerfile({ image = 'node:22-slim' }: Deployed): string {
-  return `# Quorate as the package.json beside this file has it: npm install, then docker build -t quorate .
+  return `# Installs the Quorate version in package.json. Run npm install, then docker build -t quorate .
 FROM ${image}
 WORKDIR /app
 COPY package.json package-lock.json ./
@@ -210,7 +210,7 @@ export function systemdUnit({ name = 'default', urls, program, hiddenPaths }: De
   const lines = Object.entries(settings).map(
     ([key, value]) => `Environment=${word(`${key}=${value}`)}`,
   );
-  return `# systemctl enable --now quorate, once this is /etc/systemd/system/quorate.service
+  return `# Save as /etc/systemd/system/quorate.service, then run: systemctl enable --now quorate
 [Unit]
 Description=Quorate
 Wants=network-online.target

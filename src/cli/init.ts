@@ -13,18 +13,18 @@ import {
 } from './init-files.ts';
 import { findInstallation } from './installation.ts';
 
-export const initUsage = `quorate init compose|kubernetes|systemd|dockerfile   write what starts a cluster of servers
+export const initUsage = `quorate init compose|kubernetes|systemd|dockerfile   generate deployment files for a cluster
 
-  compose                a file for docker compose: the members on one machine, beside your package.json
+  compose                a Compose file with all members on one host; save it next to package.json
   kubernetes             a StatefulSet with probes, its services and a disruption budget
-  systemd                the unit of one member, for this machine
-  dockerfile             the image that the StatefulSet runs, beside your package.json
-  --name NAME            the cluster's name (quorate); of a unit the member's (default)
-  --members 3            how many there are
-  --image IMAGE          what the containers run (compose: node:22-slim, kubernetes: quorate)
-  --initial-cluster NAME=URL,…   for a unit: where all members reach each other
-  --out FILE             into a new file; else to the standard output
-  --json                 say it as JSON, with the text in it
+  systemd                a unit file for one member on this machine
+  dockerfile             a Dockerfile for the StatefulSet's image; save it next to package.json
+  --name NAME            cluster name (quorate); for systemd, the member name (default)
+  --members 3            number of members
+  --image IMAGE          container image (compose: node:22-slim, kubernetes: quorate)
+  --initial-cluster NAME=URL,…   for systemd: the peer URLs of all members
+  --out FILE             write to a new file instead of stdout
+  --json                 print JSON that contains the generated text
 
   Examples: quorate init compose --out compose.yaml
             quorate init kubernetes --image registry.example/quorate:1 | kubectl apply -f -
@@ -52,20 +52,23 @@ export async function initCommand(args: readonly string[]): Promise<number> {
   const { flags, words } = parseFlags(args, kinds);
   const [kind = '', ...rest] = words;
   if (!Object.hasOwn(writers, kind) || rest.length > 0) {
-    console.error(`It is compose, kubernetes, systemd or dockerfile.\n\n${initUsage}`);
+    console.error(`Specify compose, kubernetes, systemd or dockerfile.\n\n${initUsage}`);
     return 2;
   }
   const { name, members = 3, image, 'initial-cluster': cluster } = flags;
   if (!Number.isInteger(members) || members < 1 || members > membersMax) {
-    throw new QuorateError('invalid-config', `-members is a whole number from 1 to ${membersMax}`);
+    throw new QuorateError(
+      'invalid-config',
+      `--members must be an integer from 1 to ${membersMax}`,
+    );
   }
   // Names become parts of host names, of paths and of lines.
   if (name !== undefined && !/^[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?$/.test(name)) {
-    const text = `"${printable(name)}" is no name of small letters, digits and hyphens`;
+    const text = `invalid name "${printable(name)}": use lowercase letters, digits and hyphens`;
     throw new QuorateError('invalid-config', text);
   }
   if (image !== undefined && !/^[\w./:@-]+$/.test(image)) {
-    throw new QuorateError('invalid-config', `"${printable(image)}" is no name of an image`);
+    throw new QuorateError('invalid-config', `invalid image name "${printable(image)}"`);
   }
   const urls = cluster === undefined ? undefined : await urlsIn(cluster, name ?? 'default');
   const installation = findInstallation({ node: process.execPath, script: process.argv[1]! });

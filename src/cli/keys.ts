@@ -3,21 +3,21 @@ import { durationMs } from '../base/duration.ts';
 import { bytes, type Change, type Entry, type Keyspace } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 
-export const getUsage = `quorate get KEY [--prefix]   the value of a key, or all keys that begin so with their values
+export const getUsage = `quorate get KEY [--prefix]   read a key, or all keys with a prefix
 
-  --prefix               all keys that begin with KEY; '' stands for all
-  --keys-only            without the values
-  --limit N              at most so many
+  --prefix               all keys that begin with KEY; '' matches every key
+  --keys-only            omit the values
+  --limit N              maximum number of keys
 ${operatorUsage}
 
-  Ends with 1 if there is no such key. JSON has one line for each key.
+  Exits with 1 if the key does not exist. JSON output has one line per key.
 
   Examples: quorate get greeting
             quorate get --prefix users/ --json`;
 
-export const putUsage = `quorate put KEY [VALUE]      write a key; without a value, what comes on the standard input
+export const putUsage = `quorate put KEY [VALUE]      write a key; reads stdin if VALUE is omitted
 
-  --ttl 30s              delete it after so long
+  --ttl 30s              delete the key after this time
 ${operatorUsage}
 
   Example: quorate put greeting hello`;
@@ -26,14 +26,14 @@ export const deleteUsage = `quorate delete KEY           delete a key
 
 ${operatorUsage}
 
-  Ends with 1 if there was no such key.
+  Exits with 1 if the key did not exist.
 
   Example: quorate delete greeting`;
 
-export const watchUsage = `quorate watch KEY [--prefix] tell each change of a key, or of all that begin so, until it is ended
+export const watchUsage = `quorate watch KEY [--prefix]  print changes to a key or prefix until interrupted
 
-  --prefix               all keys that begin with KEY; '' stands for all
-  --after REVISION       what has happened since then, too
+  --prefix               all keys that begin with KEY; '' matches every key
+  --after REVISION       also print past changes after this revision
 ${operatorUsage}
 
   Example: quorate watch --prefix users/ --json`;
@@ -118,7 +118,7 @@ function onlyKey(words: readonly string[], usage: string, orNone = false): strin
 }
 
 function wrong(usage: string): number {
-  console.error(`Which key is it?\n\n${usage}`);
+  console.error(`Missing KEY argument.\n\n${usage}`);
   return 2;
 }
 

@@ -66,6 +66,6 @@ test('who reads only the beginning is no failure', (context) => {
 test('a command that is none ends with 2, and says which there are', () => {
   const { status, stdout, stderr } = quorate('srve');
   expect([status, stdout]).toEqual([2, '']);
-  expect(stderr).toContain('There is no command "srve". Did you mean serve?');
+  expect(stderr).toContain('Unknown command "srve". Did you mean serve?');
   expect(stderr).toContain('quorate serve');
 });

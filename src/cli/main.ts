@@ -26,7 +26,7 @@ async function main(args: readonly string[]): Promise<number> {
     const topic = Object.hasOwn(commands, rest[0] ?? '') ? commands[rest[0]!] : undefined;
     const help = topic === undefined ? await overview() : (await topic()).usage;
     if (asked) console.log(help);
-    else console.error(`There is no command "${name}".${meant(name)}\n\n${help}`);
+    else console.error(`Unknown command "${name}".${meant(name)}\n\n${help}`);
     return asked ? 0 : 2;
   }
   const command = await (staying.has(name) ? loadDaemon(load) : load());
@@ -56,7 +56,7 @@ function meant(name: string): string {
 function outputFailed(error: Error & { readonly code?: string }): void {
   if (staying.has(process.argv[2] ?? '')) return;
   if (error.code === 'EPIPE') process.exit(0);
-  console.error(`The output cannot be written: ${error.message}`);
+  console.error(`Cannot write output: ${error.message}`);
   process.exit(1);
 }
 
@@ -65,7 +65,7 @@ async function overview(): Promise<string> {
   const loaded = await Promise.all(Object.values(commands).map((load) => load()));
   const lines = loaded.flatMap(({ usage }) => usage.split('\n'));
   const heads = lines.filter((line) => line.startsWith('quorate '));
-  return `${heads.join('\n')}\n\nMore of each: quorate help COMMAND. Which version this is: quorate version.`;
+  return `${heads.join('\n')}\n\nRun quorate help COMMAND for details, or quorate version for the version.`;
 }
 
 process.stdout.on('error', outputFailed);

@@ -3,15 +3,15 @@ import { type OperatedMember, type Operator, QuorateError } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 import { memberTable } from './status.ts';
 
-export const membersUsage = `quorate members [list]                     who belongs to a cluster
-quorate members add ADDRESS [--learner]    announce a member: its URL, or host:port if it is embedded
-quorate members remove NAME|ID             let one go; it then ends by itself
-quorate members promote NAME|ID            let a learner vote
+export const membersUsage = `quorate members [list]                     list the cluster's members
+quorate members add ADDRESS [--learner]    add a member by peer URL, or host:port if it is embedded
+quorate members remove NAME|ID             remove a member, which then shuts down
+quorate members promote NAME|ID            promote a learner to voter
 
-  --learner              it only follows until it is promoted
+  --learner              add it as a non-voting learner
 ${operatorUsage}
 
-  Servers let in only who was announced. Embedded members join by themselves, with "join" and the secret.
+  A server must be added before it can join. Embedded members join with "join" and the secret.
 
   Examples: quorate members add http://10.0.0.4:2380
             quorate members remove c --member 10.0.0.1:7001 --secret-file secret`;
@@ -22,7 +22,9 @@ export function membersCommand(args: readonly string[]): Promise<number> {
     const [verb = 'list', whom, ...rest] = words;
     const isComplete = rest.length === 0 && (verb === 'list') === (whom === undefined);
     if (!isComplete || !['list', 'add', 'remove', 'promote'].includes(verb)) {
-      console.error(`It is list, or add, remove or promote with one member.\n\n${membersUsage}`);
+      console.error(
+        `Specify list, or add, remove or promote followed by one member.\n\n${membersUsage}`,
+      );
       return 2;
     }
     if (verb === 'add') await operator.add(whom!, { learner: flags.learner });
@@ -42,8 +44,9 @@ async function idOf(operator: Operator, whom: string): Promise<string> {
   const members = await operator.members();
   const meant = members.filter(({ id, name }) => id === whom || name === whom);
   if (meant.length === 1) return meant[0]!.id;
-  const text = meant.length === 0 ? `there is no member ${whom}` : `several are called ${whom}`;
-  throw new QuorateError('member-not-found', `${text}: quorate members lists them`);
+  const text =
+    meant.length === 0 ? `member ${whom} not found` : `several members are named ${whom}`;
+  throw new QuorateError('member-not-found', `${text}: run quorate members to list them`);
 }
 
 function howToStart(members: readonly OperatedMember[], url: string): string {
@@ -51,7 +54,7 @@ function howToStart(members: readonly OperatedMember[], url: string): string {
     name === '' ? [] : addresses.map((address) => `${name}=${address}`),
   );
   return `
-Start it with a name of its own:
+Start it with a unique name:
   quorate serve --name NAME --initial-cluster-state existing \\
     --initial-cluster ${[...known, `NAME=${url}`].join()} \\
     --initial-advertise-peer-urls ${url} --listen-peer-urls ${url} …`;

@@ -17,13 +17,13 @@ const operatorKinds = {
 } as const;
 
 /** What is said of them. */
-export const operatorUsage = `  --endpoints URL,…      servers, or an etcd's (http://127.0.0.1:2379, or ETCDCTL_ENDPOINTS)
-  --member HOST:PORT,…   instead: embedded members, any of them (or QUORATE_MEMBER)
-  --secret-file FILE     the embedded members' secret, if they have one
-  --user NAME:PASSWORD   as whom, where a server has users (or ETCDCTL_USER); or with --password
-  --ca-file, --cert-file, --key-file FILE   PEM, for TLS
-  --timeout 5s           how long to wait for an answer
-  --json                 say it as JSON`;
+export const operatorUsage = `  --endpoints URL,…      Quorate or etcd servers (http://127.0.0.1:2379, or ETCDCTL_ENDPOINTS)
+  --member HOST:PORT,…   embedded members to connect to instead (or QUORATE_MEMBER)
+  --secret-file FILE     file with the embedded members' secret, if one is set
+  --user NAME:PASSWORD   credentials (or ETCDCTL_USER); --password may be given separately
+  --ca-file, --cert-file, --key-file FILE   PEM files for TLS
+  --timeout 5s           request timeout
+  --json                 print JSON`;
 
 const timeoutDefault = '5s';
 const endpointsDefault = '127.0.0.1:2379';
@@ -74,7 +74,7 @@ async function connectWith(flags: Flags<Record<never, never>>): Promise<Operator
   const members = flags.member ?? (flags.endpoints ? undefined : process.env.QUORATE_MEMBER);
   if (members !== undefined) {
     if (flags.endpoints !== undefined) {
-      throw new QuorateError('invalid-config', 'it is either -endpoints or -member');
+      throw new QuorateError('invalid-config', '--endpoints and --member cannot be used together');
     }
     const client = connect({ endpoints: listed(members), ...access, logger: shared.logger });
     return connectOperator({ client, ...shared });
@@ -115,7 +115,10 @@ export function userOf(
   if (password !== undefined) return { name: user, password };
   const at = user.indexOf(':');
   if (at > 0) return { name: user.slice(0, at), password: user.slice(at + 1) };
-  throw new QuorateError('invalid-config', '--user is NAME:PASSWORD, or there is --password');
+  throw new QuorateError(
+    'invalid-config',
+    'missing password: use --user NAME:PASSWORD or --password',
+  );
 }
 
 /** Who has named no cluster may have an embedded one, and nothing listens where servers do. */
@@ -125,7 +128,9 @@ function withHint(error: unknown, { endpoints, member }: Flags<Record<never, nev
   );
   const isAbsent = error instanceof QuorateError && error.code === 'connection-refused';
   if (isNamed || !isAbsent) return error;
-  const text = `no server listens on ${endpointsDefault}: name one with --endpoints URL, or an embedded member with --member HOST:PORT`;
+  const text =
+    `no server is listening on ${endpointsDefault}: specify one with --endpoints URL, or ` +
+    'an embedded member with --member HOST:PORT';
   return new QuorateError(error.code, text, { cause: error });
 }
 

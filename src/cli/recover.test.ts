@@ -28,7 +28,7 @@ describe('quorate recover', () => {
   it('does nothing without being told --data and --yes, and says so', async () => {
     expect((await run()).code).toBe(2);
     const careful = await run('--data', dataDir);
-    expect(careful).toMatchObject({ code: 2, text: expect.stringMatching(/^Nothing was done/) });
+    expect(careful).toMatchObject({ code: 2, text: expect.stringMatching(/^Nothing was changed/) });
   });
 
   it('refuses a directory without a member, and one whose member runs', async () => {

@@ -5,17 +5,17 @@
 import { type LostMajorityReport, recoverLostMajority } from '../index.ts';
 import { parseFlags } from './flags.ts';
 
-export const recoverUsage = `quorate recover --data DIR --yes   go on with one member after a majority is lost
+export const recoverUsage = `quorate recover --data DIR --yes   recover from quorum loss with one surviving member
 
-  --data DIR             directory of the survivor, which must not run
-  --yes                  do it
-  --repair               even if its log is damaged: what is intact counts
-  --json                 say what was done as JSON
+  --data DIR             data directory of the survivor, which must be stopped
+  --yes                  confirm this irreversible operation
+  --repair               if the log is corrupt, keep the intact entries
+  --json                 print the result as JSON
 
-  Only where most members are gone for good: what was acknowledged and is not on this member is lost,
-  and what it holds uncommitted takes effect. Choose the survivor that holds the most. The others are
-  removed from the cluster: one that comes back is refused as removed-member, and stops. Start the
-  survivor as before, then let new members join it.
+  Use this only if a majority is permanently lost. Acknowledged writes that this member lacks are lost,
+  and its uncommitted entries are committed. Choose the most up-to-date survivor. All other members are
+  removed: one that returns is rejected with removed-member, and stops. Start the survivor as usual,
+  then add new members.
 
   Example: quorate recover --data /var/lib/app/a --yes`;
 
@@ -30,11 +30,13 @@ const kinds = {
 export async function recoverCommand(args: readonly string[]): Promise<number> {
   const { flags, words } = parseFlags(args, kinds);
   if (flags.data === undefined || words.length > 0) {
-    console.error(`Which directory is it? --data DIR says it.\n\n${recoverUsage}`);
+    console.error(`Missing --data DIR.\n\n${recoverUsage}`);
     return 2;
   }
   if (!flags.yes) {
-    console.error(`Nothing was done: this is not undone, and needs --yes.\n\n${recoverUsage}`);
+    console.error(
+      `Nothing was changed. Recovery cannot be undone: confirm it with --yes.\n\n${recoverUsage}`,
+    );
     return 2;
   }
   const report = await recoverLostMajority({ dataDir: flags.data, repair: flags.repair });
@@ -47,12 +49,12 @@ function described(
   data: string,
 ): string {
   const lines = groups.map(({ group, lastIndex, term }) => {
-    return `  group ${group}: all up to entry ${lastIndex} counts, from term ${term} on`;
+    return `  group ${group}: kept entries up to index ${lastIndex}, continuing in term ${term}`;
   });
   return [
     `Member ${memberId} (${name}) is now the only member of cluster ${clusterId}:`,
     ...lines,
-    'All other members are removed. What only they had is lost.',
-    `Start it on ${data} as before; others may then join it with new, empty directories.`,
+    'All other members were removed. Writes that only they had are lost.',
+    `Start it on ${data} as usual. Other members can then join with empty data directories.`,
   ].join('\n');
 }

@@ -2,20 +2,20 @@
 import { backupFile, type RestoredMember, restoreMember } from '../index.ts';
 import { parseFlags } from './flags.ts';
 
-export const restoreUsage = `quorate restore FILE --data DIR --name NAME   make a new cluster's directory from a backup
+export const restoreUsage = `quorate restore FILE --data DIR --name NAME   restore a backup into a new cluster
 
-  --data DIR             the new directory, which must not be there
+  --data DIR             data directory to create; must not exist
   --name NAME            the member's name
-  --peer NAME=HOST:PORT  a first member of the new cluster, this one too; each restores the same file
-  --group NAME[=NEW]     only this group, perhaps under a new name; may be given more than once
-  --token TEXT           tells clusters apart that restore the same file with the same names
+  --peer NAME=HOST:PORT  an initial member, including this one; each restores the same file
+  --group NAME[=NEW]     only this group, optionally renamed; may be repeated
+  --token TEXT           distinguishes clusters that restore the same file with the same names
   --bump-revision N      add N to the store's revision, so that the fencing tokens of locks keep growing
-  --mark-compacted       drop the store's history, so that watches of the old cluster fail as compacted
+  --mark-compacted       drop the store's history, so that watches of the old cluster get a compacted error
   --bump-term N          add N to each group's term, the fencing token of group.lead()
-  --json                 say what was done as JSON
+  --json                 print the result as JSON
 
-  Nothing is written unless all of the file is whole. The cluster is a new one: members of the old
-  one are refused. Then start each member as usual, with the same name and directory.
+  The file is verified before anything is written. The restored cluster has a new id and rejects
+  members of the old one. Then start each member as usual, with the same name and directory.
 
   Examples: quorate restore app.backup --data /var/lib/app/a --name a --bump-revision 1000000000 --mark-compacted
             quorate restore app.backup --data ./b --name b --peer a=10.0.0.1:7001 --peer b=10.0.0.2:7001`;
@@ -38,7 +38,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
   const [file] = words;
   const { data, name, token } = flags;
   if (file === undefined || words.length > 1 || data === undefined || name === undefined) {
-    console.error(`A FILE, -data DIR and -name NAME are needed.\n\n${restoreUsage}`);
+    console.error(`FILE, --data DIR and --name NAME are required.\n\n${restoreUsage}`);
     return 2;
   }
   const peers = flags.peer.map((peer) => {
@@ -46,7 +46,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
     return { name: peerName, address };
   });
   if (peers.some((peer) => peer.name === '' || peer.address === '')) {
-    console.error(`-peer is NAME=HOST:PORT.\n\n${restoreUsage}`);
+    console.error(`--peer must be NAME=HOST:PORT.\n\n${restoreUsage}`);
     return 2;
   }
   const groups = flags.group.map((each) => {
@@ -81,12 +81,12 @@ function cut(text: string): readonly string[] {
 
 function described({ clusterId, memberId, groups }: RestoredMember, data: string, name: string) {
   const lines = groups.map(({ name: called, from, index, term }) => {
-    const was = called === from ? '' : `, which was ${from}`;
+    const was = called === from ? '' : `, renamed from ${from}`;
     return `  group ${called}${was}, at index ${index}, term ${term}`;
   });
   return [
-    `${data} is the directory of ${name}, member ${memberId} of the new cluster ${clusterId}:`,
+    `Restored ${data} for ${name}, member ${memberId} of the new cluster ${clusterId}:`,
     ...lines,
-    'Start it there under that name, as any member.',
+    'Start the member as usual, with this name and data directory.',
   ].join('\n');
 }

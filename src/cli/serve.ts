@@ -9,24 +9,24 @@ import { version } from '../base/version.ts';
 import { openServer, readServerSettings, type Server, tellServiceManager } from '../server.ts';
 import { onStopSignal } from './daemon.ts';
 
-export const serveUsage = `quorate serve [flags]       run an etcd server; flags, environment and files as etcd's
+export const serveUsage = `quorate serve [flags]       run a server that accepts etcd's clients and configuration
 
   --name NAME                        this member's name (default)
-  --data-dir DIR                     its directory (NAME.etcd)
-  --listen-client-urls URLS          where clients come (http://localhost:2379)
-  --advertise-client-urls URLS       what they are told
-  --listen-peer-urls URL             where the other members come (http://localhost:2380)
-  --initial-advertise-peer-urls URL  what they are told
-  --initial-cluster NAME=URL,…       the first members of the cluster
-  --initial-cluster-state STATE      new, or existing to join what --initial-cluster names
-  --initial-cluster-token TEXT       tells clusters apart (etcd-cluster)
+  --data-dir DIR                     data directory (NAME.etcd)
+  --listen-client-urls URLS          URLs to listen on for clients (http://localhost:2379)
+  --advertise-client-urls URLS       client URLs to advertise
+  --listen-peer-urls URL             URL to listen on for peers (http://localhost:2380)
+  --initial-advertise-peer-urls URL  peer URL to advertise
+  --initial-cluster NAME=URL,…       initial members of the cluster
+  --initial-cluster-state STATE      new, or existing to join the members in --initial-cluster
+  --initial-cluster-token TEXT       distinguishes clusters (etcd-cluster)
   --cert-file, --key-file, --trusted-ca-file, --client-cert-auth, and the same with --peer-
   --auth-token simple | jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=5m
-  --config-file FILE                 YAML or JSON; nothing else counts then
-  --strict-security                  refuse addresses beyond loopback without TLS
-  --repair                           start although the log is damaged, and get it from the others
-  ETCD_NAME or QUORATE_NAME in the environment stand for --name, and so on.
-  All others of etcd's flags are taken; those without effect say so.
+  --config-file FILE                 YAML or JSON; other flags and the environment are ignored
+  --strict-security                  reject non-loopback addresses without TLS
+  --repair                           start with a corrupt log, and refetch it from the other members
+  ETCD_NAME or QUORATE_NAME in the environment sets --name, and so on.
+  Other etcd flags are accepted too; those that have no effect are logged.
 
   Example: quorate serve --name a --data-dir /var/lib/quorate/a`;
 
@@ -73,6 +73,6 @@ async function tell(text: string): Promise<void> {
     await tellServiceManager(text);
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    console.error(`The service manager could not be told ${text}: ${reason}`);
+    console.error(`Could not send ${text} to the service manager: ${reason}`);
   }
 }

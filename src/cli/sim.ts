@@ -11,17 +11,17 @@ import { attempt, type FailureReport } from '../sim/run/trial.ts';
 import { simulationHost } from '../sim.ts';
 import { parseFlags } from './flags.ts';
 
-export const simUsage = `quorate sim [flags]         run members through crashes, partitions and bad disks
+export const simUsage = `quorate sim [flags]         simulate a cluster under crashes, partitions and disk faults
 
-  --seed N               run this seed, and tell what happened
-  --seeds N              run so many seeds, from --seed on (1)
-  --minutes M            run seed after seed for so long, on all cores
-  --processes N          how many at a time (one for each core)
-  --replay FILE          run the schedule in a file that a failure has left, as it is
-  --history FILE         write what clients saw as JSON lines
-  --page FILE            write the page of a failure there (quorate-sim-SEED.html)
-  --log                  print every event of the world
-  --json                 the numbers as JSON; what went wrong goes to the standard error
+  --seed N               run this seed, and print its timeline
+  --seeds N              number of seeds to run, starting at --seed (1)
+  --minutes M            run seeds for M minutes, on all cores
+  --processes N          number of parallel processes (one per core)
+  --replay FILE          replay the fault schedule saved by a failed run
+  --history FILE         write the history of client operations as JSON lines
+  --page FILE            path of the HTML failure report (quorate-sim-SEED.html)
+  --log                  print every simulation event
+  --json                 print statistics as JSON; failures go to stderr
 
   Example: quorate sim --minutes 30
   Example: quorate sim --replay quorate-sim-13.json`;
@@ -71,7 +71,7 @@ export async function simCommand(args: readonly string[]): Promise<number> {
   }
   const { seed = 1, seeds, minutes } = flags;
   if (!Number.isSafeInteger(seed) || seed < 0) {
-    throw new QuorateError('invalid-config', '-seed is a whole number in 0 … 2^53 − 1');
+    throw new QuorateError('invalid-config', '--seed must be an integer in 0 … 2^53 − 1');
   }
   if (seeds === undefined && minutes === undefined) return one(planOf(seed), flags, shrinkRunsMax);
   // Without a seed a long run looks where none has looked before.
@@ -138,7 +138,7 @@ async function tell(
   const schedule = schedulePath(failure.seed, pagePath);
   await writeText(schedule, `${JSON.stringify(failure.plan, null, 1)}\n`);
   say(`${failure.text}\n`);
-  say(`The page: ${path}\n`);
+  say(`HTML report: ${path}\n`);
 }
 
 interface ManyOptions {
@@ -204,8 +204,10 @@ async function many({ from, seeds, minutes, processes, json }: ManyOptions): Pro
     clearTimeout(limit);
     if (code === 0) return;
     // Without a seed it did not even begin, and the next would not either.
-    if (seed === undefined) throw new Error(`a process of the simulator ended with ${code}`);
-    const why = late ? `has not ended within ${seedMsMax / 1000} s` : `ended its process (${code})`;
+    if (seed === undefined) throw new Error(`a simulator process exited with ${code}`);
+    const why = late
+      ? `did not finish within ${seedMsMax / 1000} s`
+      : `crashed its process (${code})`;
     (json ? console.error : console.log)(`Seed ${seed} ${why}: npx quorate sim --seed ${seed}\n`);
     tally.lost();
     await share({ ...job, from: seed + job.step });

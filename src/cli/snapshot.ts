@@ -13,29 +13,29 @@ import {
 import { parseFlags } from './flags.ts';
 import { userOf } from './operator-access.ts';
 
-export const snapshotUsage = `quorate snapshot save FILE [flags]   save what a running member holds
+export const snapshotUsage = `quorate snapshot save FILE [flags]   save a snapshot of a running member
 
   --endpoints HOST:PORT              the member (127.0.0.1:2379)
-  --user NAME:PASSWORD               as whom, where access control is on; or with --password
-  --cacert FILE --cert FILE --key FILE   for TLS: whom to believe, and the own certificate
-  --json                             say what was done as JSON; -w json means the same
+  --user NAME:PASSWORD               credentials; --password may be given separately
+  --cacert FILE --cert FILE --key FILE   TLS CA, client certificate and key
+  --json                             print the result as JSON; -w json means the same
 
-quorate snapshot restore FILE [flags]   make a member's directory from an etcd snapshot
+quorate snapshot restore FILE [flags]   create a data directory from an etcd snapshot
 
-  --data-dir DIR                     the new directory (NAME.etcd), which must not be there
+  --data-dir DIR                     data directory to create (NAME.etcd); must not exist
   --name NAME                        the member's name (default)
-  --initial-cluster NAME=URL,…       the first members; each restores the same file
-  --initial-advertise-peer-urls URL  where the others reach this one
-  --initial-cluster-token TEXT       tells clusters apart (etcd-cluster)
-  --skip-hash-check                  take a plain database, without its checksum
+  --initial-cluster NAME=URL,…       initial members; each restores the same file
+  --initial-advertise-peer-urls URL  peer URL to advertise
+  --initial-cluster-token TEXT       distinguishes clusters (etcd-cluster)
+  --skip-hash-check                  accept a plain database file that has no checksum
   --bump-revision N                  raise the revision by N, for clients that have seen later ones
-  --mark-compacted                   let nothing before that revision be readable
-  --without-auth                     turn access control off; users have to be given new passwords
-  --json                             say what was done as JSON; -w json means the same
+  --mark-compacted                   mark all earlier revisions as compacted
+  --without-auth                     disable authentication; users need new passwords
+  --json                             print the result as JSON; -w json means the same
 
   Then start each member: quorate serve, with the same name, directory and URLs.
 
-quorate snapshot status FILE [--json] [--skip-hash-check]   say what a snapshot holds
+quorate snapshot status FILE [--json] [--skip-hash-check]   print a summary of a snapshot
 
   Examples: quorate snapshot save --endpoints 127.0.0.1:2379 backup.db
             quorate snapshot restore backup.db --name a --data-dir /var/lib/quorate/a`;
@@ -88,7 +88,7 @@ export async function snapshotCommand(args: readonly string[]): Promise<number> 
   if (verb === 'save') return save(rest);
   if (verb === 'restore') return restore(rest);
   if (verb === 'status') return status(rest);
-  console.error(`It is save, restore or status.\n\n${snapshotUsage}`);
+  console.error(`Specify save, restore or status.\n\n${snapshotUsage}`);
   return 2;
 }
 
@@ -98,7 +98,10 @@ async function save(args: readonly string[]): Promise<number> {
   if (file === undefined || words.length > 1) return whichFile();
   const endpoint = flags.endpoints ?? '127.0.0.1:2379';
   if (endpoint.includes(',')) {
-    throw new QuorateError('invalid-config', 'a snapshot is of one member: name one endpoint');
+    throw new QuorateError(
+      'invalid-config',
+      'a snapshot is taken from one member: specify exactly one endpoint',
+    );
   }
   const { user, password, cacert, cert, key } = flags;
   const scheme = cacert !== undefined || cert !== undefined ? 'https' : 'http';
@@ -120,7 +123,7 @@ async function restore(args: readonly string[]): Promise<number> {
   if (file === undefined || words.length > 1) return whichFile();
   const bumpRevision = flags['bump-revision'] ?? 0;
   if (!Number.isSafeInteger(bumpRevision) || bumpRevision < 0) {
-    console.error('--bump-revision is a whole number, 0 or more.');
+    console.error('--bump-revision must be a non-negative integer.');
     return 2;
   }
   const given = serverFlags.flatMap((name) => {
@@ -140,10 +143,10 @@ async function restore(args: readonly string[]): Promise<number> {
   }
   const { keys, records, leases, users, revision, compactRevision, authEnabled } = report;
   const lines = [
-    `${settings.dataDir} is the directory of ${settings.name}, member ${report.memberId} of a new cluster.`,
+    `Restored ${settings.dataDir} for ${settings.name}, member ${report.memberId} of a new cluster.`,
     `  keys ${keys}, records ${records}, leases ${leases}, users ${users}`,
     `  revision ${revision}, compacted at ${compactRevision < 0 ? 'none' : compactRevision}`,
-    `  access control is ${authEnabled ? 'on' : 'off'}`,
+    `  authentication is ${authEnabled ? 'on' : 'off'}`,
   ];
   console.log(lines.join('\n'));
   return 0;
@@ -167,7 +170,7 @@ function status(args: readonly string[]): number {
 }
 
 function whichFile(): number {
-  console.error(`Which file is it?\n\n${snapshotUsage}`);
+  console.error(`Missing FILE argument.\n\n${snapshotUsage}`);
   return 2;
 }
 

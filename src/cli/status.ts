@@ -4,7 +4,7 @@ import type { Job, OperatedMember } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 import { table } from './table.ts';
 
-export const statusUsage = `quorate status [flags]       who belongs to a cluster, who answers and leads, and its jobs
+export const statusUsage = `quorate status [flags]       show a cluster's members, health, leader and jobs
 
 ${operatorUsage}
 
@@ -36,7 +36,7 @@ export function memberTable(members: readonly OperatedMember[]): string {
     name === '' ? '-' : name,
     id,
     leader ? 'leader' : role,
-    role === 'announced' ? 'awaited' : reachable ? 'answers' : 'silent',
+    role === 'announced' ? 'unstarted' : reachable ? 'online' : 'unreachable',
     addresses.join(),
     facts.sizeBytes === undefined ? '' : sizeText(facts.sizeBytes),
     facts.problems.join('; '),
@@ -50,5 +50,5 @@ function jobTable(jobs: readonly Job[]): string {
     last === undefined ? '' : `${last.time} ${last.error ?? ''}`.trim(),
     next ?? '',
   ]);
-  return table([['JOB', 'TIMES', 'RUNNING', 'LAST', 'NEXT'], ...rows]);
+  return table([['JOB', 'SCHEDULE', 'RUNNING', 'LAST', 'NEXT'], ...rows]);
 }

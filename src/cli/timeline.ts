@@ -46,7 +46,7 @@ class Play {
         if (!this.#silent.has(id) && raft.status().role === 'leader') return id;
       }
     }
-    throw new Error('nobody was elected');
+    throw new Error('no leader was elected');
   }
 
   propose(id: number, command: string): void {
@@ -57,7 +57,7 @@ class Play {
   }
 
   silence(id: number): void {
-    this.#say(id, 'falls silent: nothing from it or to it arrives any more');
+    this.#say(id, 'is disconnected from the other members');
     this.#silent.add(id);
   }
 
@@ -112,5 +112,7 @@ export function playTimeline(print: (line: string) => void, seed = 1): void {
   play.silence(first);
   const second = play.untilLed();
   play.propose(second, 'x = 3');
-  print('Two of three are a quorum: the group goes on, and nothing that was applied is lost.');
+  print(
+    'Two of three members form a quorum: the group stays available, and no applied entry is lost.',
+  );
 }

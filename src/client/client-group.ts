@@ -96,7 +96,7 @@ export class ClientGroup {
    *   `unknown-group`, `unknown-command`, `wrong-secret`, `over-quota`
    */
   query(question: Uint8Array, options: QueryOptions = {}): Promise<unknown> {
-    checkBytes('a question', question);
+    checkBytes('a query', question);
     options = readOptions(options, queryOptionNames);
     const call = {
       group: this.name,
@@ -113,7 +113,7 @@ export class ClientGroup {
    * @throws QuorateError as {@link query}; not sent again where it may have been heard
    */
   async callLeader(payload: Uint8Array, options: RequestOptions = {}): Promise<Uint8Array> {
-    checkBytes('a question', payload);
+    checkBytes('a query', payload);
     options = readOptions(options, requestOptionNames);
     const call = { group: this.name, bytes: payload.slice() };
     return this.#host.requests.run(options, (request) => request.ask('leader', call));

@@ -62,7 +62,8 @@ export class Client implements ClientGroupHost {
 
   constructor(ports: ClientPorts, options: ConnectOptions) {
     const { endpoints = [], secret, requestTimeoutMs = DEFAULT_TIMEOUT_MS } = options;
-    if (endpoints.length === 0) throw new QuorateError('invalid-config', 'no endpoint is named');
+    if (endpoints.length === 0)
+      throw new QuorateError('invalid-config', 'at least one endpoint is required');
     for (const endpoint of endpoints) parseAddress(endpoint);
     const tls = options.tls || undefined;
     const [problem] = linkSecurityProblems({ tls });
@@ -124,7 +125,10 @@ export function connectOn<Machines extends ClientMachines>(
   const machines = Object.entries(options.machines ?? {});
   for (const [name] of machines) {
     if (!(name in Client.prototype) && name !== 'requests') continue;
-    throw new QuorateError('invalid-config', `a client has no room for a group named ${name}`);
+    throw new QuorateError(
+      'invalid-config',
+      `the group name ${name} conflicts with a property of the client: choose another name`,
+    );
   }
   const client = new Client(ports, options);
   for (const [name, definition] of machines) {

@@ -179,11 +179,17 @@ function handlerFor(logger: Logger): PeerHandler {
   const nothing = (): void => {};
   return {
     call: (_question, answer: (result: CallResult) => void) =>
-      answer({ ok: false, error: new QuorateError('unknown-member', 'a client is no member') }),
+      answer({
+        ok: false,
+        error: new QuorateError(
+          'unknown-member',
+          'this process is a client and does not serve member requests',
+        ),
+      }),
     peerUp: nothing,
     peerDown: nothing,
     dropped: nothing,
     refused: (_peer, error) =>
-      logger.debug({ code: error.code, err: error }, 'the link to a member was refused'),
+      logger.debug({ code: error.code, err: error }, 'the connection to a member failed'),
   };
 }

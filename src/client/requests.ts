@@ -43,7 +43,7 @@ export class ClientRequests {
     }
     if (signal?.aborted === true) throw aborted(signal, false);
     if (this.#open.size >= REQUESTS_MAX) {
-      throw new QuorateError('over-quota', `${REQUESTS_MAX} requests are waiting already`);
+      throw new QuorateError('over-quota', `too many pending requests (limit: ${REQUESTS_MAX})`);
     }
     const request = new Request(this.#ports, this.#connection, timeoutMs);
     const onAbort = (): void => request.end((maybeApplied) => aborted(signal!, maybeApplied));
@@ -93,7 +93,7 @@ export class Request {
       this.end((maybeApplied) => {
         const cause = this.#lastError;
         const because = cause === undefined ? '' : `; the last attempt failed: ${cause.code}`;
-        const text = `no member answered before the deadline${because}`;
+        const text = `no member responded before the deadline${because}`;
         return new QuorateError('timeout', text, { maybeApplied, cause });
       }),
     );
@@ -169,5 +169,8 @@ function closed(maybeApplied: boolean): QuorateError {
 }
 
 function aborted(signal: CancelSignal, maybeApplied: boolean): QuorateError {
-  return new QuorateError('aborted', 'the caller gave up', { maybeApplied, cause: signal.reason });
+  return new QuorateError('aborted', 'the request was aborted by the caller', {
+    maybeApplied,
+    cause: signal.reason,
+  });
 }

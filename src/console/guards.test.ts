@@ -20,7 +20,7 @@ it.each(['127.0.0.1:2379', 'localhost:2379', '[::1]:2379', 'LOCALHOST', 'db.inte
 it.each(['evil.example:2379', '', 'db.internal.evil.example', 'localhost.evil.example'])(
   'does not answer under the name "%s", which may have been bound to this address',
   (authority) => {
-    expect(asked({ authority }, ['db.internal'])).toContain('no name of this server');
+    expect(asked({ authority }, ['db.internal'])).toContain('not allowed for this server');
   },
 );
 
@@ -29,14 +29,14 @@ it('answers its own page, and none of another origin', () => {
   expect(from('http://127.0.0.1:2379')).toBeUndefined();
   expect(from('https://127.0.0.1:2379')).toBeUndefined();
   for (const origin of ['http://127.0.0.1:2380', 'http://localhost:2379', 'null', 'file://']) {
-    expect(from(origin)).toContain('not answered');
+    expect(from(origin)).toContain('not allowed');
   }
 });
 
 it('tells a link from a foreign page, which may lead here, from its requests', () => {
   const site = { 'sec-fetch-site': 'cross-site' };
-  expect(asked({ headers: { ...json, ...site } })).toContain('other sites');
-  expect(asked({ method: 'GET', headers: site })).toContain('other sites');
+  expect(asked({ headers: { ...json, ...site } })).toContain('cross-site');
+  expect(asked({ method: 'GET', headers: site })).toContain('cross-site');
   const link = { ...site, 'sec-fetch-mode': 'navigate' };
   expect(asked({ method: 'GET', headers: link })).toBeUndefined();
 });

@@ -82,13 +82,19 @@ function decodeSession(reader: ByteReader): SessionMark {
   const client = text(reader);
   const sequence = reader.number();
   if (client !== '' && sequence > 0) return { client, sequence };
-  throw new QuorateError('malformed-message', 'a session without its client or sequence');
+  throw new QuorateError(
+    'malformed-message',
+    "the request's session has no client id or sequence number",
+  );
 }
 
 function text(reader: ByteReader): string {
   const bytes = reader.bytes();
   if (bytes.length <= NAME_BYTES_MAX) return new TextDecoder().decode(bytes);
-  throw new QuorateError('malformed-message', `a name of ${bytes.length} bytes`);
+  throw new QuorateError(
+    'malformed-message',
+    `the name in a client request is too long (${bytes.length} bytes)`,
+  );
 }
 
 type AnswerCall = (result: CallResult) => void;
@@ -118,7 +124,7 @@ export class ClientCalls {
     const group = this.#system.groupNamed(call.group)?.id;
     const machine = group === undefined ? undefined : this.#context.replicas.get(group)?.machine;
     if (group === undefined || machine === undefined) {
-      throw new QuorateError('unknown-group', `group ${call.group} is not open here`);
+      throw new QuorateError('unknown-group', `group ${call.group} is not open on this member`);
     }
     const tell = (outcome: Outcome): void => {
       const isKept = !outcome.ok && keptRefusals.has((outcome.error as QuorateError).code);
@@ -149,7 +155,10 @@ export class ClientCalls {
     { call, answer }: { readonly call: ClientCall; readonly answer: AnswerCall },
   ): void {
     if (machine.query === undefined) {
-      throw new QuorateError('unknown-command', 'the machine answers no questions of clients');
+      throw new QuorateError(
+        'unknown-command',
+        'the state machine does not support client queries',
+      );
     }
     const ask = (): void => answer(told(machine, machine.query!(call.bytes)));
     const deadlineMs = this.#context.nowMs + call.timeoutMs;

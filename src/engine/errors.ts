@@ -10,7 +10,7 @@ export function removedError(self: MemberId): QuorateError {
 
 /** Why a member ends whose directory is not the one that the cluster knows. */
 export function directoryError(self: MemberId): QuorateError {
-  const text = `the cluster knows member ${self} with another directory: remove it, and add it anew`;
+  const text = `member ${self} is registered with a different data directory: remove it and add it again`;
   return new QuorateError('wrong-incarnation', text);
 }
 
@@ -21,7 +21,7 @@ export function deletedError(id: GroupId): QuorateError {
 
 /** What a member without others is refused with: nobody has what it lost. */
 export function noPeers(): QuorateError {
-  const message = 'a part of the log is lost, and there are no other voters to repair it from';
+  const message = 'part of the log is lost, and there are no other voters to repair it from';
   return new QuorateError('log-damaged', message);
 }
 
@@ -34,6 +34,6 @@ export function asCoded(error: Error): QuorateError {
 
 /** Why a question for a group's leader is not answered here. */
 export function noLeaderError(group: GroupId, leader: MemberId): QuorateError {
-  const text = `this member does not lead group ${group}`;
+  const text = `this member is not the leader of group ${group}`;
   return new QuorateError('no-leader', text, { details: { leader } });
 }

@@ -74,7 +74,7 @@ export class IncomingCalls {
     if (kind === callKinds.clientBackup) return questions.askBackup(payload.slice(), answer);
     if (kind === callKinds.clientOperator) return questions.askOperator(payload.slice(), answer);
     if (clients.take(kind, payload, answer)) return;
-    throw new QuorateError('unknown-member', 'only a member may ask that');
+    throw new QuorateError('unknown-member', 'only cluster members may make this request');
   }
 
   #takeOfMember(call: Question, answer: AnswerCall): void {
@@ -102,7 +102,7 @@ export class IncomingCalls {
     }
     if (snapshots.called(call, answer, (group, message) => messages.receive(group, message)))
       return;
-    throw new QuorateError('malformed-message', `there is no call of kind ${kind}`);
+    throw new QuorateError('malformed-message', `unknown peer request kind ${kind}`);
   }
 
   /** Appends what a follower has passed on, which then waits for it to be applied. */
@@ -120,7 +120,7 @@ export class IncomingCalls {
   #termOf(group: number): number {
     const replica = this.#context.replicas.get(group);
     if (replica !== undefined) return replica.raft.core.term;
-    throw new QuorateError('unknown-group', `group ${group} is not open here`);
+    throw new QuorateError('unknown-group', `group ${group} is not open on this member`);
   }
 
   /** A process asks to become a member: whoever is asked brings it before the system group. */
@@ -130,7 +130,10 @@ export class IncomingCalls {
     // One that was let in asks again where the answer was lost.
     const isMember = system.state.members.some((each) => each.incarnation === call.incarnation);
     if (!isMember && !admits(call.address)) {
-      throw new QuorateError('unknown-member', `no member was announced for ${call.address}`);
+      throw new QuorateError(
+        'unknown-member',
+        `no member with the address ${call.address} has been added: add it to the cluster before starting it`,
+      );
     }
     const command: SystemCommand = { type: 'add-member', ...call };
     this.#context.propose(encodeSystemCommand(command), (outcome) => {

@@ -90,7 +90,7 @@ export class Messages {
     if (!(refused instanceof QuorateError)) return;
     if (refused.code === 'log-damaged') return this.#lost.found(replica, refused);
     const { from, type } = message;
-    this.#context.say('debug', { from, group, type, err: refused }, 'a message was refused');
+    this.#context.say('debug', { from, group, type, err: refused }, 'rejected a Raft message');
   }
 
   /** Notes that wait for company shall not wait for long. */

@@ -68,7 +68,7 @@ export class PeerEvents implements PeerHandler {
     const { code } = error;
     // Who starts goes through the cluster's past, and meets those that have left it since.
     if (by === 'self' && code === 'removed-member') {
-      this.#context.say('info', { peer, code }, 'a link to a removed member is closed');
+      this.#context.say('info', { peer, code }, 'closed a connection to a removed member');
       return;
     }
     const who = peer === NOBODY ? address : `member ${peer}`;
@@ -76,15 +76,17 @@ export class PeerEvents implements PeerHandler {
     // What passes by itself, as at each start of a member, is no warning.
     const level = isNew ? (error.retryable ? 'info' : 'warn') : 'debug';
     const facts = { peer, address, code, reason: error.message };
-    this.#context.say(
-      level,
-      facts,
-      code === 'duplicate-member' ? error.message : 'a link between members was refused',
-    );
+    this.#context.say(level, facts, describeFailure(error));
     if (by === 'self' || !proven) return;
     if (code === 'duplicate-member') this.#duplicates.rejected(error);
     if (error.code === 'removed-member') this.#context.stop(removedError(self));
     // What this member once told the others is in the directory that they know: it must not vote here.
     if (error.code === 'wrong-incarnation') this.#context.stop(directoryError(self));
   }
+}
+
+function describeFailure({ code, message }: QuorateError): string {
+  if (code === 'duplicate-member') return message;
+  if (code === 'connection-lost' || code === 'timeout') return 'a peer connection timed out';
+  return 'a peer connection was rejected';
 }

@@ -65,7 +65,7 @@ export class GroupRequests {
     const { type, group } = request;
     const { log, state } = this.#context;
     if (type === 'propose' && !hasRoomFor(request, log.space)) {
-      return new QuorateError('disk-full', 'the disk is full: nothing new is taken');
+      return new QuorateError('disk-full', 'the disk is full, so new writes are rejected');
     }
     if (replica === undefined) return this.#unopened(group);
     if (state === 'closing') return new QuorateError('closing', 'this member is closing');
@@ -74,7 +74,7 @@ export class GroupRequests {
 
   #unopened(group: GroupId): QuorateError {
     if (this.#system.isRemovedGroup(group)) return deletedError(group);
-    return new QuorateError('unknown-group', `group ${group} is not open here`);
+    return new QuorateError('unknown-group', `group ${group} is not open on this member`);
   }
 
   #callLeader({ role, leader }: Replica, request: CallLeader): void {

@@ -150,7 +150,7 @@ export class Startup {
     const state = foundingState(lives, clusterIdFrom(token, founders));
     const own = state.members.find((member) => member.name === name);
     if (own === undefined) {
-      const message = `${name} is not among the founders: ${founders.map((f) => f.name).join(', ')}`;
+      const message = `${name} is not one of the initial members: ${founders.map((f) => f.name).join(', ')}`;
       return this.#fail(new QuorateError('invalid-config', message));
     }
     this.#settle({ memberId: own.id, incarnation }, { founder: true, state });
@@ -245,18 +245,14 @@ export class Startup {
   }
 
   #recovered({ log, identity, report }: OpenedLog): void {
-    this.#say('info', { ...report }, 'the log is recovered');
+    this.#say('info', { ...report }, 'recovered the log');
     const { name } = this.#options;
     if (identity.name !== name) {
       const facts = { name, directoryOf: identity.name };
-      this.#say('warn', facts, 'the directory was made by a member of another name');
+      this.#say('warn', facts, 'the data directory was created by a member with a different name');
     }
     if (report.damage !== undefined) {
-      this.#say(
-        'warn',
-        { err: report.damage },
-        'the log is damaged, and repaired as was asked for',
-      );
+      this.#say('warn', { err: report.damage }, 'the log is corrupt; repairing it as requested');
     }
     const read = {
       type: 'read-whole',
@@ -371,8 +367,8 @@ export class Startup {
 
 function lostDiskError(name: string): QuorateError {
   const text =
-    `the cluster knows ${name} with another directory: put that back, open the member with ` +
-    'replaceLostDisk, or remove the old one first';
+    `${name} is registered with a different data directory: restore that directory, open ` +
+    'the member with replaceLostDisk, or remove the old member first';
   return new QuorateError('wrong-incarnation', text);
 }
 

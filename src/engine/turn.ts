@@ -151,7 +151,7 @@ function applied(
     const isOwn = id === SYSTEM_GROUP || ownMachines.has(machine.facts?.().kind ?? 'custom');
     // What has a code says itself what it is, and broken invariants are the engine's.
     if (isOwn || error instanceof QuorateError || error instanceof AssertionError) throw error;
-    const message = `the machine of group ${id} threw at entry ${index}: ${error}`;
+    const message = `the state machine of group ${id} threw at entry ${index}: ${error}`;
     throw new QuorateError('machine-failed', message, { cause: error });
   }
 }

@@ -33,12 +33,12 @@ function parseSocketUrl(text: string, what: string): Endpoint | undefined {
   try {
     path = decodeURIComponent(encoded);
   } catch {
-    throw invalid(`${what}: "${text}" is no URL`);
+    throw invalid(`${what}: "${text}" is not a valid URL`);
   }
-  if (/^$|\/$|[?#\0]/.test(path)) throw invalid(`${what}: URL must lead to a file: ${text}`);
+  if (/^$|\/$|[?#\0]/.test(path)) throw invalid(`${what}: URL must contain a socket path: ${text}`);
   const bytes = new TextEncoder().encode(path).length;
   if (bytes > socketPathBytesMax) {
-    const limit = `a socket's path may have ${socketPathBytesMax} bytes, and this one has ${bytes}`;
+    const limit = `a socket path must be at most ${socketPathBytesMax} bytes, but this one has ${bytes}`;
     throw invalid(`${what}: ${limit}: ${path}`);
   }
   return { url: text, address: { host: 'localhost', port: 0, path }, secure: secure === 's' };
@@ -52,8 +52,8 @@ export function parseUrls(texts: readonly string[], what: string): Endpoint[] {
       url = new URL(text);
     } catch {
       const isQuoted = /^["'\u2018-\u201f]/.test(text);
-      const why = isQuoted ? ': the quotation marks are a part of what was given' : '';
-      throw invalid(`${what}: "${text}" is no URL${why}`);
+      const why = isQuoted ? ': remove the quotation marks from the value' : '';
+      throw invalid(`${what}: "${text}" is not a valid URL${why}`);
     }
     if (url.protocol !== 'http:' && url.protocol !== 'https:') {
       throw invalid(`${what}: URL scheme must be http or https: ${text}`);

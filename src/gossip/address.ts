@@ -33,7 +33,7 @@ export function parseAddress(text: string, defaults: AddressDefaults, what: stri
     (port === undefined || Number(port) <= 65_535) &&
     ((!bare && match?.groups?.six === undefined) || parseIp(host) !== undefined);
   if (!fine) {
-    throw new QuorateError('invalid-config', `${what}: "${text}" is no address`, {
+    throw new QuorateError('invalid-config', `${what}: "${text}" is not a valid address`, {
       details: { what, text },
     });
   }

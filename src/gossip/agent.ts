@@ -105,7 +105,8 @@ export class Agent implements Gossip {
     this.#queries = new Queries({
       requests: this.#requests,
       command: (command) => this.#command(command),
-      failed: (name, err) => options.log.write('warn', 'a query was not answered', { name, err }),
+      failed: (name, err) =>
+        options.log.write('warn', 'could not respond to a gossip query', { name, err }),
     });
     this.closed = new Promise((resolve) => {
       this.#resolveClosed = resolve;
@@ -143,7 +144,7 @@ export class Agent implements Gossip {
       (request) => ({ type: 'join', request, addresses: found, ignoreOldEvents }),
       options.signal,
     );
-    assert(outcome.type === 'join', 'a join ends as a join');
+    assert(outcome.type === 'join', 'unexpected result type for a join');
     const all = [
       ...failures,
       ...outcome.failures.map(({ address, reason }) => ({
@@ -211,7 +212,7 @@ export class Agent implements Gossip {
   async forceLeave(name: string, options: { prune?: boolean } = {}): Promise<void> {
     options = readOptions(options, { prune: true });
     if (this.members.get(name) === undefined) {
-      throw new QuorateError('gossip-unknown', `no member "${name}" is known`);
+      throw new QuorateError('gossip-unknown', `unknown member "${name}"`);
     }
     const { prune = false } = options;
     await this.#requests.ask((request) => ({ type: 'force-leave', request, name, prune }));
@@ -263,7 +264,7 @@ export class Agent implements Gossip {
 
   async changeKeys(operation: KeyOperation): Promise<KeysOutcome> {
     const outcome = await this.#requests.ask((request) => ({ type: 'keys', request, operation }));
-    assert(outcome.type === 'keys', 'an operation on keys ends as one');
+    assert(outcome.type === 'keys', 'unexpected result type for a keyring operation');
     return outcome;
   }
 
@@ -315,7 +316,9 @@ export class Agent implements Gossip {
         this.#options.keysChanged(effect.keys);
         return;
       case 'shutdown':
-        this.#options.log.write('error', 'the agent must stop', { reason: effect.reason });
+        this.#options.log.write('error', 'stopping the gossip agent after a fatal error', {
+          reason: effect.reason,
+        });
         void this.stop({
           reason: 'failed',
           error: new QuorateError('gossip-name-conflict', effect.reason),

@@ -62,7 +62,9 @@ export function resolveConfig(config: GossipConfig, hostName: string): ResolvedC
       ? { host: bind.host, port: bind.port }
       : parseAddress(config.advertise, { host: bind.host, port: bind.port }, 'advertise');
   if (isWildcard(advertise.host)) {
-    throw invalid(`others cannot reach ${advertise.host}: advertise must name one address`);
+    throw invalid(
+      `other members cannot connect to ${advertise.host}: set advertise to a specific address`,
+    );
   }
   const rpc =
     config.rpc === undefined
@@ -95,7 +97,8 @@ export function resolveConfig(config: GossipConfig, hostName: string): ResolvedC
 /** The key's bytes. Throws `invalid-config` unless they are 16, 24 or 32. */
 export function keyBytes(key: Uint8Array | string): Uint8Array {
   if (typeof key === 'string') return decodeBase64(key);
-  if (![16, 24, 32].includes(key.length)) throw invalid('a key must have 16, 24 or 32 bytes');
+  if (![16, 24, 32].includes(key.length))
+    throw invalid('an encryption key must be 16, 24 or 32 bytes');
   return key.slice();
 }
 
@@ -138,7 +141,9 @@ function checkSecurity(
 ): string[] {
   const faults: string[] = [];
   if (!isLoopback(bind.host) && !encrypted) {
-    faults.push(`gossip on ${bind.host} has no key: whoever reaches it can join and command`);
+    faults.push(
+      `gossip on ${bind.host} has no encryption key: anyone who can reach it can join and send commands`,
+    );
   }
   if (rpc !== undefined && !isLoopback(rpc.host)) {
     const missing = config.rpcAuthKey === undefined ? ' and no auth key' : '';

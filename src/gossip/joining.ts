@@ -38,7 +38,7 @@ export async function resolveAddresses(
         for (const host of hosts) {
           if (host !== own.host || address.port !== own.port) {
             found.push({ host, port: address.port });
-          } else failures.push({ address: text, reason: 'that is this member itself' });
+          } else failures.push({ address: text, reason: "the address is this member's own" });
         }
       }
     }),
@@ -55,7 +55,7 @@ function resolve(streams: Streams, host: string): Promise<readonly string[] | Qu
 /** The error for when nobody could be joined. */
 export function joinFailed(failures: JoinResult['failures']): QuorateError {
   const reasons = failures.map(({ address, reason }) => `${address}: ${reason}`).join('; ');
-  return new QuorateError('gossip-join-failed', `nobody could be joined: ${reasons}`, {
+  return new QuorateError('gossip-join-failed', `could not join any member: ${reasons}`, {
     details: { failures },
   });
 }

@@ -80,7 +80,7 @@ function decodeKeyring(content: Uint8Array): Uint8Array[] {
   try {
     parsed = JSON.parse(new TextDecoder().decode(content));
   } catch (cause) {
-    throw new QuorateError('invalid-config', 'the keyring file is no JSON', { cause });
+    throw new QuorateError('invalid-config', 'the keyring file is not valid JSON', { cause });
   }
   if (!Array.isArray(parsed) || parsed.length === 0) {
     throw new QuorateError('invalid-config', 'the keyring file must be a list of keys');

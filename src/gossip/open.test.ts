@@ -140,9 +140,9 @@ describe('events and queries', () => {
     const signal = AbortSignal.timeout(50);
     for await (const _ of a.query('nobody answers', '', { timeoutMs: 60_000, signal }));
     expect(performance.now() - startMs).toBeLessThan(20_000);
-    expect(() => b.answer('who', () => '')).toThrow('answered already');
+    expect(() => b.answer('who', () => '')).toThrow('already registered');
     expect(() => a.query('who', '', { filter: { tags: new Map([['role', '(']]) } })).toThrow(
-      "the filter of the tag 'role'",
+      "the filter for tag 'role'",
     );
   });
 });

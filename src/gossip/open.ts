@@ -105,7 +105,7 @@ class Opening {
     await makeDirectory(disk);
     const snapshot = await readSnapshot(disk, name);
     if (snapshot === undefined || snapshot.name === this.#resolved.name) return snapshot;
-    this.#log.write('warn', 'the snapshot is of another member and is not used', {
+    this.#log.write('warn', 'ignoring a gossip snapshot that belongs to another member', {
       member: snapshot.name,
     });
     return undefined;
@@ -125,7 +125,7 @@ class Opening {
       if (key === undefined) {
         throw new QuorateError(
           'invalid-config',
-          `the keyring file "${keyringPath}" does not exist, and there is no key to begin it with`,
+          `the keyring file "${keyringPath}" does not exist, and no key was given to initialize it`,
           { details: { path: keyringPath } },
         );
       }
@@ -157,7 +157,7 @@ class Opening {
           }
         },
         failed: (error) => {
-          this.#log.write('error', 'no connections can be accepted', { err: error });
+          this.#log.write('error', 'cannot accept gossip connections', { err: error });
         },
       },
     });
@@ -200,7 +200,7 @@ class Opening {
     // Lets the core take its place, before anybody can look at it.
     this.#driver.handle({ type: 'wake' });
     this.#keepSnapshot(core, snapshot);
-    this.#log.write('info', `member ${name} gossips at ${formatAddress(address)}`);
+    this.#log.write('info', `member ${name} is listening for gossip at ${formatAddress(address)}`);
     return agent;
   }
 
@@ -273,7 +273,9 @@ class Opening {
       attempt: () => agent.join(retry.addresses),
       done: () => false,
       failed: (error, attempts, last) => {
-        const message = last ? 'joining is given up' : 'joining failed and will be tried again';
+        const message = last
+          ? 'could not join the cluster; no attempts left'
+          : 'could not join the cluster; retrying';
         this.#log.write(last ? 'error' : 'warn', message, { attempts, err: error });
       },
     });
@@ -284,7 +286,10 @@ class Opening {
   #rejoin(agent: Agent, snapshot: Snapshot | undefined): void {
     if (snapshot === undefined || snapshot.members.length === 0) return;
     if (snapshot.left && this.#config.rejoinAfterLeave !== true) {
-      this.#log.write('info', 'this member had left the cluster, and does not rejoin by itself');
+      this.#log.write(
+        'info',
+        'this member left the cluster earlier, and will not rejoin automatically',
+      );
       return;
     }
     const { random, clock } = this.#host;
@@ -306,7 +311,10 @@ class Opening {
       },
       done: () => agent.members.alive().length > 1,
       failed: (error, attempts) => {
-        this.#log.write('info', 'no former member answers yet', { attempts, err: error });
+        this.#log.write('info', 'cannot rejoin yet: no previously known member is responding', {
+          attempts,
+          err: error,
+        });
       },
     });
     this.#cancels.push(cancel);

@@ -72,7 +72,10 @@ export class Queries {
   answer(name: string, handler: QueryHandler): () => void {
     checkListener(handler);
     if (this.#handlers.has(name)) {
-      throw new QuorateError('invalid-config', `queries named "${name}" are answered already`);
+      throw new QuorateError(
+        'invalid-config',
+        `a handler for queries named "${name}" is already registered`,
+      );
     }
     this.#handlers.set(name, handler);
     return () => {
@@ -119,6 +122,6 @@ export function bytesOf(payload: Uint8Array | string): Uint8Array {
   if (typeof payload === 'string') return new TextEncoder().encode(payload);
   // 0.1 accepted an array of byte values.
   if (Array.isArray(payload) && payload.every(Number.isInteger)) return Uint8Array.from(payload);
-  checkBytes('a payload that is no text', payload);
+  checkBytes('a non-string payload', payload);
   return payload;
 }

@@ -40,9 +40,13 @@ export class BoundedQueue<T> extends AsyncQueue<T> {
     const limit = this.#itemsMax;
     if (this.size > 0 && this.size >= limit) {
       this.fail(
-        new QuorateError('gossip-slow-consumer', `more than ${limit} items wait to be read`, {
-          details: { limit },
-        }),
+        new QuorateError(
+          'gossip-slow-consumer',
+          `the consumer is too slow: more than ${limit} items are buffered`,
+          {
+            details: { limit },
+          },
+        ),
       );
     }
     super.push(item);

@@ -57,7 +57,7 @@ export function decodeSnapshot(content: Uint8Array): Snapshot {
     throw new QuorateError('gossip-snapshot-damaged', `the file does not begin with "${formLine}"`);
   }
   if (checksum !== crc32c(body).toString(16).padStart(8, '0')) {
-    throw new QuorateError('gossip-snapshot-damaged', 'the checksum does not fit the content');
+    throw new QuorateError('gossip-snapshot-damaged', 'checksum mismatch');
   }
   const parsed: unknown = JSON.parse(new TextDecoder().decode(body));
   // The checksum has held: these are the bytes that encodeSnapshot wrote for this form.

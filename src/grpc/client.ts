@@ -85,7 +85,8 @@ export class GrpcClient {
         },
         ended: (status) => {
           if (status.code !== statusCodes.ok) reject(rpcError(status));
-          else if (answer === undefined) reject(rpcError(statusOf('internal', 'no answer came')));
+          else if (answer === undefined)
+            reject(rpcError(statusOf('internal', 'the server sent no response')));
           else resolve(answer.response);
         },
       });
@@ -189,7 +190,8 @@ class OutgoingCall<Request, Response> implements ClientStream<Request> {
       },
       {
         message: (bytes) => this.#received(bytes),
-        ended: () => this.#finish(this.#status ?? statusOf('internal', 'no status came')),
+        ended: () =>
+          this.#finish(this.#status ?? statusOf('internal', 'the server sent no gRPC status')),
         failed: (status) => this.#giveUp(status),
       },
     );
@@ -201,7 +203,7 @@ class OutgoingCall<Request, Response> implements ClientStream<Request> {
       response = this.#method.response.decode(bytes);
     } catch (error) {
       const reason = isError(error) ? error.message : String(error);
-      return this.#giveUp(statusOf('internal', `the answer is malformed: ${reason}`));
+      return this.#giveUp(statusOf('internal', `the response is malformed: ${reason}`));
     }
     if (!this.#over) this.#receiver.received(response);
   }

@@ -23,7 +23,7 @@ export function metadataToHeaders(metadata: Metadata): Record<string, string> {
   for (const [name, value] of Object.entries(metadata)) {
     if (value === undefined) continue;
     if (!nameForm.test(name) || name.startsWith('grpc-') || reserved.has(name)) {
-      throw new QuorateError('malformed-message', `"${name}" is no name of metadata`);
+      throw new QuorateError('malformed-message', `invalid metadata key "${name}"`);
     }
     if (typeof value === 'string') {
       if (name.endsWith('-bin') || !/^[\x20-\x7e]*$/.test(value)) {

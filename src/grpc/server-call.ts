@@ -201,7 +201,10 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
   /** Its request, while that comes, or its answer, while that leaves, has no room any more. */
   onEvicted(): void {
     if (this.#isLarge) this.#exchange.reset('calm');
-    else this.finish(statusOf('resource-exhausted', 'too many bytes of unfinished requests'));
+    else
+      this.finish(
+        statusOf('resource-exhausted', "incomplete requests exceed the server's memory limit"),
+      );
   }
 
   sendMetadata(metadata: Metadata): void {

@@ -153,7 +153,10 @@ export class GrpcServer {
     method: Method<Request, Response>,
     handler: StreamingHandler<Request, Response>,
   ): void {
-    assert(method.requestStream || method.responseStream, () => `${method.path} does not stream`);
+    assert(
+      method.requestStream || method.responseStream,
+      () => `${method.path} is not a streaming method`,
+    );
     this.#add(method, (call) => (method.requestStream ? handler(call) : single(call, handler)));
   }
 
@@ -161,7 +164,11 @@ export class GrpcServer {
   handle(exchange: HttpExchange): void {
     const { request } = exchange;
     if (request.method !== 'POST') {
-      return refuse(exchange, 405, statusOf('internal', `POST is needed, not ${request.method}`));
+      return refuse(
+        exchange,
+        405,
+        statusOf('internal', `gRPC requires POST, not ${request.method}`),
+      );
     }
     const route = this.#routes.get(request.path);
     if (route === undefined) return refuse(exchange, 200, this.#unknown(request.path));
@@ -189,7 +196,7 @@ export class GrpcServer {
     method: Method<Request, Response>,
     start: (call: Call<Request, Response>) => StreamHandler<Request>,
   ): void {
-    assert(!this.#routes.has(method.path), () => `${method.path} is served already`);
+    assert(!this.#routes.has(method.path), () => `${method.path} is already registered`);
     const begin: Route['begin'] = (exchange, encoding, deadlineMs) => {
       const call = new Call(exchange, method, {
         host: this.#host,

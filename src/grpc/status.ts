@@ -65,7 +65,7 @@ export function statusFrom(error: unknown): Status | undefined {
 
 /** What an answer without a gRPC status means, by its HTTP status. */
 export function statusOfHttp(http: number): Status {
-  const message = `the server answered with HTTP status ${http} and no gRPC status`;
+  const message = `the server responded with HTTP status ${http} and no gRPC status`;
   switch (http) {
     case 400:
       return statusOf('internal', message);

@@ -63,7 +63,7 @@ test.each([
   ['an index beyond the table', 'be'],
   ['a number without end', 'ffffffffffff'],
   ['a text that is longer than the block', '4001617f'],
-  ['a larger table than may be', '3fe21f'],
+  ['table size exceeds the limit', '3fe21f'],
   ['a size behind a field', '8220'],
   ['Huffman padding of eight bits', '400161821fff'],
   ['Huffman padding of zeros', '4001618100'],

@@ -75,7 +75,7 @@ export class FieldDecoder {
       const first = bytes[this.#at]!;
       // Changes of the table's size come before all fields.
       if (first >>> 5 === 1) {
-        if (fields.length > 0) throw malformed('the size of the table changes behind a field');
+        if (fields.length > 0) throw malformed('table size update after a header field');
         this.#resize(this.#integer(5));
         changed = true;
         continue;
@@ -108,7 +108,7 @@ export class FieldDecoder {
       index <= staticTable.length
         ? staticTable[index - 1]
         : this.#table[index - staticTable.length - 1];
-    if (field === undefined) throw malformed(`there is nothing at index ${index}`);
+    if (field === undefined) throw malformed(`invalid table index ${index}`);
     return field;
   }
 
@@ -122,7 +122,7 @@ export class FieldDecoder {
   }
 
   #resize(bytes: number): void {
-    if (bytes > tableBytesMax) throw malformed('a larger table than may be');
+    if (bytes > tableBytesMax) throw malformed('table size exceeds the limit');
     this.#tableBytesMax = bytes;
     this.#shrink(bytes);
   }
@@ -143,14 +143,14 @@ export class FieldDecoder {
       value += (byte & 0x7f) * 2 ** shift;
       if (byte < 0x80) return value;
     }
-    throw malformed('a number that is too large');
+    throw malformed('integer overflow');
   }
 
   #text(): string {
     const huffman = this.#at < this.#bytes.length && this.#bytes[this.#at]! >= 0x80;
     const length = this.#integer(7);
     const from = this.#at;
-    if (length > this.#bytes.length - from) throw malformed('it ends within a text');
+    if (length > this.#bytes.length - from) throw malformed('truncated string');
     this.#at += length;
     return huffman
       ? decodeHuffman(this.#bytes.subarray(from, this.#at))
@@ -159,7 +159,7 @@ export class FieldDecoder {
 
   #byte(): number {
     const byte = this.#bytes[this.#at++];
-    if (byte === undefined) throw malformed('it ends early');
+    if (byte === undefined) throw malformed('unexpected end of data');
     return byte;
   }
 }
@@ -169,5 +169,5 @@ function sizeOf({ name, value }: Field): number {
 }
 
 function malformed(what: string): QuorateError {
-  return new QuorateError('malformed-message', `a block of header fields: ${what}`);
+  return new QuorateError('malformed-message', `invalid HPACK header block: ${what}`);
 }

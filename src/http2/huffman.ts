@@ -48,7 +48,7 @@ export function decodeHuffman(bytes: Uint8Array): string {
       ones &&= value === 1;
       if (code - first >= counts[open]!) continue;
       const symbol = symbols[at + code - first]!;
-      if (symbol === endSymbol) throw malformed('a code that ends the text within it');
+      if (symbol === endSymbol) throw malformed('EOS symbol inside a Huffman string');
       text += String.fromCharCode(symbol);
       code = 0;
       open = 0;
@@ -57,10 +57,10 @@ export function decodeHuffman(bytes: Uint8Array): string {
       ones = true;
     }
   }
-  if (open > 7 || !ones) throw malformed('a code that is not whole');
+  if (open > 7 || !ones) throw malformed('incomplete Huffman code');
   return text;
 }
 
 function malformed(what: string): QuorateError {
-  return new QuorateError('malformed-message', `a header field: ${what}`);
+  return new QuorateError('malformed-message', `invalid header field: ${what}`);
 }

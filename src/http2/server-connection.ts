@@ -128,7 +128,7 @@ export class ServerConnection implements StreamOwner {
     ) {
       const length = (all[at]! << 16) | (all[at + 1]! << 8) | all[at + 2]!;
       if (length > frameBytesMax) {
-        this.#fail(reasons.frameSize, 'a frame that is too large');
+        this.#fail(reasons.frameSize, 'frame exceeds the maximum size');
         break;
       }
       if (all.length - at < frameHeadBytes + length) break;
@@ -215,7 +215,7 @@ export class ServerConnection implements StreamOwner {
     const { length } = preface;
     for (let at = 0; at < Math.min(length, bytes.length); at++) {
       if (bytes[at] !== preface.charCodeAt(at)) {
-        this.#fail(reasons.protocol, 'not the preface of HTTP/2');
+        this.#fail(reasons.protocol, 'invalid HTTP/2 connection preface');
         return 0;
       }
     }
@@ -233,14 +233,14 @@ export class ServerConnection implements StreamOwner {
   #frame(type: number, flags: number, id: number, payload: Uint8Array): void {
     if (this.#state === 'settings') {
       if (type !== frameTypes.settings || (flags & frameFlags.ack) !== 0) {
-        return this.#fail(reasons.protocol, 'the first frame must be settings');
+        return this.#fail(reasons.protocol, 'the first frame must be SETTINGS');
       }
       this.#state = 'open';
     }
     // A block of fields is not interrupted (section 4.3).
     if (this.#block !== undefined) {
       const goesOn = type === frameTypes.continuation && id === this.#block.stream;
-      if (!goesOn) return this.#fail(reasons.protocol, 'a block of fields that does not go on');
+      if (!goesOn) return this.#fail(reasons.protocol, 'expected a CONTINUATION frame');
       return this.#continuation(flags, payload);
     }
     const useful =
@@ -258,9 +258,10 @@ export class ServerConnection implements StreamOwner {
     else if (type === frameTypes.ping) this.#ping(flags, id, payload);
     else if (type === frameTypes.goAway) this.#goAway(id, payload);
     else if (type === frameTypes.windowUpdate) this.#windowUpdate(id, payload);
-    else if (type === frameTypes.pushPromise) this.#fail(reasons.protocol, 'clients push nothing');
+    else if (type === frameTypes.pushPromise)
+      this.#fail(reasons.protocol, 'clients must not send PUSH_PROMISE');
     else if (type === frameTypes.continuation) {
-      this.#fail(reasons.protocol, 'fields that go on without a beginning');
+      this.#fail(reasons.protocol, 'CONTINUATION without a preceding HEADERS frame');
     }
     // Types that nobody knows are passed over (section 5.5).
   }
@@ -268,7 +269,7 @@ export class ServerConnection implements StreamOwner {
   #data(flags: number, id: number, payload: Uint8Array): void {
     this.#receiveWindowBytes -= payload.length;
     if (this.#receiveWindowBytes < 0) {
-      return this.#fail(reasons.flowControl, 'more than the window of the connection');
+      return this.#fail(reasons.flowControl, 'connection flow-control window exceeded');
     }
     const stream = this.#stream(id);
     if (stream === undefined) return this.#strayData(id, payload);
@@ -276,7 +277,7 @@ export class ServerConnection implements StreamOwner {
     stream.receiveWindowBytes -= payload.length;
     if (stream.receiveWindowBytes < 0) return this.#reject(stream, reasons.flowControl, payload);
     const body = unpadded(flags, payload, 0);
-    if (body === undefined) return this.#fail(reasons.protocol, 'more padding than there is frame');
+    if (body === undefined) return this.#fail(reasons.protocol, 'padding exceeds the frame length');
     if (payload.length > body.length) this.taken(stream, payload.length - body.length);
     if (!stream.receive(body)) return this.#reject(stream, reasons.protocol, body);
     if ((flags & frameFlags.endStream) !== 0 && !stream.closed) this.#ended(stream);
@@ -286,21 +287,21 @@ export class ServerConnection implements StreamOwner {
   #strayData(id: number, { length }: Uint8Array): void {
     this.#takenOf(length);
     if (id === 0 || id > this.#lastStream) {
-      this.#fail(reasons.protocol, 'a body of no stream');
+      this.#fail(reasons.protocol, 'DATA frame on an idle stream or stream 0');
     } else if (!this.#brokenOff.has(id)) {
-      this.#fail(reasons.streamClosed, 'a stream whose end was said');
+      this.#fail(reasons.streamClosed, 'frame received after END_STREAM');
     }
   }
 
   #headers(flags: number, id: number, payload: Uint8Array): void {
-    if (id % 2 === 0) return this.#fail(reasons.protocol, 'clients begin odd streams');
+    if (id % 2 === 0) return this.#fail(reasons.protocol, 'client stream ids must be odd');
     const priorityBytes = (flags & frameFlags.priority) !== 0 ? 5 : 0;
     const block = unpadded(flags, payload, priorityBytes);
     if (block === undefined)
-      return this.#fail(reasons.protocol, 'more padding than there is frame');
+      return this.#fail(reasons.protocol, 'padding exceeds the frame length');
     // A stream that waits for itself would wait for ever.
     const selfish = priorityBytes > 0 && dependency(flags, payload) === id;
-    if (selfish) return this.#fail(reasons.protocol, 'a stream that depends on itself');
+    if (selfish) return this.#fail(reasons.protocol, 'a stream must not depend on itself');
     const endStream = (flags & frameFlags.endStream) !== 0;
     // One frame is what nearly all blocks have.
     if ((flags & frameFlags.endHeaders) !== 0) return this.#wholeBlock(id, block, endStream);
@@ -338,7 +339,7 @@ export class ServerConnection implements StreamOwner {
     if (stream !== undefined) this.#trailers(stream, fields, endStream);
     else if (id > this.#lastStream) this.#request(id, fields, endStream);
     else if (!this.#brokenOff.has(id)) {
-      this.#fail(reasons.streamClosed, 'a stream whose end was said');
+      this.#fail(reasons.streamClosed, 'frame received after END_STREAM');
     }
   }
 
@@ -382,21 +383,22 @@ export class ServerConnection implements StreamOwner {
   }
 
   #priority(id: number, payload: Uint8Array): void {
-    if (id === 0) return this.#fail(reasons.protocol, 'priority of no stream');
+    if (id === 0) return this.#fail(reasons.protocol, 'PRIORITY frame on stream 0');
     const stream = this.#stream(id);
     const selfish = payload.length === 5 && readUint31(payload, 0) === id;
     if (payload.length === 5 && !selfish) return;
     const reason = selfish ? reasons.protocol : reasons.frameSize;
     if (stream !== undefined) return this.#reject(stream, reason, nothing);
     // No stream could be reset that the client has not begun.
-    if (id > this.#lastStream) this.#fail(reason, 'a priority that says nothing');
+    if (id > this.#lastStream) this.#fail(reason, 'invalid PRIORITY frame');
     else this.#resetId(id, reason);
   }
 
   #resetFrame(id: number, payload: Uint8Array): void {
-    if (payload.length !== 4) return this.#fail(reasons.frameSize, 'a reset has four bytes');
+    if (payload.length !== 4)
+      return this.#fail(reasons.frameSize, 'RST_STREAM payload must be 4 bytes');
     if (id === 0 || id > this.#lastStream) {
-      return this.#fail(reasons.protocol, 'a reset of no stream');
+      return this.#fail(reasons.protocol, 'RST_STREAM frame on an idle stream or stream 0');
     }
     const stream = this.#stream(id);
     if (stream === undefined) return;
@@ -407,10 +409,10 @@ export class ServerConnection implements StreamOwner {
   }
 
   #settings(flags: number, id: number, payload: Uint8Array): void {
-    if (id !== 0) return this.#fail(reasons.protocol, 'settings of a stream');
+    if (id !== 0) return this.#fail(reasons.protocol, 'SETTINGS must be sent on stream 0');
     const ack = (flags & frameFlags.ack) !== 0;
     if (payload.length % 6 !== 0 || (ack && payload.length > 0)) {
-      return this.#fail(reasons.frameSize, 'settings that are not whole');
+      return this.#fail(reasons.frameSize, 'invalid SETTINGS frame length');
     }
     if (ack) return;
     for (let at = 0; at < payload.length; at += 6) {
@@ -423,27 +425,28 @@ export class ServerConnection implements StreamOwner {
   }
 
   #setting(id: number, value: number): void {
-    if (id === settingIds.enablePush && value > 1) this.#fail(reasons.protocol, 'push is 0 or 1');
+    if (id === settingIds.enablePush && value > 1)
+      this.#fail(reasons.protocol, 'SETTINGS_ENABLE_PUSH must be 0 or 1');
     if (id === settingIds.frameBytesMax && (value < frameBytesMax || value > 2 ** 24 - 1)) {
-      this.#fail(reasons.protocol, 'a size of frames that may not be');
+      this.#fail(reasons.protocol, 'invalid SETTINGS_MAX_FRAME_SIZE');
     }
     if (id === settingIds.headerTableBytes) this.#sender.tableChanged();
     if (id !== settingIds.initialWindowBytes) return;
     if (value > windowBytesMax)
-      return this.#fail(reasons.flowControl, 'a window that is too large');
+      return this.#fail(reasons.flowControl, 'flow-control window exceeds the maximum');
     const change = value - this.#initialWindowBytes;
     this.#initialWindowBytes = value;
     for (const stream of this.#streams.values()) {
       stream.sendWindowBytes += change;
       if (stream.sendWindowBytes > windowBytesMax) {
-        return this.#fail(reasons.flowControl, 'a window that is too large');
+        return this.#fail(reasons.flowControl, 'flow-control window exceeds the maximum');
       }
     }
   }
 
   #ping(flags: number, id: number, payload: Uint8Array): void {
-    if (id !== 0) return this.#fail(reasons.protocol, 'a ping of a stream');
-    if (payload.length !== 8) return this.#fail(reasons.frameSize, 'a ping has eight bytes');
+    if (id !== 0) return this.#fail(reasons.protocol, 'PING must be sent on stream 0');
+    if (payload.length !== 8) return this.#fail(reasons.frameSize, 'PING payload must be 8 bytes');
     if ((flags & frameFlags.ack) !== 0) return this.#host.pinged();
     this.#out.ping(payload, true);
     this.#host.wake();
@@ -454,19 +457,22 @@ export class ServerConnection implements StreamOwner {
 
   /** The client begins nothing more, which it could as well leave unsaid. */
   #goAway(id: number, payload: Uint8Array): void {
-    if (id !== 0) this.#fail(reasons.protocol, 'a stream that goes away');
-    else if (payload.length < 8) this.#fail(reasons.frameSize, 'a going away without its facts');
+    if (id !== 0) this.#fail(reasons.protocol, 'GOAWAY must be sent on stream 0');
+    else if (payload.length < 8) this.#fail(reasons.frameSize, 'GOAWAY frame is too short');
   }
 
   #windowUpdate(id: number, payload: Uint8Array): void {
-    if (payload.length !== 4) return this.#fail(reasons.frameSize, 'a window has four bytes');
+    if (payload.length !== 4)
+      return this.#fail(reasons.frameSize, 'WINDOW_UPDATE payload must be 4 bytes');
     const bytes = readUint31(payload, 0);
     if (id === 0) {
-      if (bytes === 0) return this.#fail(reasons.protocol, 'a window that does not grow');
-      if (!this.#sender.widen(bytes)) this.#fail(reasons.flowControl, 'a window that is too large');
+      if (bytes === 0) return this.#fail(reasons.protocol, 'WINDOW_UPDATE increment must not be 0');
+      if (!this.#sender.widen(bytes))
+        this.#fail(reasons.flowControl, 'flow-control window exceeds the maximum');
       return;
     }
-    if (id > this.#lastStream) return this.#fail(reasons.protocol, 'the window of no stream');
+    if (id > this.#lastStream)
+      return this.#fail(reasons.protocol, 'WINDOW_UPDATE frame on an idle stream');
     const stream = this.#stream(id);
     if (stream === undefined) return;
     if (bytes === 0) return this.#reject(stream, reasons.protocol, nothing);

@@ -112,7 +112,7 @@ export class ServerStream implements HttpExchange {
   }
 
   subscribe(events: ExchangeEvents): void {
-    assert(this.#events === undefined, 'an exchange has one subscriber');
+    assert(this.#events === undefined, 'the HTTP exchange already has a subscriber');
     this.#events = events;
   }
 
@@ -181,7 +181,7 @@ export class ServerStream implements HttpExchange {
   /** The next bytes of the answer. */
   next(bytesMax: number): Uint8Array {
     const [first] = this.#waiting;
-    assert(first !== undefined, 'something waits');
+    assert(first !== undefined, 'expected queued data on the stream');
     const sent = first.length > bytesMax ? first.subarray(0, bytesMax) : first;
     if (sent === first) this.#waiting.shift();
     else this.#waiting[0] = first.subarray(bytesMax);

@@ -118,11 +118,14 @@ export class AuthService implements KvAuth {
   ): Promise<string> {
     const { rules } = this.#machine;
     await this.#proposer.readIndex(options);
-    if (!rules.enabled) throw new QuorateError('auth-not-enabled', 'access control is off');
+    if (!rules.enabled) throw new QuorateError('auth-not-enabled', 'authentication is not enabled');
     const user = rules.user(name);
     const known = { user, users: rules.users };
     if (!(await this.#passwords.check(name, password, known))) {
-      this.#logger.warn({ user: name.slice(0, 64) }, 'a wrong user name or password');
+      this.#logger.warn(
+        { user: name.slice(0, 64) },
+        'authentication failed: wrong user name or password',
+      );
       throw new QuorateError('authentication-failed', 'wrong user name or password');
     }
     const { passwordHash } = user!;
@@ -138,7 +141,7 @@ export class AuthService implements KvAuth {
 
   async userAdd(request: UserAddRequest, options: CallOptions = {}): Promise<void> {
     const { name, noPassword } = request;
-    if (name === '') throw new QuorateError('user-name-empty', 'a user needs a name');
+    if (name === '') throw new QuorateError('user-name-empty', 'the user name must not be empty');
     await this.#refuseEarly(options);
     const passwordHash = noPassword ? new Uint8Array() : await this.#hash(request);
     await this.#change({ type: 'user-add', name, passwordHash, noPassword }, options);
@@ -151,7 +154,7 @@ export class AuthService implements KvAuth {
     if (options.caller?.user === name) rules.checkUser(options.caller);
     else rules.checkAdmin(options.caller);
     const user = rules.user(name);
-    if (user === undefined) throw new QuorateError('user-not-found', 'there is no such user');
+    if (user === undefined) throw new QuorateError('user-not-found', 'user not found');
     return user.roles;
   }
 
@@ -201,7 +204,7 @@ export class AuthService implements KvAuth {
     if (own) rules.checkUser(caller);
     else rules.checkAdmin(caller);
     const role = rules.role(name);
-    if (role === undefined) throw new QuorateError('role-not-found', 'there is no such role');
+    if (role === undefined) throw new QuorateError('role-not-found', 'role not found');
     return role.permissions;
   }
 
@@ -248,7 +251,7 @@ export class AuthService implements KvAuth {
     try {
       return Uint8Array.from(atob(request.hashedPassword), (character) => character.charCodeAt(0));
     } catch {
-      throw new QuorateError('authentication-failed', 'a hashed password that is not base64');
+      throw new QuorateError('authentication-failed', 'the hashed password is not valid base64');
     }
   }
 
@@ -258,11 +261,11 @@ export class AuthService implements KvAuth {
       return readJwt(token, this.#signer, Math.floor(this.#clock.wallMs() / 1000));
     }
     const index = simpleTokenIndex(token);
-    if (index === undefined) throw new QuorateError('invalid-auth-token', 'not a token');
+    if (index === undefined) throw new QuorateError('invalid-auth-token', 'malformed auth token');
     const user = this.#tokens.user(token);
     if (user !== undefined) return { user, revision: rules.revision };
     if (index <= this.#machine.appliedIndex) {
-      throw new QuorateError('invalid-auth-token', 'an unknown token, or one whose time is up');
+      throw new QuorateError('invalid-auth-token', 'the auth token is unknown or has expired');
     }
     return this.#awaitToken(token);
   }
@@ -271,7 +274,7 @@ export class AuthService implements KvAuth {
   async #awaitToken(token: string): Promise<Caller> {
     await this.#proposer.readIndex();
     const user = this.#tokens.user(token);
-    if (user === undefined) throw new QuorateError('invalid-auth-token', 'an unknown token');
+    if (user === undefined) throw new QuorateError('invalid-auth-token', 'unknown auth token');
     return { user, revision: this.#machine.rules.revision };
   }
 

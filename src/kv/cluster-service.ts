@@ -159,7 +159,10 @@ export class ClusterService implements KvCluster {
     }
     const learners = members.filter((member) => member.isLearner).length;
     if (isLearner && learners >= this.#learnersMax) {
-      throw new QuorateError('too-many-learners', `there may be ${this.#learnersMax} at a time`);
+      throw new QuorateError(
+        'too-many-learners',
+        `the cluster allows at most ${this.#learnersMax} learners at a time`,
+      );
     }
     this.#strict?.checkAdding(this.#voters());
     await this.#announce(isLearner ? peerUrls : [], options);
@@ -216,7 +219,10 @@ export class ClusterService implements KvCluster {
     const question = new ByteWriter(16).byte(leaderQuestions.isInSync).number(info?.id ?? 0);
     const answer = await this.#proposer.callLeader(question.finish(), options);
     if (info === undefined || answer[0] !== 1) {
-      throw new QuorateError('learner-not-ready', 'it has not caught up yet');
+      throw new QuorateError(
+        'learner-not-ready',
+        'the learner has not caught up with the leader yet',
+      );
     }
     const { id: member } = info;
     await this.#system((waiting) => this.#member.learners.promote(member, waiting), options);
@@ -260,7 +266,10 @@ export class ClusterService implements KvCluster {
     const outcome = await untilMembership(this.#member, condition, { limitMs, signal });
     if (outcome === 'aborted') throw canceled;
     if (outcome === 'holds') return;
-    throw new QuorateError('request-timed-out', `not within ${limitMs} ms`);
+    throw new QuorateError(
+      'request-timed-out',
+      `the membership change did not complete within ${limitMs} ms`,
+    );
   }
 
   /** Says of these URLs that a learner is to come from there. */
@@ -304,7 +313,7 @@ export class ClusterService implements KvCluster {
   #known(id: bigint): MemberInfo | undefined {
     const info = this.#infos().find((member) => this.idOf(member.id) === id);
     if (info === undefined && this.#machine.cluster.row(id)?.member !== 0) {
-      throw new QuorateError('member-not-found', `there is no member ${id.toString(16)}`);
+      throw new QuorateError('member-not-found', `member ${id.toString(16)} not found`);
     }
     return info;
   }
@@ -360,7 +369,7 @@ export class ClusterService implements KvCluster {
           continue;
         }
       } catch (error) {
-        this.#logger.debug({ err: error }, 'this member could not tell its URLs yet');
+        this.#logger.debug({ err: error }, "could not publish this member's URLs yet");
       }
       await new Promise<void>((resolve) => void this.#clock.after(PUBLISH_AGAIN_MS, resolve));
     }
@@ -387,7 +396,7 @@ export class ClusterService implements KvCluster {
 }
 
 const nothingSent = { match: 0, active: false };
-const canceled = new QuorateError('request-canceled', 'the caller gave up');
+const canceled = new QuorateError('request-canceled', 'the request was aborted by the caller');
 
 function asMember({ id, name, peerUrls, clientUrls, isLearner }: ClusterRow): ClusterMember {
   return { id, name, peerUrls, clientUrls, isLearner };

@@ -97,7 +97,8 @@ export class ClusterTable {
         return this.#set({ ...this.#known(command.id), peerUrls: command.peerUrls });
       case 'promote': {
         const row = this.#known(command.id);
-        if (!row.isLearner) throw new QuorateError('not-a-learner', 'this member votes already');
+        if (!row.isLearner)
+          throw new QuorateError('not-a-learner', 'this member is already a voter');
         return this.#set({ ...row, isLearner: false });
       }
       case 'publish':
@@ -107,11 +108,11 @@ export class ClusterTable {
 
   #add({ id, peerUrls, isLearner }: ClusterCommand & { type: 'add' }): ClusterRow {
     if (this.row(id) !== undefined) {
-      throw new QuorateError('member-id-exists', `there is a member ${id} already`);
+      throw new QuorateError('member-id-exists', `member ${id} already exists`);
     }
     this.#checkUrls(peerUrls, id);
     if (this.#rows.length >= rowsMax) {
-      throw new QuorateError('over-quota', `at most ${rowsMax} members may be announced`);
+      throw new QuorateError('over-quota', `at most ${rowsMax} members can be added`);
     }
     return this.#set({ id, member: 0, name: '', peerUrls, clientUrls: [], isLearner });
   }
@@ -130,7 +131,7 @@ export class ClusterTable {
 
   #checkUrls(peerUrls: readonly string[], except: bigint): void {
     if (peerUrls.length > urlsMax) {
-      throw new QuorateError('invalid-peer-urls', `a member has at most ${urlsMax} URLs`);
+      throw new QuorateError('invalid-peer-urls', `a member can have at most ${urlsMax} URLs`);
     }
     const others = this.#rows.filter(({ id }) => id !== except);
     if (others.some((row) => row.peerUrls.some((url) => peerUrls.includes(url)))) {
@@ -140,7 +141,7 @@ export class ClusterTable {
 
   #known(id: bigint): ClusterRow {
     const row = this.row(id);
-    if (row === undefined) throw new QuorateError('member-not-found', `there is no member ${id}`);
+    if (row === undefined) throw new QuorateError('member-not-found', `member ${id} not found`);
     return row;
   }
 

@@ -117,7 +117,7 @@ function decodeForeign(kind: number, reader: ByteReader): Command {
     case kinds.cluster:
       return { type: 'cluster', command: fromJson(readText(reader)) as ClusterCommand };
     default:
-      throw new QuorateError('malformed-message', `a command of the unknown kind ${kind}`);
+      throw new QuorateError('malformed-message', `unknown key-value command kind ${kind}`);
   }
 }
 

@@ -60,7 +60,7 @@ export class Elections implements KvElections {
     if (kv === undefined) {
       throw new QuorateError(
         'lock-session-expired',
-        'the lease ended while the lock was waited for',
+        'the lease expired or was revoked while waiting for the lock',
       );
     }
     return { key: held.key, fencingToken: held.createRevision, revision };
@@ -95,7 +95,10 @@ export class Elections implements KvElections {
       options,
     );
     if (!answer.succeeded) {
-      throw new QuorateError('election-not-leader', 'the leadership has passed on');
+      throw new QuorateError(
+        'election-not-leader',
+        'the caller is no longer the leader of this election',
+      );
     }
     return { revision: answer.revision };
   }
@@ -106,7 +109,8 @@ export class Elections implements KvElections {
   ): Promise<{ kv: KeyValue; revision: number }> {
     const { kvs, revision } = await this.#keys.range(firstBelow(name), options);
     const kv = kvs[0];
-    if (kv === undefined) throw new QuorateError('election-no-leader', 'nobody is elected');
+    if (kv === undefined)
+      throw new QuorateError('election-no-leader', 'the election has no leader');
     return { kv, revision };
   }
 
@@ -241,7 +245,9 @@ export class Elections implements KvElections {
       { caller, requireLeader },
     );
     const abort = (): void => {
-      queue.end({ error: new QuorateError('request-canceled', 'the caller gave up') });
+      queue.end({
+        error: new QuorateError('request-canceled', 'the request was aborted by the caller'),
+      });
     };
     if (signal?.aborted === true) abort();
     signal?.addEventListener('abort', abort, { once: true });
@@ -259,7 +265,8 @@ export class Elections implements KvElections {
     stream.create(request);
     try {
       for await (const response of queue) {
-        if (response.compactRevision > 0) throw new QuorateError('compacted', 'too far behind');
+        if (response.compactRevision > 0)
+          throw new QuorateError('compacted', 'the election observer fell too far behind');
         if (response.canceled) {
           throw response.cancelReason ?? new QuorateError('watch-canceled', 'canceled');
         }
@@ -273,7 +280,7 @@ export class Elections implements KvElections {
 }
 
 function leaderMissing(): QuorateError {
-  return new QuorateError('election-leader-missing', 'a request without a leader');
+  return new QuorateError('election-leader-missing', 'the request has no leader key');
 }
 
 /** All keys of a name begin with this. */

@@ -91,7 +91,7 @@ test('a disk that fills raises the alarm before it is full, with a line in the l
   volume.freeBytes = 90 * 2 ** 20;
   await pass(10_000);
   expect([housekeeping.hasRoom, alarms]).toEqual([true, []]);
-  expect(lines.at(-1)).toContain('there is room again');
+  expect(lines.at(-1)).toContain('space is available again');
   housekeeping.close();
 });
 

@@ -200,7 +200,7 @@ export class Housekeeping {
   get #shortage(): string {
     return this.#volume.isFull
       ? `the disk is full: ${this.#volume.freeBytes} bytes are free`
-      : `more than ${this.#quotaBytes} bytes are in use`;
+      : `the storage quota of ${this.#quotaBytes} bytes is exceeded`;
   }
 
   #schedule(): void {
@@ -215,7 +215,7 @@ export class Housekeeping {
     this.#usedBytes = usedBytes;
     this.#disk.space((space) => {
       if (space instanceof QuorateError)
-        this.#logger.debug({ err: space }, 'free space is unknown');
+        this.#logger.debug({ err: space }, 'could not determine the free disk space');
       else this.#volume.update(space, fileBytes - usedBytes);
       done?.();
     });
@@ -270,13 +270,13 @@ export class Housekeeping {
     };
     const message =
       action === 'activate'
-        ? `nothing is put any more: ${this.#shortage}`
-        : 'there is room again, and puts are taken';
+        ? `rejecting new writes: ${this.#shortage}`
+        : 'space is available again; accepting writes';
     try {
       await this.#proposer.propose(command, { asMember: true });
       this.#logger.warn({ alarm: 'NOSPACE', action, ...facts }, message);
     } catch (error) {
-      this.#logger.debug({ err: error }, 'no alarm could be raised');
+      this.#logger.debug({ err: error }, 'could not raise an alarm');
     }
   }
 
@@ -349,6 +349,6 @@ export class Housekeeping {
     this.#proposer
       .propose({ type: 'compact', revision }, { asMember: true })
       .then(report)
-      .catch((error: unknown) => this.#logger.debug({ err: error }, 'no compaction'));
+      .catch((error: unknown) => this.#logger.debug({ err: error }, 'automatic compaction failed'));
   }
 }

@@ -92,7 +92,8 @@ export class Keys implements KvKeys {
 
   #refuseIfOver(options: ReadOptions): void {
     refuseIfGone(options);
-    if (this.#proposer.closed) throw new QuorateError('server-stopped', 'the service has ended');
+    if (this.#proposer.closed)
+      throw new QuorateError('server-stopped', 'the key-value service has stopped');
   }
 
   async *rangeStream(
@@ -205,7 +206,7 @@ export class Keys implements KvKeys {
 
 function refuseIfGone({ signal }: ReadOptions): void {
   if (signal?.aborted === true) {
-    throw new QuorateError('request-canceled', 'the caller gave up');
+    throw new QuorateError('request-canceled', 'the request was aborted by the caller');
   }
 }
 

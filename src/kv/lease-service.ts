@@ -170,7 +170,7 @@ export class LeaseService implements KvLeases {
       } catch (error) {
         if (!(error instanceof QuorateError) || !againCodes.has(error.code)) throw error;
         if (options.signal?.aborted === true) {
-          throw new QuorateError('request-canceled', 'the caller gave up');
+          throw new QuorateError('request-canceled', 'the request was aborted by the caller');
         }
         if (this.#clock.monotonicMs() >= untilMs) throw error;
         await this.#pause();
@@ -184,7 +184,8 @@ export class LeaseService implements KvLeases {
     const question = reader.byte();
     const id = leaseId(reader.raw(8));
     const term = this.#term;
-    if (term === 0) throw new QuorateError('no-leader', 'this member does not lead for sure');
+    if (term === 0)
+      throw new QuorateError('no-leader', 'this member could not confirm that it is the leader');
     await this.#confirm(term);
     const nowMs = this.#clock.monotonicMs();
     const seconds =
@@ -207,7 +208,7 @@ export class LeaseService implements KvLeases {
   async #confirm(term: number): Promise<void> {
     await this.#proposer.readIndex({ timeoutMs: this.#proposer.electionTimeoutMs });
     if (this.#term === term) return;
-    throw new QuorateError('leader-changed', 'this member was replaced meanwhile');
+    throw new QuorateError('leader-changed', 'this member lost leadership during the request');
   }
 
   /** This member begins or ceases to lead. */
@@ -299,7 +300,7 @@ export class LeaseService implements KvLeases {
     const revoked = dead.map((id) => this.#revoke(id, { requiredTerm: term, asMember: true }));
     for (const outcome of await Promise.allSettled(revoked)) {
       if (outcome.status === 'fulfilled') this.figures.expired++;
-      else this.#logger.debug({ err: outcome.reason as unknown }, 'a lease was not revoked');
+      else this.#logger.debug({ err: outcome.reason as unknown }, 'could not revoke a lease');
     }
   }
 
@@ -323,7 +324,7 @@ export class LeaseService implements KvLeases {
     const options = { requiredTerm, asMember: true };
     const noted = this.#proposer.propose({ type: 'lease-checkpoint', leases }, options);
     noted.catch((error: unknown) => {
-      this.#logger.debug({ err: error }, 'the time of leases was not noted');
+      this.#logger.debug({ err: error }, 'could not checkpoint the remaining lease TTLs');
       failed?.();
     });
   }

@@ -37,7 +37,7 @@ export class LongReads {
     if (this.#count < atOnceMax) return this.#inSteps(long, check);
     long.close();
     if (this.#waiting.length >= waitingMax) {
-      throw new QuorateError('too-many-requests', 'too many long ranges are being read');
+      throw new QuorateError('too-many-requests', 'too many large range reads are in progress');
     }
     await new Promise<void>((resolve) => void this.#waiting.push(resolve));
     check();

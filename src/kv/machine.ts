@@ -334,11 +334,15 @@ export class KvMachine implements Machine {
   }
 
   #token({ user, passwordHash }: TokenCommand, index: number): number {
-    if (!this.rules.enabled) throw new QuorateError('auth-not-enabled', 'access control is off');
+    if (!this.rules.enabled)
+      throw new QuorateError('auth-not-enabled', 'authentication is not enabled');
     const known = this.rules.user(user);
     // The password may have been changed since it was checked.
     if (known === undefined || !same(known.passwordHash, passwordHash)) {
-      throw new QuorateError('authentication-failed', 'the password is another one by now');
+      throw new QuorateError(
+        'authentication-failed',
+        'the password was changed during authentication',
+      );
     }
     return index;
   }

@@ -136,7 +136,7 @@ export class Maintenance implements KvMaintenance {
       if (hash !== undefined) return this.#remember(hash);
       if (options.signal?.aborted === true) {
         hashing.close();
-        throw new QuorateError('request-canceled', 'the caller gave up');
+        throw new QuorateError('request-canceled', 'the request was aborted by the caller');
       }
       await new Promise<void>((resolve) => void this.#clock.after(0, resolve));
     }
@@ -176,10 +176,10 @@ export class Maintenance implements KvMaintenance {
     this.#machine.rules.checkAdmin(options.caller);
     const { isLeader } = this.#proposer.leadership;
     if (!isLeader && options.passOn !== true)
-      throw new QuorateError('not-leader', 'another member leads');
+      throw new QuorateError('not-leader', 'this member is not the leader');
     const info = this.#member.members().find(({ id }) => this.#cluster.idOf(id) === target);
     if (info === undefined || info.awaitsPromotion) {
-      throw new QuorateError('bad-leader-transferee', 'this member cannot lead');
+      throw new QuorateError('bad-leader-transferee', 'the target member cannot become leader');
     }
     if (isLeader) return this.#handOver(info.id, options);
     const question = new ByteWriter(16).byte(leaderQuestions.moveLeader).number(info.id).finish();
@@ -208,14 +208,19 @@ export class Maintenance implements KvMaintenance {
     if (action === 'cancel') return clusterVersion;
     const found = /^(\d+)\.(\d+)(\.\d+)?$/.exec(version);
     if (found === null) {
-      throw new QuorateError('wrong-downgrade-version-format', 'a version is major.minor');
+      throw new QuorateError(
+        'wrong-downgrade-version-format',
+        'the version must have the form MAJOR.MINOR',
+      );
     }
     // There is one format of the state only: nothing has to be prepared, and nothing can be.
     if (found[1] !== '3' || found[2] !== '5') {
-      throw new QuorateError('invalid-downgrade-version', 'one minor version back is possible');
+      throw new QuorateError(
+        'invalid-downgrade-version',
+        'the downgrade target must be the previous minor version',
+      );
     }
-    if (action === 'enable')
-      throw new QuorateError('not-capable', 'there is nothing to go back to');
+    if (action === 'enable') throw new QuorateError('not-capable', 'downgrades are not supported');
     return clusterVersion;
   }
 }

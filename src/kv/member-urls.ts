@@ -19,5 +19,8 @@ export function sameUrls(
 export function checkUrls(urls: readonly string[]): void {
   const valid = urls.length > 0 && urls.every((url) => /^https?:\/\/[^/]+:\d+$/.test(url));
   if (!valid)
-    throw new QuorateError('invalid-peer-urls', 'a URL of a member is scheme://host:port');
+    throw new QuorateError(
+      'invalid-peer-urls',
+      'a member URL must have the form scheme://host:port',
+    );
 }

@@ -121,7 +121,7 @@ export class Passwords {
     if (this.#clock.monotonicMs() - failures.sinceMs > FAILURES_WITHIN_MS) {
       this.#failures.delete(name);
     } else if (failures.count >= FAILURES_MAX) {
-      throw new QuorateError('too-many-attempts', 'too many wrong passwords for this name');
+      throw new QuorateError('too-many-attempts', 'too many failed logins for this user');
     }
   }
 
@@ -143,7 +143,7 @@ export class Passwords {
   async #oneOfFew<Value>(ask: (answer: Answer<Value>) => void): Promise<Value> {
     if (this.#running >= RUNNING_MAX) {
       if (this.#waiting.length >= WAITING_MAX) {
-        throw new QuorateError('too-many-attempts', 'too many passwords are being checked');
+        throw new QuorateError('too-many-attempts', 'too many concurrent password checks');
       }
       await new Promise<void>((resolve) => void this.#waiting.push(resolve));
     }

@@ -131,7 +131,7 @@ export class Proposer {
     }
     // The store service has its own limit.
     if (command.type !== 'store' && bytes.length > this.#requestBytesMax) {
-      const text = `the request has ${bytes.length} bytes`;
+      const text = `the request is too large (${bytes.length} bytes)`;
       return Promise.reject(new QuorateError('request-too-large', text));
     }
     const sinceMs = this.#clock.monotonicMs();
@@ -201,7 +201,7 @@ export class Proposer {
   async #answer(payload: Uint8Array): Promise<Uint8Array> {
     const answer = this.#answering.get(payload[0] ?? 255);
     if (answer !== undefined) return answer(payload);
-    throw new QuorateError('malformed-message', `there is no question ${payload[0]}`);
+    throw new QuorateError('malformed-message', `unknown leader request kind ${payload[0]}`);
   }
 
   /** Asks the leader's service, outside the log, also where this member leads. */
@@ -228,7 +228,10 @@ export class Proposer {
     if (this.figures.pending < PENDING_FEW) return;
     const { commit, applied } = this.group.status();
     if (commit - applied <= UNAPPLIED_ENTRIES_MAX) return;
-    throw new QuorateError('too-many-requests', `${commit - applied} entries wait to be applied`);
+    throw new QuorateError(
+      'too-many-requests',
+      `the member is overloaded: ${commit - applied} entries are waiting to be applied`,
+    );
   }
 
   #inEtcdsWords(error: unknown, sinceMs: number): unknown {

@@ -134,7 +134,7 @@ function checked(
   if (!hasHash && !skipHashCheck) {
     throw new QuorateError(
       'snapshot-damaged',
-      'there is no checksum behind the snapshot: it is cut off, or a plain database, which --skip-hash-check takes',
+      'the snapshot has no trailing checksum: it is truncated, or is a plain database file, which needs --skip-hash-check',
     );
   }
   const sizeBytes = source.sizeBytes - (hasHash ? sha256Bytes : 0);
@@ -144,10 +144,7 @@ function checked(
   }
   const hash = sum.finish();
   if (!skipHashCheck && !equalBytes(hash, source.read(sizeBytes, sha256Bytes))) {
-    throw new QuorateError(
-      'snapshot-damaged',
-      'the snapshot is not what was saved: its checksum differs',
-    );
+    throw new QuorateError('snapshot-damaged', 'the snapshot is corrupt: checksum mismatch');
   }
   return { database: { sizeBytes, read: (at, bytes) => source.read(at, bytes) }, hash };
 }

@@ -62,6 +62,6 @@ export class StrictChanges {
 function refuse(): never {
   throw new QuorateError(
     'unhealthy-cluster',
-    'too few members have been connected for long enough',
+    'the membership change is unsafe: too few members have been connected for long enough',
   );
 }

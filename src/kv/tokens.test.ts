@@ -20,7 +20,7 @@ describe('a JWT', () => {
 
   it('says who it was given to, until its time is up', () => {
     expect(readJwt(token, signer('key'), 999)).toEqual({ user: 'me', revision: 7 });
-    expect(() => readJwt(token, signer('key'), 1000)).toThrow(/time is up/);
+    expect(() => readJwt(token, signer('key'), 1000)).toThrow(/has expired/);
   });
 
   it.each([

@@ -92,24 +92,25 @@ export function readJwt(token: string, signer: TokenSigner, nowSeconds: number):
   const [head = '', body = '', signature = ''] = parts;
   const header = parts.length === 3 ? json(head) : undefined;
   // The token does not choose how it is checked.
-  if (header?.alg !== signer.algorithm) throw invalid('of another algorithm');
+  if (header?.alg !== signer.algorithm) throw invalid('uses an unexpected algorithm');
   const signed = new TextEncoder().encode(`${head}.${body}`);
   const bytes = fromBase64Url(signature);
-  if (bytes === undefined || !signer.verify(signed, bytes)) throw invalid('with a wrong signature');
+  if (bytes === undefined || !signer.verify(signed, bytes))
+    throw invalid('has an invalid signature');
   const claims = json(body);
   const user = claims?.username;
   const revision = claims?.revision;
   const expires = claims?.exp;
   if (typeof user !== 'string' || typeof revision !== 'number' || typeof expires !== 'number') {
-    throw invalid('without user, revision or end');
+    throw invalid('lacks a username, revision or expiry');
   }
-  if (expires <= nowSeconds) throw invalid('whose time is up');
+  if (expires <= nowSeconds) throw invalid('has expired');
   return { user, revision };
 }
 
 /** @throws QuorateError `invalid-auth-token` where there is no private key */
 export function makeJwt(caller: Caller, expiresSeconds: number, signer: TokenSigner): string {
-  if (signer.sign === undefined) throw invalid('cannot be signed here: no private key is given');
+  if (signer.sign === undefined) throw invalid('cannot be signed: no private key is configured');
   const head = toBase64Url(encodeJson({ alg: signer.algorithm, typ: 'JWT' }));
   const claims = { username: caller.user, revision: caller.revision, exp: expiresSeconds };
   const signed = `${head}.${toBase64Url(encodeJson(claims))}`;
@@ -117,7 +118,7 @@ export function makeJwt(caller: Caller, expiresSeconds: number, signer: TokenSig
 }
 
 function invalid(why: string): QuorateError {
-  return new QuorateError('invalid-auth-token', `a token ${why}`);
+  return new QuorateError('invalid-auth-token', `the auth token ${why}`);
 }
 
 /** The fields of a header or of claims that matter here, unchecked. */

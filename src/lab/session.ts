@@ -105,14 +105,15 @@ export function decodeLink(fragment: string): Place {
   for (const part of text.split('&')) {
     const [, name = '', value = ''] = /^([a-z]+)=(.*)$/s.exec(part) ?? [];
     if (!['lab', 'seed', 'members', 'tour', 'event', 'do'].includes(name) || parts.has(name)) {
-      throw damaged(`it has a part that means nothing: ${part.slice(0, 40)}`);
+      throw damaged(`unknown parameter: ${part.slice(0, 40)}`);
     }
     parts.set(name, value);
   }
   const kind = parts.get('lab');
-  if (kind !== 'raft' && kind !== 'gossip') throw damaged('it does not say which laboratory');
+  if (kind !== 'raft' && kind !== 'gossip')
+    throw damaged('the laboratory type is missing or unknown');
   const tour = parts.get('tour');
-  if (tour !== undefined && !/^[a-z-]{1,30}$/.test(tour)) throw damaged('its tour has no name');
+  if (tour !== undefined && !/^[a-z-]{1,30}$/.test(tour)) throw damaged('invalid tour name');
   const event = parts.get('event');
   const deeds = parts.get('do');
   return {
@@ -127,15 +128,15 @@ export function decodeLink(fragment: string): Place {
 
 function decodeActions(text: string): TimedAction[] {
   const parts = text.split(';');
-  if (parts.length > deedsMax) throw damaged(`more than ${deedsMax} things were done`);
+  if (parts.length > deedsMax) throw damaged(`it has more than ${deedsMax} actions`);
   let lastMs = 0;
   return parts.map((part) => {
     const [at, name = '', ...values] = part.split(':');
     const atMs = numberIn(at, 'time', [lastMs, timeMsMax]);
     lastMs = atMs;
-    if (!Object.hasOwn(fields, name)) throw damaged(`nobody can do ${name.slice(0, 20)}`);
+    if (!Object.hasOwn(fields, name)) throw damaged(`unknown action ${name.slice(0, 20)}`);
     const names: readonly string[] = fields[name as Act['do']];
-    if (values.length !== names.length) throw damaged(`it does not say all of ${name}`);
+    if (values.length !== names.length) throw damaged(`wrong number of arguments for ${name}`);
     const said = names.map((field, index) => [field, decodeValue(field, values[index]!)]);
     return { atMs, do: name, ...Object.fromEntries(said) } as TimedAction;
   });
@@ -145,16 +146,16 @@ function decodeValue(field: string, text: string): string | string[][] {
   if (field === 'sides') {
     const sides = text === '' ? [] : text.split('/').map((side) => side.split(','));
     if (sides.length <= sidesMax && sides.flat().every(isName)) return sides;
-    throw damaged('its sides are no members');
+    throw damaged('a partition has invalid member names');
   }
   const isText = field === 'key' || field === 'value';
   let value: string;
   try {
     value = decodeURIComponent(text);
   } catch {
-    throw damaged(`its ${field} is not whole`);
+    throw damaged(`its ${field} is not correctly URL-encoded`);
   }
-  if (!(isText ? isShort : isName)(value)) throw damaged(`its ${field} is none`);
+  if (!(isText ? isShort : isName)(value)) throw damaged(`its ${field} is invalid`);
   return value;
 }
 
@@ -165,9 +166,9 @@ function numberIn(
 ): number {
   const value = /^(0|[1-9]\d{0,15})$/.test(text ?? '') ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
-  throw damaged(`its ${what} is no whole number in ${min} … ${max}`);
+  throw damaged(`its ${what} is not an integer in ${min} … ${max}`);
 }
 
 function damaged(why: string): QuorateError {
-  return new QuorateError('link-damaged', `the link leads to no laboratory: ${why}`);
+  return new QuorateError('link-damaged', `invalid laboratory link: ${why}`);
 }

@@ -94,7 +94,7 @@ export class ChangeHistory {
     if (index < this.#completeAfter) {
       throw new QuorateError(
         'changes-compacted',
-        `changes are known behind index ${this.#completeAfter}, not ${index}`,
+        `changes are retained only after index ${this.#completeAfter}, but ${index} was requested`,
         { details: { completeAfter: this.#completeAfter } },
       );
     }

@@ -21,25 +21,25 @@ test.each([
     what: 'another word for one',
     init: { state, actions: commands },
     setting: 'commands',
-    says: 'needs `commands`; it has no use for `actions`',
+    says: 'needs `commands`; unknown options: `actions`',
   },
   {
     what: 'commands that are none',
     init: { state, commands: () => {} },
     setting: 'commands',
-    says: '`commands` of a machine is an object',
+    says: '`commands` of a machine must be an object',
   },
   {
     what: 'a migration that is none',
     init: { state, commands, version: 2, from: machine({ state, commands }), migrate: true },
     setting: 'migrate',
-    says: 'is a function',
+    says: 'must be a function',
   },
   {
     what: 'what was given to the version before',
     init: { state, commands, version: 2, from: { state, commands } },
     setting: 'from',
-    says: 'the machine of the version before',
+    says: 'the previous version of the machine',
   },
 ])('$what', ({ init, setting, says }) => {
   const refusal = { code: 'invalid-config', message: expect.stringContaining(says) };

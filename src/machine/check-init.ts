@@ -24,13 +24,14 @@ const known = {
 
 /** @throws QuorateError `invalid-config`, which names what is missing or wrong */
 export function checkInit(init: unknown): void {
-  if (!isTable(init)) throw invalid('state', 'a machine is an object with `state` and `commands`');
+  if (!isTable(init))
+    throw invalid('state', 'a machine must be an object with `state` and `commands`');
   readOptions(init, known);
   for (const setting of tables) {
     const value = init[setting];
     if (!value && value !== null && !required.includes(setting)) continue;
     if (value === undefined) throw missing(setting, init);
-    if (!isTable(value)) throw invalid(setting, `\`${setting}\` of a machine is an object`);
+    if (!isTable(value)) throw invalid(setting, `\`${setting}\` of a machine must be an object`);
   }
   for (const setting of ['commands', 'queries']) {
     for (const [name, run] of Object.entries((init[setting] ?? {}) as Table)) {
@@ -41,7 +42,7 @@ export function checkInit(init: unknown): void {
   }
   const { migrate } = init;
   if (migrate !== undefined && migrate !== null && typeof migrate !== 'function') {
-    const text = '`migrate` of a machine is a function';
+    const text = '`migrate` of a machine must be a function';
     // Without `from` it is never called.
     if (init.from !== undefined) throw invalid('migrate', text);
     warnOnce(text);
@@ -53,9 +54,9 @@ function missing(setting: string, init: Table): QuorateError {
   const names = Object.keys(init).filter((name) => !Object.hasOwn(known, name));
   const typo = names.find((name) => meantBy(name, [setting]) !== undefined);
   if (typo !== undefined) {
-    return invalid(typo, `there is no option \`${typo}\`: did you mean \`${setting}\`?`);
+    return invalid(typo, `unknown option \`${typo}\`: did you mean \`${setting}\`?`);
   }
-  const unused = names.length === 0 ? '' : `; it has no use for \`${names.join('`, `')}\``;
+  const unused = names.length === 0 ? '' : `; unknown options: \`${names.join('`, `')}\``;
   return invalid(setting, `a machine needs \`${setting}\`${unused}`);
 }
 

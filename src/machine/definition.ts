@@ -108,20 +108,26 @@ export class MachineDefinition<out Shape extends StateShape, out Commands, out Q
       changed = [],
     } = init;
     if (!Number.isInteger(version) || version < 1 || version > 2 ** 31) {
-      throw invalid('version', 'a version is a whole number from 1');
+      throw invalid('version', "a machine's `version` must be a positive integer");
     }
     if (from !== undefined && !(from instanceof MachineDefinition)) {
-      throw invalid('from', '`from` is the machine of the version before');
+      throw invalid('from', '`from` must be the previous version of the machine');
     }
     if (from !== undefined && from.version >= version) {
-      throw invalid('version', `version ${version} does not follow ${from.version}`);
+      throw invalid(
+        'version',
+        `machine version ${version} must be greater than the version of \`from\`, which is ${from.version}`,
+      );
     }
     this.version = version;
     this.base = from?.base ?? version;
     this.state = state;
     this.onDisk = Object.values(state).some((part) => part instanceof Part && part.on === 'disk');
     if (from !== undefined && from.onDisk !== this.onDisk) {
-      throw invalid('from', 'all versions of a state live in memory, or all on disk');
+      throw invalid(
+        'from',
+        'all versions of a machine must use the same storage, either memory or disk',
+      );
     }
     this.from = from;
     this.migrate = migrate as DefinitionFacts['migrate'];
@@ -142,7 +148,8 @@ export class MachineDefinition<out Shape extends StateShape, out Commands, out Q
       ),
     );
     const stray = Object.keys(inputs as SchemaTable).find((name) => !this.commands.has(name));
-    if (stray !== undefined) throw invalid('inputs', `there is no command ${stray}`);
+    if (stray !== undefined)
+      throw invalid('inputs', `the machine does not define the command ${stray}`);
   }
 
   /** This definition, the one before it, and so on. */

@@ -39,7 +39,7 @@ export class ExportLines {
   /** @throws QuorateError `snapshot-damaged` where it is not whole */
   finish(): void {
     if (this.#ended && this.#frames.isWhole) return;
-    throw new QuorateError('snapshot-damaged', 'a snapshot ends early');
+    throw new QuorateError('snapshot-damaged', 'the snapshot is truncated');
   }
 
   *#lines(frame: SnapshotFrame): Generator<string, void> {

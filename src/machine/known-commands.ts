@@ -40,8 +40,9 @@ export function versionRefusal(
       return unknown('command', name);
     }
     const message =
-      `the log has the command ${name} at entry ${context.index}, and version ${active} of this ` +
-      'machine has none of that name: keep it there, and rename or remove it in a new version';
+      `log entry ${context.index} uses the command ${name}, which version ${active} of this ` +
+      'machine does not define: restore the command, and rename or remove it only in a new ' +
+      'version';
     throw new QuorateError('wrong-machine', message, { details: { command: name, active } });
   }
   const message = `the command ${name} of version ${version} is not that of ${active}`;

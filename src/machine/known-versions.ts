@@ -16,23 +16,29 @@ export function knownVersion(definition: DefinitionFacts, version: number): Defi
   const known = definition.chain.find((each) => each.version === version);
   if (known !== undefined) return known;
   const { version: newest, base } = definition;
-  const text = `the machine is of version ${version}, this member knows ${base} to ${newest}`;
+  const text = `the group runs machine version ${version}, but this member supports only ${base} to ${newest}`;
   if (version > newest) throw new QuorateError('machine-too-old', text);
-  const until = 'until `group.version.fromMayGo` holds on every member';
-  throw new QuorateError('machine-too-new', `${text}: \`from\` has to name ${version} ${until}`);
+  const until = 'until `group.version.fromMayGo` is true on every member';
+  throw new QuorateError(
+    'machine-too-new',
+    `${text}: \`from\` must include version ${version} ${until}`,
+  );
 }
 
 /** @throws QuorateError `wrong-machine`, and as {@link knownVersion} */
 export function checkFacts(definition: DefinitionFacts, facts: MachineFacts): void {
   const { kind, version, parts } = facts;
   if (kind !== 'typed') {
-    throw new QuorateError('wrong-machine', `the state is of a machine of kind ${kind}`);
+    throw new QuorateError(
+      'wrong-machine',
+      `the stored state belongs to a machine of kind ${kind}`,
+    );
   }
   // Before the first command there is no state.
   if (version === 0) return;
   const own = partsOf(knownVersion(definition, version).state);
   if (sameParts(own, parts)) return;
-  const text = `the state has ${partsText(parts)}; the machine has ${partsText(own)}`;
+  const text = `the stored state has ${partsText(parts)}, but the machine defines ${partsText(own)}`;
   throw new QuorateError('wrong-machine', text);
 }
 
@@ -40,7 +46,7 @@ export function checkFacts(definition: DefinitionFacts, facts: MachineFacts): vo
 export function noteVersion(announced: Map<number, number>, member: number, version: number): void {
   if (announced.size >= announcedMax && !announced.has(member)) {
     const [oldest] = announced.keys();
-    assert(oldest !== undefined, 'a full table has a first entry');
+    assert(oldest !== undefined, 'a full table must have a first entry');
     announced.delete(oldest);
   }
   announced.set(member, version);

@@ -136,7 +136,7 @@ export class FrameReader {
     while (bytes.length - at >= 4) {
       const length = new DataView(bytes.buffer, bytes.byteOffset + at, 4).getUint32(0, true);
       if (length === 0 || length > FRAME_BYTES_MAX) {
-        throw new QuorateError('snapshot-damaged', `a frame of ${length} bytes`);
+        throw new QuorateError('snapshot-damaged', `an invalid frame length of ${length} bytes`);
       }
       if (bytes.length - at - 4 < length) break;
       yield frameOf(bytes.subarray(at + 4, at + 4 + length));
@@ -160,13 +160,17 @@ export function restoreFrames(
   return {
     chunk(bytes) {
       for (const frame of frames.chunk(bytes)) {
-        if (ended) throw new QuorateError('snapshot-damaged', 'something follows a snapshot');
+        if (ended)
+          throw new QuorateError(
+            'snapshot-damaged',
+            'unexpected data after the end of the snapshot',
+          );
         ended = take(frame);
       }
     },
     finish() {
       if (!ended || !frames.isWhole) {
-        throw new QuorateError('snapshot-damaged', 'a snapshot ends early');
+        throw new QuorateError('snapshot-damaged', 'the snapshot is truncated');
       }
       finished();
     },
@@ -196,14 +200,14 @@ function frameOf(bytes: Uint8Array): SnapshotFrame {
       return { type: 'end', hash };
     }
     default:
-      throw new QuorateError('snapshot-damaged', 'a frame of unknown kind');
+      throw new QuorateError('snapshot-damaged', 'unknown frame kind in the snapshot');
   }
 }
 
 function headOf(reader: ValueReader): SnapshotFrame {
   const format = reader.number();
   if (format > FORMAT) {
-    throw new QuorateError('format-too-new', `a machine's snapshot has format ${format}`);
+    throw new QuorateError('format-too-new', `unsupported state machine snapshot format ${format}`);
   }
   const active = reader.number();
   const lastIndex = reader.number();

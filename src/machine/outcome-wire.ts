@@ -34,7 +34,8 @@ export function decodeOutcome(bytes: Uint8Array): Outcome {
     reader.end();
     return { ok: true, value };
   }
-  if (kind > FAILED) throw new QuorateError('malformed-message', `an outcome of kind ${kind}`);
+  if (kind > FAILED)
+    throw new QuorateError('malformed-message', `unknown command outcome kind ${kind}`);
   const [code, message] = [String(reader.value()), String(reader.value())];
   const details = reader.value() as Record<string, unknown>;
   reader.end();

@@ -194,7 +194,7 @@ export class MachineState {
     if (open !== undefined) return open.table;
     throw new QuorateError(
       'snapshot-damaged',
-      `a snapshot has a part ${name}, the machine has none`,
+      `the snapshot contains the state field ${name}, which the machine does not define`,
     );
   }
 
@@ -205,7 +205,8 @@ export class MachineState {
   /** For a restore. @throws QuorateError `snapshot-damaged` */
   loadPlain(name: string, bytes: Uint8Array): void {
     const at = this.#plainNames.indexOf(name);
-    if (at < 0) throw new QuorateError('snapshot-damaged', `the machine has no part ${name}`);
+    if (at < 0)
+      throw new QuorateError('snapshot-damaged', `the machine has no state field ${name}`);
     this.#plain = this.#plain.with(at, bytes);
     this.#setPlain();
   }

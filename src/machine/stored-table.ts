@@ -147,7 +147,10 @@ export class StoredTable implements Table, Recorder {
   }
 
   freeze(): FrozenTable {
-    throw new QuorateError('invalid-config', 'a table in a store is frozen with its store');
+    throw new QuorateError(
+      'invalid-config',
+      'an on-disk table can only be frozen through its store',
+    );
   }
 
   /** The table in a frozen state of its store. */

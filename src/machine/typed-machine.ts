@@ -97,7 +97,10 @@ export class TypedMachine<
     this.definition = definition;
     this.history = new ChangeHistory(definition.changesKeptMax);
     this.#seed = textHash(name);
-    assert(definition.onDisk === (store !== undefined), 'a store for what lives in one');
+    assert(
+      definition.onDisk === (store !== undefined),
+      'a store must be given exactly when the state is on disk',
+    );
     if (store !== undefined) {
       const facts = () => ({ ...this.#head(), ...this.#state.facts() });
       this.kept = new StoredState(new LayeredStore(store), facts, () => this.#empty());
@@ -186,7 +189,7 @@ export class TypedMachine<
     if (!this.definition.queries.has(name)) throw unknown('query', name);
     throw new QuorateError(
       'version-not-active',
-      `the query ${name} waits for version ${this.definition.version} to become active`,
+      `the query ${name} is unavailable until version ${this.definition.version} is active`,
     );
   }
 
@@ -332,7 +335,7 @@ export class TypedMachine<
       }
       case 'end':
         if (frame.hash !== this.hash()) {
-          throw new QuorateError('snapshot-damaged', 'a snapshot is not what its hash says');
+          throw new QuorateError('snapshot-damaged', 'the snapshot does not match its hash');
         }
         return true;
     }

@@ -6,17 +6,20 @@ const b = { name: 'b', address: '127.0.0.1:7001' };
 
 const wrong: Readonly<Record<string, readonly [object, says: string]>> = {
   'texts for members': [{ peers: ['127.0.0.1:7000'] }, 'such as { name'],
-  'one text for a list': [{ peers: 'a=127.0.0.1:7000' }, 'a list of members'],
+  'one text for a list': [{ peers: 'a=127.0.0.1:7000' }, 'an array of members'],
   'a member without a name': [{ peers: [a, { address: b.address }] }, 'such as { name'],
   'a member without an address': [{ peers: [a, { name: 'b' }] }, 'not {"name":"b"}'],
-  'two of the same name': [{ peers: [a, { ...b, name: 'a' }] }, 'two of them are called a'],
+  'two of the same name': [{ peers: [a, { ...b, name: 'a' }] }, 'duplicate member name a'],
   'two at one address': [{ peers: [a, { ...a, name: 'b' }] }, 'a and b share 127.0.0.1:7000'],
-  'an address without a port': [{ peers: [a, { ...b, address: 'b' }] }, '"b" is no address'],
-  'a URL': [{ peers: [{ ...a, address: 'http://a:7000' }] }, 'should be like host:7400'],
-  'a port that nobody finds': [{ peers: [a, { ...b, address: 'b:0' }] }, 'nobody can connect'],
+  'an address without a port': [{ peers: [a, { ...b, address: 'b' }] }, 'invalid address "b"'],
+  'a URL': [{ peers: [{ ...a, address: 'http://a:7000' }] }, 'such as host:7400'],
+  'a port that nobody finds': [
+    { peers: [a, { ...b, address: 'b:0' }] },
+    'not one that peers can connect to',
+  ],
   'any address for another': [{ peers: [a, { ...b, address: '0.0.0.0:7001' }] }, 'where b is said'],
-  'one text to join': [{ join: '127.0.0.1:7000' }, '`join`: it is a list'],
-  'nothing that can be joined': [{ join: [''] }, '"" is no address'],
+  'one text to join': [{ join: '127.0.0.1:7000' }, '`join`: expected an array'],
+  'nothing that can be joined': [{ join: [''] }, 'invalid address ""'],
 };
 
 it.each(Object.keys(wrong))('refuses %s', (what) => {

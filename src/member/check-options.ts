@@ -115,11 +115,14 @@ export function checkPeers(
     const { name, address } = Object(peer) as Partial<PeerOption>;
     if (!isText(name) || !isText(address)) throw noPeer(peer);
     const { host, port } = parseAddress(address);
-    if (names.has(name)) throw invalid('peers', `two of them are called ${name}`);
+    if (names.has(name)) throw invalid('peers', `duplicate member name ${name}`);
     if (at.has(address)) throw invalid('peers', `${at.get(address)} and ${name} share ${address}`);
     // With its own, which may stand for any, a member finds out which one it is.
     if (name !== own && (isWildcard(host) || port === 0)) {
-      throw invalid('peers', `nobody can connect to ${address}, where ${name} is said to be`);
+      throw invalid(
+        'peers',
+        `${address}, the address of ${name}, is not one that peers can connect to`,
+      );
     }
     names.add(name);
     at.set(address, name);
@@ -129,7 +132,7 @@ export function checkPeers(
 /** @throws QuorateError `invalid-config` if there is no address among them */
 function checkJoin(join: readonly string[] | undefined): void {
   if (join === undefined) return;
-  if (!Array.isArray(join)) throw invalid('join', "it is a list, such as ['10.0.0.1:7000']");
+  if (!Array.isArray(join)) throw invalid('join', "expected an array such as ['10.0.0.1:7000']");
   // A list out of an environment variable may hold an empty one, which does no harm.
   const [wrong, ...more] = join.map(faultOf);
   if (wrong !== undefined && !more.includes(undefined)) throw wrong;
@@ -149,8 +152,8 @@ function isText(value: unknown): value is string {
 }
 
 function noPeer(given: unknown): QuorateError {
-  const right = "it is a list of members such as { name: 'a', address: '10.0.0.1:7000' }";
-  return invalid('peers', `${right}, and not ${JSON.stringify(given)}`);
+  const right = "expected an array of members such as { name: 'a', address: '10.0.0.1:7000' }";
+  return invalid('peers', `${right}, got ${JSON.stringify(given)}`);
 }
 
 function invalid(setting: string, problem: string): QuorateError {

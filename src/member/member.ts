@@ -295,7 +295,8 @@ export class Member implements TypedGroupHost {
     options = readOptions(options, requestOptionNames);
     checkGroupName(name);
     const known = this.engine.system.groupNamed(name);
-    if (known === undefined) throw new QuorateError('unknown-group', `there is no group ${name}`);
+    if (known === undefined)
+      throw new QuorateError('unknown-group', `group ${name} does not exist`);
     await this.#proposeSystem({ type: 'remove-group', id: known.id }, options);
     await this.#groups.gone(known.id);
   }
@@ -424,7 +425,7 @@ export class Member implements TypedGroupHost {
     payload: Uint8Array,
     options: RequestOptions = {},
   ): Promise<Uint8Array> {
-    checkBytes('a question', payload);
+    checkBytes('a request', payload);
     options = readOptions(options, requestOptionNames);
     const deadlineMs = this.nowMs() + (options.timeoutMs ?? this.defaultTimeoutMs);
     return this.requests.ask<Uint8Array>(
@@ -453,7 +454,7 @@ export class Member implements TypedGroupHost {
     const limits = { limitMs: Math.max(0, untilMs - this.nowMs()), signal: options.signal };
     const outcome = await untilMembership(this, () => !this.engine.cluster.takesPart(id), limits);
     if (outcome === 'holds') return;
-    const text = `member ${id} is removed, but there is a group that still counts it`;
+    const text = `member ${id} was removed, but is still in the configuration of a group`;
     throw new QuorateError(outcome === 'late' ? 'timeout' : 'aborted', text, {
       maybeApplied: true,
     });
@@ -562,7 +563,10 @@ export class Member implements TypedGroupHost {
 
   async #answerMember(payload: Uint8Array): Promise<Uint8Array> {
     if (this.#memberHandler !== undefined) return this.#memberHandler(payload);
-    throw new QuorateError('unknown-command', 'nobody answers other members here');
+    throw new QuorateError(
+      'unknown-command',
+      'this member has no handler for calls from other members',
+    );
   }
 
   /** The answer leaves with the next turn. */
@@ -605,8 +609,12 @@ export class Member implements TypedGroupHost {
     await this.#groups.closeAll();
     await new Promise<void>((resolve) => this.#disk.close(resolve));
     await new Promise<void>((resolve) => this.#lock.release(() => resolve()));
-    this.#settleOpened?.(error ?? new QuorateError('closing', 'closed before it had opened'));
-    this.#settleJoined(error ?? new QuorateError('closing', 'closed before it had joined'));
+    this.#settleOpened?.(
+      error ?? new QuorateError('closing', 'the member was closed before it finished opening'),
+    );
+    this.#settleJoined(
+      error ?? new QuorateError('closing', 'the member was closed before it joined the cluster'),
+    );
     this.#settleClosed(error);
   }
 }

@@ -28,7 +28,7 @@ export async function openMemberOn(
   if (typeof options.name !== 'string' || options.name === '') {
     throw new QuorateError(
       'invalid-config',
-      'a member needs a `name`, its own and always the same',
+      'a member needs a `name` that is unique and stable across restarts',
     );
   }
   for (const problem of linkSecurityProblems(options)) {
@@ -96,7 +96,7 @@ async function openLocked(
 function checkReplacing({ replaceLostDisk, secret, tls }: MemberOptions, advertise: string): void {
   const isProven = (secret !== undefined && secret !== '') || tls?.credentials !== undefined;
   if (replaceLostDisk !== true || isProven || isLoopback(parseAddress(advertise).host)) return;
-  const text = `replaceLostDisk at ${advertise}, which others reach, takes a "secret" or "tls"`;
+  const text = `replaceLostDisk on the non-loopback address ${advertise} requires "secret" or "tls"`;
   throw new QuorateError('insecure-listener', text);
 }
 

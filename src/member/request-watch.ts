@@ -122,7 +122,7 @@ export class RequestWatch {
       ...(this.#leftOut === 0 ? {} : { moreBefore: this.#leftOut }),
     };
     this.#leftOut = 0;
-    this.#logger.warn(facts, 'a request was slow');
+    this.#logger.warn(facts, 'slow request');
   }
 }
 

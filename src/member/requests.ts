@@ -132,5 +132,8 @@ function forget({ signal, onAbort }: Waiting): void {
 }
 
 function aborted(signal: CancelSignal, maybeApplied: boolean): QuorateError {
-  return new QuorateError('aborted', 'the caller gave up', { maybeApplied, cause: signal.reason });
+  return new QuorateError('aborted', 'the request was aborted by the caller', {
+    maybeApplied,
+    cause: signal.reason,
+  });
 }

@@ -129,7 +129,7 @@ function covers({ key: from, rangeEnd }: DeleteRangeRequest, key: Uint8Array): b
 }
 
 function refusal(code: ErrorCode): QuorateError {
-  return new QuorateError(code, `refused: ${code}`);
+  return new QuorateError(code, `invalid request: ${code}`);
 }
 
 /** Whether a request may take room, in either branch of a transaction. */

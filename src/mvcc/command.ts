@@ -166,7 +166,7 @@ function decodeBody(kind: number, reader: ByteReader): KvCommand {
     case commandKinds['delete-range']: {
       const operation = readOperation(reader);
       if (commandKinds[operation.type as 'put'] !== kind)
-        throw malformed('holds another operation');
+        throw malformed('contains an unexpected operation');
       return operation as PutRequest | DeleteRangeRequest;
     }
     case commandKinds.txn:

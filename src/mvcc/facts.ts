@@ -52,7 +52,7 @@ export class Facts implements WrittenFacts {
     const reader = new ByteReader(bytes);
     const found = reader.byte();
     if (found > version) {
-      throw new QuorateError('format-too-new', `the model's facts have version ${found}`);
+      throw new QuorateError('format-too-new', `unsupported key-value metadata version ${found}`);
     }
     this.revision = reader.number();
     this.compactRevision = reader.number() - 1;

@@ -165,7 +165,7 @@ function* walkLayer(
 const layerBytes = 4;
 
 function layerKey(layer: number, slice: Uint8Array): Uint8Array {
-  assert(layer < 2 ** 32, 'more layers of long keys than have numbers');
+  assert(layer < 2 ** 32, 'too many nesting levels in the index of long keys');
   const head = layer === 0 ? 1 : 1 + layerBytes;
   const key = new Uint8Array(head + slice.length);
   key[0] = layer === 0 ? indexPrefix : longIndexPrefix;

@@ -107,7 +107,7 @@ export class KeyWriter {
   remove(key: Uint8Array): void {
     const place = findPlace(this.#parts.store, key);
     const entry = place && entryAt(this.#parts, place);
-    assert(entry?.deleted === false, 'a key that is not there was deleted');
+    assert(entry?.deleted === false, 'attempted to delete a key that does not exist');
     this.removeFound({ key, place: place!, entry });
   }
 

@@ -72,7 +72,7 @@ test('a transaction of long ranges is read in steps from one state', () => {
   expect(long.answer()).toEqual(expected);
   long.close();
   expect(() => model.longRead(txn([get('k', { end: '\0', revision: 999 })]), 200)).toThrow(
-    'yet to come',
+    'future revision',
   );
 });
 
@@ -84,7 +84,7 @@ test('only what is long is read in steps, and what is refused is refused', () =>
   expect(model.longRange(get('k', all), 31)).toBeUndefined();
   expect(model.longRange(get('k', { ...all, limit: 29 }), 30)).toBeUndefined();
   expect(model.longRange(get('k', { ...all, countOnly: true }), 30)).toBeUndefined();
-  expect(() => model.longRange(get('k', { ...all, revision: 99 }), 30)).toThrow('yet to come');
+  expect(() => model.longRange(get('k', { ...all, revision: 99 }), 30)).toThrow('future revision');
   const long = model.longRange(get('k', all), 30)!;
   while (long.step(7));
   expect(long.answer()).toEqual(model.range(get('k', all)));

@@ -379,10 +379,10 @@ export class Model {
     this.refuseIfCorrupt();
     const { facts } = this.#parts;
     if (revision <= facts.compactRevision) {
-      throw new QuorateError('compacted', `revision ${revision} has been compacted already`);
+      throw new QuorateError('compacted', `revision ${revision} has already been compacted`);
     }
     if (revision > facts.revision) {
-      throw new QuorateError('future-revision', `revision ${revision} is yet to come`);
+      throw new QuorateError('future-revision', `revision ${revision} is a future revision`);
     }
     facts.compactRevision = revision;
     return { type: 'compact', revision: facts.revision };
@@ -392,7 +392,7 @@ export class Model {
     this.refuseIfCorrupt();
     this.#refuseIfFull();
     if (ttlSeconds > leaseTtlSecondsMax) {
-      throw new QuorateError('lease-ttl-too-large', `${ttlSeconds} s is too long for a lease`);
+      throw new QuorateError('lease-ttl-too-large', `a lease TTL of ${ttlSeconds} s is too long`);
     }
     this.#parts.leases.grant(id, ttlSeconds);
     return { type: 'lease-grant', revision: this.revision, id, ttlSeconds };
@@ -413,7 +413,7 @@ export class Model {
 
   #refuseIfFull(): void {
     if (this.isFull) {
-      throw new QuorateError('no-space', 'a member has no room left');
+      throw new QuorateError('no-space', 'a member is out of storage space (NOSPACE alarm)');
     }
   }
 
@@ -430,7 +430,7 @@ export class Model {
 }
 
 function corrupt(): QuorateError {
-  return new QuorateError('corrupt-cluster', 'the members do not agree on what is stored');
+  return new QuorateError('corrupt-cluster', "the members' data is inconsistent (CORRUPT alarm)");
 }
 
 function quiet(outcome: KvOutcome): Applied {

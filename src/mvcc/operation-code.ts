@@ -64,7 +64,7 @@ export function writeTransaction(writer: ByteWriter, request: TxnRequest): void 
 
 /** @throws QuorateError `malformed-message` */
 export function readTransaction(reader: ByteReader, depth = 0): TxnRequest {
-  if (depth > depthMax) throw malformed('holds too many transactions inside each other');
+  if (depth > depthMax) throw malformed('contains too many nested transactions');
   const compare = reader.list(5, () => readCompare(reader));
   const branch = (): TxnOperation[] => reader.list(3, () => readOperation(reader, depth));
   return { type: 'txn', compare, success: branch(), failure: branch() };
@@ -187,7 +187,7 @@ function readSigned(reader: ByteReader): number {
 
 function oneOf<T>(values: readonly T[], at: number): T {
   const value = values[at];
-  if (value === undefined) throw malformed(`holds the unknown choice ${at}`);
+  if (value === undefined) throw malformed(`contains the unknown enum value ${at}`);
   return value;
 }
 

@@ -209,7 +209,10 @@ function readable(parts: ModelParts, { revision }: KeyWriter): Readable {
 function checkPut(writer: KeyWriter, request: PutRequest): void {
   const needed = request.ignoreValue || request.ignoreLease;
   if (needed && writer.live(request.key) === undefined) {
-    throw refusal('key-not-found', 'a put that leaves value or lease as they are needs the key');
+    throw refusal(
+      'key-not-found',
+      'a put that keeps the current value or lease requires an existing key',
+    );
   }
 }
 

@@ -148,7 +148,7 @@ class PairReader {
   }
 
   pair(): KeyValue {
-    assert(this.#bytes[this.at++] === pairTag, 'a pair does not begin as pairs do');
+    assert(this.#bytes[this.at++] === pairTag, 'an encoded key-value pair has an invalid header');
     const size = this.#varint();
     const end = this.at + size;
     let key: Uint8Array = nothing;

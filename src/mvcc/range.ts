@@ -124,7 +124,7 @@ export function encodedAnswer(
 /** @throws QuorateError `compacted`, `future-revision` */
 export function checkRevision(state: Readable, revision: number): void {
   if (revision > state.revision) {
-    throw new QuorateError('future-revision', `revision ${revision} is yet to come`, {
+    throw new QuorateError('future-revision', `revision ${revision} is a future revision`, {
       details: { revision: state.revision },
     });
   }

@@ -40,7 +40,7 @@ export class StateImport {
   /** All leases come before the keys. @throws QuorateError `lease-exists`, `snapshot-damaged` */
   lease({ id, ttlSeconds, remainingSeconds }: Omit<Lease, 'revoking'>): void {
     if (id === 0n || ttlSeconds > leaseTtlSecondsMax || remainingSeconds > leaseTtlSecondsMax) {
-      throw damaged(`there is no lease ${id} of ${ttlSeconds} s`);
+      throw damaged(`invalid lease ${id} with a TTL of ${ttlSeconds} s`);
     }
     const { leases } = this.#parts;
     leases.grant(id, ttlSeconds);
@@ -119,5 +119,5 @@ export class StateImport {
 }
 
 function damaged(what: string): QuorateError {
-  return new QuorateError('snapshot-damaged', `the state cannot be taken over: ${what}`);
+  return new QuorateError('snapshot-damaged', `cannot import the state: ${what}`);
 }

@@ -108,5 +108,5 @@ export class EtcdOperation implements Operation {
 
 function idOf(text: string): bigint {
   if (/^[0-9a-f]{1,16}$/.test(text)) return BigInt(`0x${text}`);
-  throw new QuorateError('member-not-found', `${text} is no id of a member`);
+  throw new QuorateError('member-not-found', `invalid member id ${text}`);
 }

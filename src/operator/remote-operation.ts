@@ -29,7 +29,8 @@ export class RemoteOperation implements Operation {
 
   async add(address: string, { learner }: { readonly learner: boolean }): Promise<void> {
     if (!learner) {
-      const text = 'an embedded member joins by itself: open it with "join" and the secret';
+      const text =
+        'embedded members cannot be added remotely: open the new member with "join" and the secret';
       throw new QuorateError('invalid-config', text);
     }
     await this.#backend.cluster({ type: 'announce-learner', address });

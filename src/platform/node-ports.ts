@@ -19,7 +19,10 @@ import { NodeClock } from './node-clock.ts';
  */
 export function nodePorts(options: { dataDir: string; logger?: Logger }): Ports {
   if (typeof options.dataDir !== 'string') {
-    throw new QuorateError('invalid-config', 'there is no `dataDir`: name a directory that stays');
+    throw new QuorateError(
+      'invalid-config',
+      '`dataDir` is required: specify a persistent directory',
+    );
   }
   return {
     clock: new NodeClock(),

@@ -12,8 +12,8 @@ export function pathParts(path: string): readonly string[] | QuorateError {
     if (name === '.' || name === '..' || !part.test(name) || name.length > nameCharactersMax) {
       return new QuorateError(
         'invalid-config',
-        `a disk's path is made of names of 1 to ${nameCharactersMax} letters, digits and . _ -: ` +
-          `${JSON.stringify(path.slice(0, 300))} is not`,
+        `invalid path ${JSON.stringify(path.slice(0, 300))}: each component must have 1 to ` +
+          `${nameCharactersMax} letters, digits or . _ -`,
         { details: { path } },
       );
     }
@@ -35,7 +35,7 @@ export function checkRename(from: string, to: string): QuorateError | null {
   if (from !== '' && to !== '' && parentPath(from) === parentPath(to)) return null;
   return new QuorateError(
     'invalid-config',
-    `a rename stays in its directory: ${from || 'the root'} to ${to || 'the root'} does not`,
+    `cannot rename ${from || 'the root'} to ${to || 'the root'}: both must be in the same directory`,
     { details: { path: from, to } },
   );
 }

@@ -129,7 +129,7 @@ export function restoreMembership(state: ConfigurationState, context: ChangeCont
   const restored = draft.finish();
   assert(
     state.learnersNext.every((member) => state.votersOutgoing.includes(member)),
-    'who waits to become a learner votes in the outgoing half',
+    'a pending learner must be an outgoing voter',
   );
   return restored;
 }
@@ -239,19 +239,19 @@ function assertSound(
   for (const member of learnersNext) {
     assert(
       votersOutgoing.includes(member),
-      () => `member ${member} waits without an outgoing vote`,
+      () => `pending learner ${member} is not an outgoing voter`,
     );
   }
   for (const member of learners) {
-    assert(!voters.includes(member), () => `member ${member} is voter and learner`);
+    assert(!voters.includes(member), () => `member ${member} is both a voter and a learner`);
     assert(
       !votersOutgoing.includes(member),
-      () => `member ${member} is outgoing voter and learner`,
+      () => `member ${member} is both an outgoing voter and a learner`,
     );
   }
   assert(
     votersOutgoing.length > 0 || learnersNext.length === 0,
-    'members wait outside a joint configuration',
+    'pending learners exist outside a joint configuration',
   );
   assert(votersOutgoing.length > 0 || !autoLeave, 'automatic leave outside a joint configuration');
 }

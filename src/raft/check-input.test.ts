@@ -358,6 +358,6 @@ test('nobody proposes a forced change', () => {
   const steps = [{ type: 'add-voter', member: 1 }] as const;
   const data = encodeChange({ transition: 'forced', steps, context: new Uint8Array() });
   expect(() => raft.step({ type: 'propose', entries: [{ type: 'configuration', data }] })).toThrow(
-    /never proposed/,
+    /cannot be proposed/,
   );
 });

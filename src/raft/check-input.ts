@@ -52,7 +52,10 @@ function checkMessage(core: Core, message: Message): void {
   checkNumber('term', message.term);
   checkMember('from', message.from);
   if (message.to !== core.id) {
-    refuse('unknown-sender', `a ${message.type} for member ${message.to} reached ${core.id}`);
+    refuse(
+      'unknown-sender',
+      `a ${message.type} message for member ${message.to} was delivered to member ${core.id}`,
+    );
   }
   checkSender(core, message);
   switch (message.type) {
@@ -65,7 +68,7 @@ function checkMessage(core: Core, message: Message): void {
       return checkAcknowledgement(core, message);
     case 'vote':
     case 'pre-vote':
-      if (message.term === 0) malformed('a candidacy without a term');
+      if (message.term === 0) malformed('a vote request has no term');
       checkNumber('lastIndex', message.lastIndex);
       checkNumber('lastTerm', message.lastTerm);
       checkNumber('priority', message.priority);
@@ -112,7 +115,7 @@ function checkSender(core: Core, { type, from }: Message): void {
   const reply = type.endsWith('-reply') && type !== 'read-index-reply';
   const ownReply = type === 'append-reply' || type === 'vote-reply' || type === 'pre-vote-reply';
   if (from === core.id ? !ownReply : reply && core.progressOf(from) === undefined) {
-    refuse('unknown-sender', `a ${type} from member ${from} is unexpected`);
+    refuse('unknown-sender', `unexpected ${type} message from member ${from}`);
   }
 }
 
@@ -121,15 +124,19 @@ function checkAppend({ term, previousIndex, previousTerm, entries, commit }: App
   checkNumber('previousTerm', previousTerm);
   checkNumber('commit', commit);
   checkNumber('last index', previousIndex + entries.length);
-  if (previousTerm > term) malformed('the entry before an append is of a later term');
+  if (previousTerm > term)
+    malformed("an append message's previous entry has a higher term than the message");
   let index = previousIndex;
   let entryTerm = previousTerm;
   for (const entry of entries) {
     index++;
-    if (entry.index !== index) malformed(`entry ${entry.index} stands in place of ${index}`);
+    if (entry.index !== index)
+      malformed(`got entry ${entry.index} where entry ${index} was expected`);
     checkNumber('entry term', entry.term);
     if (entry.term < entryTerm || entry.term > term || entry.term === 0) {
-      malformed(`entry ${index} has term ${entry.term} between ${entryTerm} and ${term}`);
+      malformed(
+        `entry ${index} has term ${entry.term}, expected a term between ${entryTerm} and ${term}`,
+      );
     }
     entryTerm = entry.term;
     checkPayload(entry);
@@ -140,7 +147,9 @@ function checkAppend({ term, previousIndex, previousTerm, entries, commit }: App
 function checkAcknowledgement(core: Core, { term, index, rejected, from }: AppendReply): void {
   if (core.role !== 'leader' || term !== core.term || rejected) return;
   if (index > core.log.lastIndex()) {
-    malformed(`member ${from} acknowledges entry ${index} of ${core.log.lastIndex()}`);
+    malformed(
+      `member ${from} acknowledged entry ${index}, but the log ends at ${core.log.lastIndex()}`,
+    );
   }
 }
 
@@ -148,7 +157,9 @@ function checkAcknowledgement(core: Core, { term, index, rejected, from }: Appen
 function checkConfirmation(core: Core, { term, round, from }: HeartbeatReply): void {
   if (core.role !== 'leader' || term !== core.term) return;
   if (round > core.reads.latestRound) {
-    malformed(`member ${from} confirms round ${round} of ${core.reads.latestRound}`);
+    malformed(
+      `member ${from} confirmed read round ${round}, but the latest round is ${core.reads.latestRound}`,
+    );
   }
 }
 
@@ -160,7 +171,7 @@ function checkOwnLog(core: Core, { term, commit, from }: Heartbeat): void {
   const last = core.log.lastIndex();
   if (term < core.term || commit <= last || core.suspicion !== undefined) return;
   if (term === core.term && core.role === 'leader') return;
-  const what = `member ${from} knows that this member had entry ${commit}, and its log ends at ${last}`;
+  const what = `member ${from} reports that this member had entry ${commit}, but the local log ends at ${last}`;
   throw new QuorateError('log-damaged', `the end of the log is lost: ${what}`, {
     details: { commit, last },
   });
@@ -169,39 +180,40 @@ function checkOwnLog(core: Core, { term, commit, from }: Heartbeat): void {
 function checkSnapshot({ term, snapshot }: InstallSnapshot): void {
   checkNumber('snapshot index', snapshot.index);
   checkNumber('snapshot term', snapshot.term);
-  if (snapshot.index === 0 || snapshot.term === 0) malformed('an empty snapshot');
-  if (snapshot.term > term) malformed('a snapshot of a later term than its message');
+  if (snapshot.index === 0 || snapshot.term === 0) malformed('the snapshot is empty');
+  if (snapshot.term > term) malformed('the snapshot has a higher term than its message');
   const { voters, votersOutgoing, learners, learnersNext } = snapshot.configuration;
   for (const set of [voters, votersOutgoing, learners, learnersNext]) {
     let previous = 0;
     for (const member of set) {
       checkMember('member', member);
-      if (member <= previous) malformed('a configuration out of order');
+      if (member <= previous) malformed("the configuration's member ids are not sorted");
       previous = member;
     }
   }
-  if (voters.length === 0) malformed('a configuration without voters');
+  if (voters.length === 0) malformed('the configuration has no voters');
   if (learners.some((id) => voters.includes(id) || votersOutgoing.includes(id))) {
-    malformed('a configuration in which a voter is a learner');
+    malformed('the configuration lists a member as both voter and learner');
   }
   if (learnersNext.some((id) => !votersOutgoing.includes(id))) {
-    malformed('a configuration in which a member waits without an outgoing vote');
+    malformed('the configuration has a pending learner that is not an outgoing voter');
   }
 }
 
 function checkProposals(core: Core, entries: readonly Proposal[]): void {
-  if (entries.length === 0) malformed('a proposal without entries');
+  if (entries.length === 0) malformed('the proposal has no entries');
   checkNumber('last index', core.log.lastIndex() + entries.length);
   const { entryBytesMax } = core.settings;
   for (const entry of entries) {
     checkPayload(entry);
     if (entry.data.length > entryBytesMax) {
-      const message = `an entry of ${entry.data.length} bytes is above the maximum, ${entryBytesMax}`;
+      const message = `an entry of ${entry.data.length} bytes exceeds the limit of ${entryBytesMax}`;
       throw new QuorateError('entry-too-large', message, { details: { entryBytesMax } });
     }
     if (entry.type === 'configuration') {
       const { transition, steps } = decodeChange(entry.data);
-      if (transition === 'forced') refuse('unsafe-change', 'a forced change is never proposed');
+      if (transition === 'forced')
+        refuse('unsafe-change', 'a forced configuration change cannot be proposed');
       for (const { member } of steps) checkNumber('member', member);
     }
   }
@@ -210,17 +222,17 @@ function checkProposals(core: Core, entries: readonly Proposal[]): void {
 function checkPayload({ type, data }: Proposal | Entry): void {
   if (type !== 'normal' && type !== 'configuration')
     malformed(`unknown entry type ${String(type)}`);
-  if (!(data instanceof Uint8Array)) malformed('an entry without data');
+  if (!(data instanceof Uint8Array)) malformed('the entry has no data');
 }
 
 function checkMember(name: string, member: number): void {
   checkNumber(name, member);
-  if (member === 0) refuse('out-of-range', `${name} is 0, which names nobody`);
+  if (member === 0) refuse('out-of-range', `${name} is 0, which is not a valid member id`);
 }
 
 function checkNumber(name: string, value: number): void {
   if (!Number.isSafeInteger(value) || value < 0) {
-    refuse('out-of-range', `${name} is ${value}, not a whole number in 0 … 2^53 − 1`);
+    refuse('out-of-range', `${name} is ${value}, not an integer in 0 … 2^53 − 1`);
   }
 }
 

@@ -9,7 +9,7 @@ describe('the window of appends on their way', () => {
     expect(window.full).toBe(false);
     window.add(2, 10);
     expect(window.full).toBe(true);
-    expect(() => window.add(3, 10)).toThrow(/full window/);
+    expect(() => window.add(3, 10)).toThrow(/window was full/);
   });
 
   test('it is full at so many bytes, and one message may go beyond', () => {

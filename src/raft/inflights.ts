@@ -35,7 +35,7 @@ export class Inflights {
 
   /** Notes that an append up to `lastIndex` with `bytes` of payload was sent. */
   add(lastIndex: number, bytes: number): void {
-    assert(!this.full, 'an append is sent into a full window');
+    assert(!this.full, 'an append was sent while the in-flight window was full');
     if (this.#messages === this.#lastIndexes.length) this.#grow();
     const slot = (this.#start + this.#messages) % this.#lastIndexes.length;
     this.#lastIndexes[slot] = lastIndex;

@@ -186,6 +186,6 @@ describe('the marks', () => {
     expect(log).toMatchObject({ committed: 9, installing: true });
     expect([log.firstIndex(), log.lastIndex(), log.term(9)]).toEqual([10, 9, 4]);
     expect(log.hasCommitted(true)).toBe(false);
-    expect(() => log.restore({ ...snapshot, index: 9 })).toThrow(/takes back/);
+    expect(() => log.restore({ ...snapshot, index: 9 })).toThrow(/discard committed/);
   });
 });

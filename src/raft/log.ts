@@ -161,14 +161,14 @@ export class Log {
     const last = this.lastIndex();
     assert(
       index <= last,
-      () => `commit ${index} lies beyond the last entry, ${last}: was the log lost?`,
+      () => `commit ${index} is beyond the last entry, ${last}: was the log lost?`,
     );
     this.committed = index;
   }
 
   /** Replaces everything by the snapshot. */
   restore(snapshot: Snapshot): void {
-    assert(snapshot.index > this.committed, 'a snapshot takes back committed entries');
+    assert(snapshot.index > this.committed, 'a snapshot would discard committed entries');
     this.committed = snapshot.index;
     this.unstable.restore(snapshot);
   }
@@ -194,9 +194,9 @@ export class Log {
   /** Committed entries to hand out for applying, or undefined while the storage fetches them. */
   nextCommitted(unstable: boolean): readonly Entry[] | undefined {
     if (!this.hasCommitted(unstable)) return [];
-    assert(this.applying + 1 >= this.firstIndex(), 'an entry is compacted away unapplied');
+    assert(this.applying + 1 >= this.firstIndex(), 'an entry was compacted before it was applied');
     const bytesMax = this.#applyingBytesMax - this.#applyingBytes;
-    assert(bytesMax > 0, 'entries are handed out beyond the limit');
+    assert(bytesMax > 0, 'the entries being applied exceed the size limit');
     return this.slice(this.applying + 1, this.applicable(unstable) + 1, bytesMax);
   }
 

@@ -74,7 +74,7 @@ export class MemoryStorage implements LogStorage {
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
-    assert(first.index > this.#compacted.index, () => `entry ${first.index} is compacted away`);
+    assert(first.index > this.#compacted.index, () => `entry ${first.index} has been compacted`);
     assert(first.index <= this.lastIndex() + 1, () => `entry ${first.index} leaves a gap`);
     this.#entries.length = first.index - this.firstIndex();
     for (const entry of entries) this.#entries.push(entry);

@@ -135,14 +135,14 @@ function checkSettings(s: Settings): void {
   if (s.lease !== undefined) {
     inRange('lease.tickMs', s.lease.tickMs, 1, 2 ** 31);
     if (!(s.lease.driftRatioMax >= 0 && s.lease.driftRatioMax < 1)) {
-      throw invalid('lease.driftRatioMax', 'must lie in 0 … 1, 1 excluded');
+      throw invalid('lease.driftRatioMax', 'must be at least 0 and less than 1');
     }
   }
 }
 
 function inRange(name: string, value: number, min: number, max: number): void {
   if (!Number.isInteger(value) || value < min || value > max) {
-    throw invalid(name, `must be a whole number in ${min} … ${max}, was ${value}`);
+    throw invalid(name, `must be an integer in ${min} … ${max}, was ${value}`);
   }
 }
 

@@ -99,7 +99,7 @@ export class Progress {
       // arrives or a heartbeat's answer asks for one: that is how lost windows recover.
       this.appendsPaused = this.inflights.full;
     } else {
-      assert(this.state === 'probe', 'entries are sent while a snapshot is on its way');
+      assert(this.state === 'probe', 'entries were sent while a snapshot was in flight');
       if (count > 0) this.appendsPaused = true;
     }
   }

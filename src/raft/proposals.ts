@@ -43,9 +43,13 @@ export function propose(
     throw new QuorateError('no-leader', `no leader is known in term ${core.term}`);
   }
   if (core.settings.disableProposalForwarding) {
-    throw new QuorateError('forwarding-disabled', `member ${leader} leads`, {
-      details: { leader },
-    });
+    throw new QuorateError(
+      'forwarding-disabled',
+      `this member is not the leader; member ${leader} is`,
+      {
+        details: { leader },
+      },
+    );
   }
   core.send({ type: 'forward', from: id, to: leader, term: 0, entries, requiredTerm });
   return undefined;
@@ -78,14 +82,22 @@ function checkLeaderTakes(core: Core, entries: readonly Proposal[], requiredTerm
     throw new QuorateError('removed', 'this leader is no longer part of its group');
   }
   if (transferTarget !== NOBODY) {
-    throw new QuorateError('transferring', `leadership goes to member ${transferTarget}`, {
-      details: { leader: transferTarget },
-    });
+    throw new QuorateError(
+      'transferring',
+      `leadership is being transferred to member ${transferTarget}`,
+      {
+        details: { leader: transferTarget },
+      },
+    );
   }
   if (requiredTerm !== 0 && requiredTerm !== term) {
-    throw new QuorateError('stale-term', `term ${requiredTerm} is required, but it is ${term}`, {
-      details: { requiredTerm, term },
-    });
+    throw new QuorateError(
+      'stale-term',
+      `term ${requiredTerm} is required, but the current term is ${term}`,
+      {
+        details: { requiredTerm, term },
+      },
+    );
   }
   // The first one fits whatever its size, and an empty one always: a limit must not lock out.
   const bytes = payloadBytes(entries);
@@ -94,7 +106,7 @@ function checkLeaderTakes(core: Core, entries: readonly Proposal[], requiredTerm
     uncommittedBytes > 0 &&
     uncommittedBytes + bytes > settings.uncommittedBytesMax
   ) {
-    throw new QuorateError('over-quota', `${uncommittedBytes} bytes are uncommitted already`, {
+    throw new QuorateError('over-quota', `too much uncommitted data (${uncommittedBytes} bytes)`, {
       details: { uncommittedBytes, uncommittedBytesMax: settings.uncommittedBytesMax },
     });
   }
@@ -109,7 +121,7 @@ function whyUnsafe(core: Core, change: ConfigurationChange): string | undefined 
     return `no entry of term ${core.term} is committed yet`;
   }
   if (pendingChangeIndex > log.applied) {
-    return `a change may be pending up to index ${pendingChangeIndex}, applied is ${log.applied}`;
+    return `a configuration change may be pending up to index ${pendingChangeIndex}; the applied index is ${log.applied}`;
   }
   const joint = isJoint(core.configuration);
   const leaves = change.steps.length === 0;

@@ -25,9 +25,10 @@ import { broadcastHeartbeats } from './sending.ts';
 /** The host asks to read. */
 export function requestRead(core: Core, context: number, nowMs: number | undefined): void {
   const { reads, leader, id, incarnation } = core;
-  if (leader === NOBODY) throw new QuorateError('no-leader', 'no leader is known to read from');
+  if (leader === NOBODY)
+    throw new QuorateError('no-leader', 'cannot serve the read: no leader is known');
   if (reads.size >= core.settings.pendingReadsMax) {
-    throw new QuorateError('over-quota', `${reads.size} reads are waiting already`);
+    throw new QuorateError('over-quota', `too many pending reads (${reads.size})`);
   }
   const readId = reads.nextReadId++;
   if (leader === id) return admit(core, { from: id, incarnation, readId, context }, nowMs);

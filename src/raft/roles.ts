@@ -17,26 +17,26 @@ export function becomeFollower(core: Core, term: number, leader: MemberId): void
 
 /** Asks first, and changes neither term nor vote (thesis §9.6). */
 export function becomePreCandidate(core: Core): void {
-  assert(core.role !== 'leader', 'a leader asks for pre-votes');
+  assert(core.role !== 'leader', 'a leader must not request pre-votes');
   core.votes.clear();
   core.leader = NOBODY;
   core.role = 'pre-candidate';
 }
 
 export function becomeCandidate(core: Core): void {
-  assert(core.role !== 'leader', 'a leader stands for election');
+  assert(core.role !== 'leader', 'a leader must not start an election');
   reset(core, core.term + 1);
   core.vote = core.id;
   core.role = 'candidate';
 }
 
 export function becomeLeader(core: Core): void {
-  assert(core.role === 'candidate', () => `a ${core.role} becomes leader`);
+  assert(core.role === 'candidate', () => `a ${core.role} cannot become leader`);
   reset(core, core.term);
   core.leader = core.id;
   core.role = 'leader';
   const own = core.progressOf(core.id);
-  assert(own !== undefined, 'a leader outside its configuration');
+  assert(own !== undefined, 'the leader is not in its own configuration');
   own.becomeReplicate();
   own.active = true;
   core.pendingChangeIndex = core.log.lastIndex();
@@ -47,7 +47,7 @@ export function becomeLeader(core: Core): void {
 
 /** Everything that belongs to a term, or to a role in it, begins anew. */
 function reset(core: Core, term: number): void {
-  assert(term >= core.term, () => `term ${term} follows ${core.term}`);
+  assert(term >= core.term, () => `the term cannot change to ${term} from ${core.term}`);
   if (term !== core.term) {
     core.term = term;
     core.vote = NOBODY;

@@ -65,7 +65,7 @@ function sendSnapshot(core: Core, to: Progress): boolean {
     core.awaitingStorage = true;
     return false;
   }
-  assert(snapshot.index >= to.match, 'a snapshot lies behind what the member has');
+  assert(snapshot.index >= to.match, "the snapshot is older than the follower's log");
   to.becomeSnapshot(snapshot.index);
   core.send({ type: 'snapshot', from: core.id, to: to.member, term: core.term, snapshot });
   return true;

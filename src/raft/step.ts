@@ -165,7 +165,7 @@ function concede<Type extends RpcType>(handle: Handler<Type>): Handler<Type> {
 const secondLeader = (core: Core, { from, type }: Rpc): void => {
   throw new QuorateError(
     'malformed-message',
-    `member ${from} sends a ${type} in term ${core.term}, which member ${core.id} leads`,
+    `member ${from} sent a ${type} message in term ${core.term}, in which member ${core.id} is the leader`,
   );
 };
 

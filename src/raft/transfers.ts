@@ -16,12 +16,13 @@ import { sendAppend, sendTimeoutNow } from './sending.ts';
 export function transferLeadership(core: Core, target: MemberId): void {
   if (core.role === 'leader') {
     if (!mayLead(core, target)) {
-      throw new QuorateError('not-a-voter', `member ${target} does not vote`);
+      throw new QuorateError('not-a-voter', `member ${target} is not a voter`);
     }
     return startTransfer(core, target);
   }
   const { leader, id, term } = core;
-  if (leader === NOBODY) throw new QuorateError('no-leader', 'no leader is known to hand over');
+  if (leader === NOBODY)
+    throw new QuorateError('no-leader', 'cannot transfer leadership: no leader is known');
   core.send({ type: 'transfer', from: id, to: leader, term, target });
 }
 

@@ -33,8 +33,8 @@ describe('a recording as text', () => {
   it.each([
     ['what is no JSON', 'GIF89a', 'recording-damaged', 'not JSON'],
     ['half of one', encodeRecording(small).slice(0, 99), 'recording-damaged', 'not JSON'],
-    ['another kind of JSON', '{"format":"other"}', 'recording-damaged', 'no recording'],
-    ['nothing in particular', 'null', 'recording-damaged', 'no recording'],
+    ['another kind of JSON', '{"format":"other"}', 'recording-damaged', 'not a cluster recording'],
+    ['nothing in particular', 'null', 'recording-damaged', 'not a cluster recording'],
     ['a later version', changed({ version: 2 }), 'format-too-new', 'version 2'],
     ['no version', changed({ version: 'x' }), 'recording-damaged', 'version'],
     ['no title', changed({ title: 7 }), 'recording-damaged', 'title'],
@@ -54,7 +54,7 @@ describe('a recording as text', () => {
     [
       'a fact with a wrong field',
       changed({ events: [...small.events, { atMs: 9, type: 'process', member: 'a', state: '?' }] }),
-      ...(['recording-damaged', 'event 11 (process) has a wrong state'] as const),
+      ...(['recording-damaged', 'event 11 (process) has an invalid state'] as const),
     ],
     [
       'time that goes back',

@@ -23,30 +23,30 @@ export function encodeRecording(recording: Recording): string {
  */
 export function decodeRecording(text: string): Recording {
   if (text.length > recordingCharactersMax) {
-    const message = `a recording of ${text.length} characters: at most ${recordingCharactersMax} are read`;
+    const message = `the recording has ${text.length} characters, and the limit is ${recordingCharactersMax}`;
     throw new QuorateError('file-too-large', message);
   }
   let found: unknown;
   try {
     found = JSON.parse(text.startsWith('\ufeff') ? text.slice(1) : text);
   } catch {
-    throw damaged('this is no recording of a cluster: it is not JSON');
+    throw damaged('not a cluster recording: it is not JSON');
   }
   if (!isObject(found) || found.format !== 'quorate-recording') {
-    throw damaged('this is no recording of a cluster: it does not call itself `quorate-recording`');
+    throw damaged('not a cluster recording: the `quorate-recording` marker is missing');
   }
   const { version, events } = found;
-  if (!isCount(version) || version === 0) throw damaged('the recording does not say its version');
+  if (!isCount(version) || version === 0) throw damaged('the recording has no version');
   if (version > recordingVersion) {
-    const message = `the recording has version ${version}, and this release knows those up to ${recordingVersion}`;
+    const message = `the recording has version ${version}, but this release supports only up to ${recordingVersion}`;
     throw new QuorateError('format-too-new', message);
   }
   for (const [name, isRight] of Object.entries(headShape)) {
-    if (!isRight(found[name])) throw damaged(`the recording is damaged: its ${name} is wrong`);
+    if (!isRight(found[name])) throw damaged(`the recording is corrupt: its ${name} is invalid`);
   }
-  if (!Array.isArray(events)) throw damaged('the recording is damaged: it has no events');
+  if (!Array.isArray(events)) throw damaged('the recording is corrupt: it has no events');
   if (events.length > recordingEventsMax) {
-    const message = `a recording of ${events.length} events: at most ${recordingEventsMax} are read`;
+    const message = `the recording has ${events.length} events, and the limit is ${recordingEventsMax}`;
     throw new QuorateError('file-too-large', message);
   }
   checkEvents(events);
@@ -57,10 +57,10 @@ function checkEvents(events: readonly unknown[]): void {
   let lastMs = 0;
   for (const [at, event] of events.entries()) {
     const wrong = wrongIn(event);
-    if (wrong !== undefined) throw damaged(`the recording is damaged: event ${at + 1} ${wrong}`);
+    if (wrong !== undefined) throw damaged(`the recording is corrupt: event ${at + 1} ${wrong}`);
     const { atMs } = event as Recorded;
     if (atMs < lastMs) {
-      throw damaged(`the recording is damaged: event ${at + 1} is earlier than the one before`);
+      throw damaged(`the recording is corrupt: event ${at + 1} is earlier than the one before`);
     }
     lastMs = atMs;
   }
@@ -68,14 +68,14 @@ function checkEvents(events: readonly unknown[]): void {
 
 /** What is wrong with an event; undefined if nothing is. */
 function wrongIn(event: unknown): string | undefined {
-  if (!isObject(event)) return 'is no object';
+  if (!isObject(event)) return 'is not an object';
   const { type, atMs } = event;
-  if (!isTime(atMs)) return 'has no time';
+  if (!isTime(atMs)) return 'has no timestamp';
   const shape =
     typeof type === 'string' && Object.hasOwn(shapes, type) ? shapes[type as Type] : null;
   if (shape === null) return 'is of an unknown type';
   for (const [name, isRight] of Object.entries(shape)) {
-    if (!isRight(event[name])) return `(${type}) has a wrong ${name}`;
+    if (!isRight(event[name])) return `(${type}) has an invalid ${name}`;
   }
   return undefined;
 }

@@ -134,7 +134,7 @@ function listen(
         exchange: handle,
         refused: (err, remote) =>
           logger.warn({ err, remote }, 'rejected connection on client endpoint'),
-        failed: (err) => logger.error({ err }, 'a listener for clients has failed'),
+        failed: (err) => logger.error({ err }, 'a client listener failed'),
       },
       answer,
     ),

@@ -138,7 +138,7 @@ export async function openServerOn(
   const reception = new Reception(ports, settings, frontOn(absentKv, ports, settings));
   const givingUp = new AbortController();
   const giveUp = (reason: unknown): void => givingUp.abort(reason);
-  const canceled = (): void => giveUp(new QuorateError('aborted', 'the opening was given up'));
+  const canceled = (): void => giveUp(new QuorateError('aborted', 'server startup was aborted'));
   opening.signal?.addEventListener('abort', canceled, { once: true });
   if (opening.signal?.aborted) canceled();
   let { listening } = opening;
@@ -148,7 +148,7 @@ export async function openServerOn(
   };
   const { clusterWaitMs = clusterWaitMsDefault } = settings;
   const stopWaiting = clock.after(clusterWaitMs, () => {
-    logger.warn({ clusterWaitMs }, 'nobody leads so far: clients are let in all the same');
+    logger.warn({ clusterWaitMs }, 'no leader yet; accepting client connections anyway');
     reception.openToClients().then(listens, giveUp);
   });
   try {
@@ -197,14 +197,16 @@ async function openBehind(
     });
     undo.push(() => member.close());
     // One that was removed while it was away finds out now, and what waits for it would wait for ever.
-    member.closed.then((error) => giveUp(error ?? new QuorateError('closing', 'it has closed')));
+    member.closed.then((error) =>
+      giveUp(error ?? new QuorateError('closing', 'the member has closed')),
+    );
     const stopWatching =
       settings.peerTls === undefined
         ? () => {}
         : watchCredentials(ports, settings.peerTls, (credentials) => member.reload(credentials));
     logger.info(
       { memberId: String(member.id), name: settings.name, cluster: settings.clusterToken },
-      'this member has opened',
+      'the member has started',
     );
     const { bcrypt } = ports;
     const kv = await openKv({ ...kvOptions(ports, settings, member), token, bcrypt, signal });
@@ -254,7 +256,8 @@ function frontOn(kv: Kv, ports: WatchedPorts, settings: ServerSettings, ui?: Ui)
 async function goOnAlone(ports: ServerPorts, logger: Logger): Promise<void> {
   try {
     const { name, groups } = await recoverLostMajorityOn(ports);
-    const message = 'force-new-cluster: this member goes on alone, all others are removed';
+    const message =
+      'force-new-cluster: removed all other members; continuing as a single-member cluster';
     logger.warn({ name, groups: groups.length }, message);
   } catch (error) {
     if (!(error instanceof QuorateError) || error.code !== 'not-a-member') throw error;
@@ -268,7 +271,7 @@ function warnOfOtherAddress(member: Member, settings: ServerSettings, logger: Lo
   const isGiven = 'initial-advertise-peer-urls' in settings.given;
   if (!isGiven || given.some(({ address }) => addressText(address) === known)) return;
   const message =
-    'the other members know this one under another address than is given: "member update" changes that';
+    'the configured peer address differs from the one registered in the cluster: change it with "member update"';
   logger.warn({ known, given: settings.advertisePeerUrls }, message);
 }
 
@@ -277,8 +280,8 @@ function warnOfOthersMissing(member: Member, settings: ServerSettings, logger: L
   const others = settings.initialCluster.filter(({ name }) => name !== settings.name);
   if (member.members().length > 1 || others.length === 0) return;
   const message =
-    'this member is the only one of its cluster, which was begun before: initial-cluster no longer ' +
-    'counts, and those that it names come by "member add"; an empty directory would begin anew';
+    'ignoring initial-cluster, because the data directory already holds a single-member ' +
+    'cluster: add the others with "member add", or bootstrap again from an empty directory';
   logger.warn({ 'initial-cluster': others.map(({ name }) => name) }, message);
 }
 
@@ -296,7 +299,7 @@ async function publish(
   warnOfOtherAddress(server.member, settings, logger);
   warnOfOthersMissing(server.member, settings, logger);
   const isLed = await untilReady(kv, urls, { clock, limitMs });
-  if (!isLed) logger.warn({}, 'nobody leads: only what this member has can be read');
+  if (!isLed) logger.warn({}, 'no leader: only serializable (local) reads are available');
   const facts = { memberId: kv.memberId.toString(16), clusterId: kv.clusterId.toString(16) };
   logger.info(
     { ...facts, name: settings.name, clientUrls: urls },
@@ -338,7 +341,7 @@ function checkExposure(settings: ServerSettings, logger: Logger): void {
   const listened = [...forClients, ...settings.listenMetrics];
   if (settings.clientTls !== undefined && !listened.some(({ secure }) => secure)) {
     const urls = listened.map(({ url }) => url).join(',');
-    const message = `there is a certificate for clients, but no URL with https that would use it: ${urls}`;
+    const message = `a certificate is configured for client traffic, but no client URL uses https: ${urls}`;
     if (settings.strictSecurity) throw new QuorateError('insecure-listener', message);
     logger.warn({ urls }, `${message}; clients connect without TLS`);
   }
@@ -346,7 +349,7 @@ function checkExposure(settings: ServerSettings, logger: Logger): void {
     ({ address, secure }) => !secure && !isLoopback(address.host),
   );
   for (const { url } of exposed) {
-    const message = `${url} is reached by other machines, without TLS: everybody there can read and write everything`;
+    const message = `${url} is reachable from other hosts without TLS: anyone who can connect can read and write all data`;
     if (settings.strictSecurity) throw new QuorateError('insecure-listener', message);
     logger.warn({ url }, message);
   }

@@ -57,7 +57,7 @@ export async function streamSnapshotFrom(
 ): Promise<SavedSnapshot> {
   const [{ address, secure }] = parseClientUrls([url], 'endpoint') as [Endpoint];
   if (!secure && Object.keys(credentials).length > 0) {
-    const text = `${url} would not use the certificates that were given: write https, or unixs`;
+    const text = `certificates were given, but ${url} does not use TLS: use https or unixs`;
     throw new QuorateError('invalid-config', text);
   }
   const tls = secure ? { tls: { credentials, protocols: ['h2'] } } : {};
@@ -145,6 +145,9 @@ class Checksum {
   /** @throws QuorateError `snapshot-damaged` */
   check(): void {
     if (equalBytes(this.#sum.finish(), this.#tail)) return;
-    throw new QuorateError('snapshot-damaged', 'the checksum of what the server sent does not fit');
+    throw new QuorateError(
+      'snapshot-damaged',
+      'the downloaded snapshot does not match its checksum',
+    );
   }
 }

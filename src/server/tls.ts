@@ -72,7 +72,7 @@ export function namingFile(
   const named = (each: keyof typeof paths): string => `${paths[each]} (--${flagNames[side][each]})`;
   const text =
     part === 'pair'
-      ? `the key in ${named('key')} is not that of the certificate in ${named('certificate')}`
+      ? `the key in ${named('key')} does not match the certificate in ${named('certificate')}`
       : `${named(part)} cannot be used`;
   const { code, message, details } = error;
   return new QuorateError(code, `${text}: ${message}`, { details, cause: error });
@@ -103,12 +103,12 @@ export function watchCredentials(
       (credentials) => {
         try {
           use(credentials);
-          reader.logger.info({ paths: given }, 'new certificates are in use');
+          reader.logger.info({ paths: given }, 'reloaded the TLS certificates');
         } catch (err) {
-          reader.logger.warn({ err, paths: given }, 'new certificates cannot be used');
+          reader.logger.warn({ err, paths: given }, 'the new TLS certificates are invalid');
         }
       },
-      (err) => reader.logger.warn({ err, paths: given }, 'new certificates cannot be read'),
+      (err) => reader.logger.warn({ err, paths: given }, 'could not read the new TLS certificates'),
     );
   });
 }

@@ -17,7 +17,7 @@ export async function tokenOptions(
 ): Promise<TokenOptions> {
   const [kind, ...options] = authToken.split(',');
   if (kind === 'simple') return { ttlSeconds: authTokenTtlMs / 1_000 };
-  if (kind !== 'jwt') throw invalid(`auth-token is simple or jwt,…, not "${kind}"`);
+  if (kind !== 'jwt') throw invalid(`auth-token must be simple or jwt,…, not "${kind}"`);
   const given = new Map(
     options.map((option) => {
       const at = option.indexOf('=');

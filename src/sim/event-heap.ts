@@ -50,7 +50,7 @@ export class EventHeap<Owner> {
   push(time: number, owner: Owner | null, label: string, action: () => void): EventTicket {
     const slot = this.#free.pop() ?? this.#actions.length;
     const sequence = this.#nextSequence++;
-    assert(sequence < sequenceMax, 'a world has grown too old');
+    assert(sequence < sequenceMax, 'the simulation exceeded its maximum number of events');
     this.#actions[slot] = action;
     this.#owners[slot] = owner;
     this.#labels[slot] = label;
@@ -187,7 +187,7 @@ export class EventHeap<Owner> {
 
   #grow(): void {
     const length = this.#slots.length * 2;
-    assert(this.#size < eventsMax, () => `${this.#size} events wait: more than may`);
+    assert(this.#size < eventsMax, () => `too many pending simulation events (${this.#size})`);
     const times = new Float64Array(length);
     times.set(this.#times);
     this.#times = times;

@@ -28,7 +28,7 @@ export class HostSockets<Socket> {
     }
     const taken = port === 0 ? this.#freePort() : port;
     if (this.#bound.has(taken)) {
-      return failure('address-in-use', `port ${taken} of ${this.#host.name} is taken`);
+      return failure('address-in-use', `port ${taken} of ${this.#host.name} is in use`);
     }
     this.#bound.set(taken, { socket, ip });
     return { host: ip, port: taken };

@@ -189,7 +189,7 @@ export class SimNetwork {
   }
 
   addHost(host: Host): void {
-    assert(!this.#hosts.has(host.name), () => `there are two nodes ${host.name}`);
+    assert(!this.#hosts.has(host.name), () => `duplicate node name ${host.name}`);
     this.#hosts.set(host.name, host);
   }
 

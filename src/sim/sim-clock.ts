@@ -42,7 +42,7 @@ export class NodeClocks {
   }
 
   set rate(rate: number) {
-    assert(rate >= 0.5 && rate <= 2, () => `a clock does not run at a rate of ${rate}`);
+    assert(rate >= 0.5 && rate <= 2, () => `invalid clock rate ${rate}`);
     this.#elapsedMs = this.elapsedMs();
     this.#anchorMs = this.#scheduler.nowMs;
     this.#rate = rate;
@@ -89,7 +89,7 @@ export class SimClock implements Clock {
   }
 
   after(delayMs: number, callback: () => void): Cancel {
-    assert(delayMs >= 0 && delayMs <= timerDelayMsMax, () => `${delayMs} ms is no delay`);
+    assert(delayMs >= 0 && delayMs <= timerDelayMsMax, () => `invalid delay: ${delayMs} ms`);
     if (!this.#process.calls()) return () => {};
     const dueMs = this.monotonicMs() + delayMs;
     let ticket: EventTicket;

@@ -37,7 +37,7 @@ export class SimCrypto implements Crypto {
   randomBytes(size: number): Uint8Array {
     assert(
       Number.isInteger(size) && size >= 0 && size <= randomBytesMax,
-      () => `${size} random bytes`,
+      () => `cannot generate ${size} random bytes`,
     );
     const bytes = new Uint8Array(size);
     for (let at = 0; at < size; at++) bytes[at] = this.#random.uint32();
@@ -95,9 +95,12 @@ export class SimCrypto implements Crypto {
 function check({ key, nonce }: AesGcmInput): void {
   assert(
     [16, 24, 32].includes(key.length),
-    () => `an AES key has 16, 24 or 32 bytes, not ${key.length}`,
+    () => `an AES key must have 16, 24 or 32 bytes, not ${key.length}`,
   );
-  assert(nonce.length === aesGcmNonceBytes, () => `a nonce has 12 bytes, not ${nonce.length}`);
+  assert(
+    nonce.length === aesGcmNonceBytes,
+    () => `a nonce must have 12 bytes, not ${nonce.length}`,
+  );
 }
 
 /** Covers bytes with a stream made of key and nonce; the same again uncovers them. */

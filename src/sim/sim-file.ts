@@ -125,7 +125,7 @@ export class SimFile implements DiskFile {
 
   close(done: Done): void {
     assert(!this.#closed, () => `${this.path} is closed`);
-    assert(this.#pending === 0, () => `${this.path} is closed while operations are under way`);
+    assert(this.#pending === 0, () => `${this.path} was closed with operations in flight`);
     this.#closed = true;
     if (!this.#ground.process.calls()) return;
     this.#ground.process.plan(this.#ground.volume.latencyMs('names'), 'disk: close', () => {
@@ -237,7 +237,7 @@ export class SimFile implements DiskFile {
     assert(!this.#closed, () => `${this.path} is closed`);
     assert(
       Number.isSafeInteger(position) && position >= 0 && position <= fileBytesMax,
-      () => `${position} is no position in a file`,
+      () => `invalid file position ${position}`,
     );
   }
 

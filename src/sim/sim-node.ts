@@ -70,10 +70,7 @@ export class SimNode implements PacketHost, StreamEndpoint {
   #starts = 0;
 
   constructor(name: string, scheduler: Scheduler, network: SimNetwork, options: NodeOptions) {
-    assert(
-      name !== '' && !isIp(name) && name !== 'localhost',
-      () => `${name} is no name for a node`,
-    );
+    assert(name !== '' && !isIp(name) && name !== 'localhost', () => `invalid node name ${name}`);
     this.name = name;
     this.#scheduler = scheduler;
     this.#network = network;
@@ -143,7 +140,7 @@ export class SimNode implements PacketHost, StreamEndpoint {
    * things that it does. What it calls for the rest of that callback has no effect.
    */
   crashAtCall(count: number, options: CrashOptions = {}): void {
-    assert(this.#process !== null, () => `${this.name} does not run`);
+    assert(this.#process !== null, () => `${this.name} is not running`);
     this.#process.crashAtCall(count, () => this.crash(options));
   }
 
@@ -171,7 +168,8 @@ export class SimNode implements PacketHost, StreamEndpoint {
   /** Gives the machine another address, as a restarted container may get; its streams break. */
   readdress(): void {
     this.#ip = this.#network.freshIp();
-    for (const stream of [...this.streams]) stream.fail('connection-reset', 'the address is gone');
+    for (const stream of [...this.streams])
+      stream.fail('connection-reset', 'the address is no longer available');
   }
 
   #startProcess(): Ports {

@@ -34,7 +34,10 @@ export class SimPackets implements Packets {
   }
 
   bind(address: Address, events: PacketEvents, answer: Answer<PacketSocket>): void {
-    assert(isIp(address.host), () => `packets are bound to an IP address, not ${address.host}`);
+    assert(
+      isIp(address.host),
+      () => `a UDP socket must be bound to an IP address, not ${address.host}`,
+    );
     if (!this.#process.calls()) return;
     this.#process.plan(0, 'packets: bind', () => {
       const socket = new SimPacketSocket(this.#network, this.#host, this.#process, events);
@@ -67,7 +70,7 @@ export class SimPacketSocket implements PacketSocket {
   }
 
   send(bytes: Uint8Array, to: Address, done?: Done): void {
-    assert(isIp(to.host), () => `packets are sent to an IP address, not ${to.host}`);
+    assert(isIp(to.host), () => `UDP packets must be sent to an IP address, not ${to.host}`);
     if (!this.#process.calls()) return;
     const large = bytes.length > packetBytesMax;
     if (done !== undefined) {

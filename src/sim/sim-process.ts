@@ -54,7 +54,7 @@ export class SimProcess implements Owner {
 
   /** Calls `crash` instead of the `count`-th call of a port from now, 1 … 2^53 − 1. */
   crashAtCall(count: number, crash: () => void): void {
-    assert(Number.isSafeInteger(count) && count >= 1, () => `${count} is no number of calls`);
+    assert(Number.isSafeInteger(count) && count >= 1, () => `invalid call count ${count}`);
     this.#callsLeft = count;
     this.#crash = crash;
   }
@@ -67,7 +67,10 @@ export class SimProcess implements Owner {
   }
 
   defer(label: string, action: () => void): void {
-    assert(this.#deferred.length < deferredMax, () => `too much waits for ${this.name} to go on`);
+    assert(
+      this.#deferred.length < deferredMax,
+      () => `too many events are queued for the paused process ${this.name}`,
+    );
     this.#deferred.push({ label, action });
   }
 

@@ -75,13 +75,14 @@ export class SimStream implements Stream {
     assert(
       this.#highWaterBytes >= highWaterBytesDefault &&
         this.#highWaterBytes <= this.#bufferedBytesMax,
-      () => `${this.#highWaterBytes} bytes are no high water below ${this.#bufferedBytesMax}`,
+      () =>
+        `invalid high-water mark of ${this.#highWaterBytes} bytes for a buffer limit of ${this.#bufferedBytesMax}`,
     );
     this.#pipe = new StreamPipe(
       end.network,
       { from: end.host, to: other.host },
       (piece) => this.#peer!.#arrive(piece),
-      () => this.fail('connection-timeout', 'the other side has not answered for long'),
+      () => this.fail('connection-timeout', 'the peer stopped responding'),
     );
   }
 
@@ -107,7 +108,7 @@ export class SimStream implements Stream {
   }
 
   subscribe(events: StreamEvents): void {
-    assert(this.#events === null, 'a stream has one subscriber');
+    assert(this.#events === null, 'the stream already has a subscriber');
     this.#events = events;
   }
 
@@ -121,7 +122,10 @@ export class SimStream implements Stream {
     this.#pump();
     if (this.#queuedBytes > this.#bufferedBytesMax) {
       this.#peer!.#resetSoon(this.#end.host);
-      this.fail('send-buffer-full', `${this.#queuedBytes} bytes wait for a slow reader`);
+      this.fail(
+        'send-buffer-full',
+        `the peer is reading too slowly: ${this.#queuedBytes} bytes are buffered`,
+      );
       return false;
     }
     this.#full ||= this.#queuedBytes >= this.#highWaterBytes;

@@ -56,7 +56,7 @@ export class SimStreams implements Streams {
       }
       const [ip] = this.#network.resolve(options.address.host);
       if (ip === undefined) {
-        answer(failure('name-not-resolved', `there is no ${options.address.host}`));
+        answer(failure('name-not-resolved', `unknown host ${options.address.host}`));
         return;
       }
       const listener = new SimListener(this.#host, this.#process, options, events);
@@ -69,7 +69,10 @@ export class SimStreams implements Streams {
 
   connect(options: ConnectOptions, answer: Answer<Stream>): Cancel {
     const { timeoutMs } = options;
-    assert(timeoutMs >= 1 && timeoutMs <= timerDelayMsMax, () => `${timeoutMs} ms is no timeout`);
+    assert(
+      timeoutMs >= 1 && timeoutMs <= timerDelayMsMax,
+      () => `invalid timeout: ${timeoutMs} ms`,
+    );
     if (!this.#process.calls()) return () => {};
     const localPort = localPortMin + (this.#connections++ % localPorts);
     const attempt = new Attempt(
@@ -92,7 +95,7 @@ export class SimStreams implements Streams {
     if (!this.#process.calls()) return;
     this.#process.plan(0.1, 'streams: resolve', () => {
       const found = this.#network.resolve(host);
-      answer(found.length > 0 ? found : failure('name-not-resolved', `there is no ${host}`));
+      answer(found.length > 0 ? found : failure('name-not-resolved', `unknown host ${host}`));
     });
   }
 }
@@ -164,7 +167,7 @@ export class SimListener implements Listener {
       if (this.#closed || this.#connections > connectionsMax) {
         stream.turnAway();
         if (this.#closed) return;
-        const message = `there are already ${connectionsMax} connections`;
+        const message = `the limit of ${connectionsMax} connections is reached`;
         this.#events.refused?.(failure('too-many-connections', message), stream.remote);
         return;
       }
@@ -204,12 +207,12 @@ class Attempt {
   begin(): void {
     const { address, tls, timeoutMs } = this.#options;
     this.#timeout = this.#process.plan(timeoutMs, 'streams: timeout', () => {
-      this.#settle(failure('connection-timeout', `${address.host} did not answer in time`));
+      this.#settle(failure('connection-timeout', `${address.host} did not respond in time`));
     });
     const [ip] = this.#network.resolve(address.host);
     if (tls !== undefined || ip === undefined) {
       const reason =
-        tls === undefined ? failure('name-not-resolved', `there is no ${address.host}`) : noTls();
+        tls === undefined ? failure('name-not-resolved', `unknown host ${address.host}`) : noTls();
       this.#process.plan(0.1, 'streams: cannot connect', () => this.#settle(reason));
       return;
     }
@@ -262,7 +265,8 @@ class Attempt {
     const breakable: Breakable = {
       hosts: [this.#host, target],
       reset: () => {
-        for (const end of [ours, theirs]) end.fail('connection-reset', 'the network broke it off');
+        for (const end of [ours, theirs])
+          end.fail('connection-reset', 'the connection was reset by the network');
       },
     };
     this.#network.streamOpened(breakable);
@@ -270,7 +274,10 @@ class Attempt {
     this.#return(target, () => {
       if (this.#settled) ours.orphan();
       else if (!ours.over) this.#settle(ours);
-      else this.#settle(failure('connection-reset', 'closed before it was open'));
+      else
+        this.#settle(
+          failure('connection-reset', 'the connection closed before it was established'),
+        );
     });
   }
 
@@ -314,5 +321,5 @@ function failure(code: ErrorCode, message: string): QuorateError {
 }
 
 function noTls(): QuorateError {
-  return failure('tls-failed', 'a simulated world has no TLS');
+  return failure('tls-failed', 'the simulator does not support TLS');
 }

@@ -85,7 +85,7 @@ export function readSimulationOptions<
   if (members < 1) throw wrongValue('members', members, '1 or more');
   const unknown = faults.find((kind) => !faultKinds.includes(kind));
   if (unknown !== undefined) {
-    throw wrongValue('a kind of faults', unknown, `one of ${faultKinds.join(', ')}`);
+    throw wrongValue('a fault kind', unknown, `one of ${faultKinds.join(', ')}`);
   }
   return options;
 }

@@ -12,8 +12,8 @@ describe('the trap', () => {
 
   test('tells what a command has instead', () => {
     release = trapNondeterminism();
-    expect(() => Date.now()).toThrow('use `time` of the context in a command');
-    expect(() => Math.random()).toThrow('use `random` of the context in a command');
+    expect(() => Date.now()).toThrow('use `time` from the context in a command');
+    expect(() => Math.random()).toThrow('use `random` from the context in a command');
     expect(() => fetch('')).toThrow(/: use the ports$/);
   });
 

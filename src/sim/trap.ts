@@ -146,6 +146,6 @@ function caught(what: string): never {
     : /date|now|hrtime/i.test(what)
       ? 'time'
       : '';
-  const hint = instead === '' ? '' : `\`${instead}\` of the context in a command, elsewhere `;
+  const hint = instead === '' ? '' : `\`${instead}\` from the context in a command, and otherwise `;
   throw new AssertionError(`${what} was used within a simulation: use ${hint}the ports`);
 }

@@ -321,7 +321,7 @@ describe('runs', () => {
   test('fail when a condition does not come true, and say which', () => {
     const world = new World({ seed: 5 });
     expect(() => world.runUntil(() => world.nowMs < 0, { limitMs: 10 })).toThrow(
-      /nothing is left to happen.*world\.nowMs < 0.*seed 5/,
+      /ran out of events.*world\.nowMs < 0.*seed 5/,
     );
     const tick = (): void => world.after(1, 'tick', tick);
     tick();

@@ -220,7 +220,9 @@ export class World {
   #advance(condition: () => boolean, endMs: number): void {
     const dueMs = this.#scheduler.nextTimeMs();
     if (dueMs === Number.POSITIVE_INFINITY) {
-      throw this.#scheduler.failure(`nothing is left to happen, and still not: ${condition}`);
+      throw this.#scheduler.failure(
+        `the simulation ran out of events while waiting for: ${condition}`,
+      );
     }
     if (dueMs > endMs) throw this.#scheduler.failure(`not in time: ${condition}`);
     this.#scheduler.step();

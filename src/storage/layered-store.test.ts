@@ -188,8 +188,7 @@ test('a restore puts another state in place, and half of one counts for nothing'
     if (finish) {
       place.layer.endRestore();
       place.flush(9);
-    } else
-      expect(() => place.layer.flush(markAt(9), () => {})).toThrow('in the middle of a restore');
+    } else expect(() => place.layer.flush(markAt(9), () => {})).toThrow('during a restore');
     place.crash();
     expect(place.layer.mark()).toEqual(finish ? markAt(9) : undefined);
     if (!finish) expect(place.all()).toBe('');

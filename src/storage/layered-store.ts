@@ -89,7 +89,7 @@ export class LayeredStore implements StoreView {
 
   /** @param store open; nobody else may write to it. */
   constructor(store: OrderedStore, limits: LayerLimits = defaultLayerLimits) {
-    assert(limits.muchBytes <= limits.fullBytes, 'a full layer must hold much');
+    assert(limits.muchBytes <= limits.fullBytes, 'muchBytes must not exceed fullBytes');
     this.#store = store;
     this.#limits = limits;
     const mark = store.get(markKey);
@@ -121,7 +121,7 @@ export class LayeredStore implements StoreView {
       layers.map((layer) => layer.cursor(withoutMark(range))),
       this.#masked ? undefined : this.#store,
       withoutMark(range),
-      () => assert(this.#changes === changes, 'a state was changed while it was walked'),
+      () => assert(this.#changes === changes, 'the state was modified during iteration'),
     );
   }
 
@@ -137,7 +137,10 @@ export class LayeredStore implements StoreView {
 
   /** Takes over what a command has written beside this, with this below it; nothing was changed meanwhile. */
   adopt(written: PackedTable): void {
-    assert(!this.uncommitted, 'a command is taken over in the middle of another');
+    assert(
+      !this.uncommitted,
+      "cannot adopt a command's writes while another command is uncommitted",
+    );
     this.#changes++;
     this.#below = [written, ...this.#settled()];
     this.#belowBytes += this.#activeBytes + written.bytes;
@@ -187,8 +190,8 @@ export class LayeredStore implements StoreView {
    * time, and not within a command. `disk-full`: it may be called again. Other failures last.
    */
   flush(mark: StoreMark, done: Done): void {
-    assert(!this.uncommitted, 'a flush in the middle of a command');
-    assert(!this.#restoring, 'a flush in the middle of a restore');
+    assert(!this.uncommitted, 'cannot flush during a command');
+    assert(!this.#restoring, 'cannot flush during a restore');
     this.#write(mark, done);
   }
 
@@ -205,7 +208,7 @@ export class LayeredStore implements StoreView {
 
   /** The committed state as it is now, to be walked whenever it suits; to be closed. */
   snapshot(): StoreSnapshot {
-    assert(!this.uncommitted, 'a snapshot in the middle of a command');
+    assert(!this.uncommitted, 'cannot take a snapshot during a command');
     const layers = [this.#active.snapshot(), ...this.#below, ...this.#frozen];
     return new LayeredSnapshot(layers, this.#masked ? undefined : this.#store.snapshot());
   }
@@ -264,7 +267,7 @@ export class LayeredStore implements StoreView {
 
   /** Between the parts of a restored state: `done` when there is room for more. */
   drain(done: Done): void {
-    assert(this.#restoring, 'no restore is going on');
+    assert(this.#restoring, 'no restore is in progress');
     this.commit();
     if (this.#activeBytes >= this.#limits.muchBytes) this.#write(undefined, done);
     else this.#later(done);
@@ -305,7 +308,7 @@ export class LayeredStore implements StoreView {
   #write(mark: StoreMark | undefined, done: Done): void {
     if (this.#failed !== undefined) return this.#later(done);
     const isIdle = this.#waiting === undefined && (!this.#writing || this.#masked);
-    assert(isIdle, 'one flush at a time');
+    assert(isIdle, 'a flush is already in progress');
     this.#freeze();
     if (!this.#writing) return this.#send(mark, done);
     const life = this.#life;

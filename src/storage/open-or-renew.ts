@@ -33,7 +33,7 @@ export async function openOrRenew(
     const message = `${found.message}; no other member has its state: restore a backup`;
     throw new QuorateError('store-damaged', message, { cause: found, details: found.details });
   }
-  const message = 'a store is damaged: its state will be fetched from the other members';
+  const message = 'a store is corrupt: its state will be fetched from the other members';
   logger.error({ store: path, err: found }, message);
   await settled((done) => stores.remove(asidePath(path), done));
   await settled((done) => {

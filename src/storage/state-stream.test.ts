@@ -80,11 +80,11 @@ test('a stream that is cut, or goes on after its end, is refused', () => {
   for (const length of [0, 1, 500, chunk.length - 1]) {
     const restore = new StateRestore(open(`cut${length}`));
     restore.chunk(chunk.subarray(0, length));
-    expect(() => restore.finish()).toThrow('ends early');
+    expect(() => restore.finish()).toThrow('unexpected end');
   }
   const restore = new StateRestore(open('more'));
   restore.chunk(chunk);
-  expect(() => restore.chunk(Uint8Array.of(1))).toThrow('follows its end');
+  expect(() => restore.chunk(Uint8Array.of(1))).toThrow('after the end marker');
   const impossible = new StateRestore(open('impossible'));
-  expect(() => impossible.chunk(new Uint8Array(20).fill(0xff))).toThrow('impossibly long');
+  expect(() => impossible.chunk(new Uint8Array(20).fill(0xff))).toThrow('invalid entry length');
 });

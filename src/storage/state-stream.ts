@@ -81,14 +81,14 @@ export class StateRestore {
 
   /** @throws QuorateError `snapshot-damaged` */
   finish(): void {
-    if (!this.#ended) throw damaged('it ends early');
+    if (!this.#ended) throw damaged('unexpected end of data');
     this.#store.endRestore();
   }
 
   /** Takes one entry; answers its bytes, 0 if it is not all there. */
   #entry(all: Uint8Array, from: number): number {
     if (this.#ended) {
-      if (from < all.length) throw damaged('something follows its end');
+      if (from < all.length) throw damaged('unexpected data after the end marker');
       return 0;
     }
     const key = fieldAt(all, from);
@@ -100,7 +100,7 @@ export class StateRestore {
     const value = fieldAt(all, from + key.taken);
     if (value === undefined) return 0;
     if (key.bytes[0] === 0 || key.bytes.length > storeKeyBytesMax)
-      throw damaged('it holds an impossible key');
+      throw damaged('it contains an invalid key');
     this.#store.put(key.bytes.slice(), value.bytes.slice());
     return key.taken + value.taken;
   }
@@ -113,16 +113,16 @@ function fieldAt(
 ): { readonly bytes: Uint8Array; readonly taken: number } | undefined {
   let end = from;
   while (end < all.length && all[end]! >= 128) end++;
-  if (end - from > 8) throw damaged('an entry is impossibly long');
+  if (end - from > 8) throw damaged('invalid entry length');
   if (end >= all.length) return undefined;
   const reader = new ByteReader(all.subarray(from, end + 1));
   const length = reader.number();
-  if (length > fieldBytesMax) throw damaged('an entry is impossibly long');
+  if (length > fieldBytesMax) throw damaged('invalid entry length');
   const head = reader.offset;
   if (from + head + length > all.length) return undefined;
   return { bytes: all.subarray(from + head, from + head + length), taken: head + length };
 }
 
 function damaged(what: string): QuorateError {
-  return new QuorateError('snapshot-damaged', `a snapshot is not whole: ${what}`);
+  return new QuorateError('snapshot-damaged', `the snapshot is corrupt: ${what}`);
 }

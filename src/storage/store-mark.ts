@@ -26,7 +26,7 @@ export function decodeMark(bytes: Uint8Array): StoreMark {
   const reader = new ByteReader(bytes);
   const version = reader.byte();
   if (version > markVersion) {
-    throw new QuorateError('format-too-new', `the store's mark has version ${version}`);
+    throw new QuorateError('format-too-new', `unsupported store checkpoint version ${version}`);
   }
   const position = { index: reader.number(), term: reader.number() };
   const state = reader.bytes();

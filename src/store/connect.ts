@@ -64,12 +64,12 @@ export function connectStoreOn(
   const { endpoints: urls, tls: credentials = {}, user, name } = options;
   const endpoints = parseClientUrls(urlsOf(urls), 'endpoints');
   if (endpoints.length === 0) {
-    throw new QuorateError('invalid-config', 'endpoints: name at least one');
+    throw new QuorateError('invalid-config', 'endpoints: at least one is required');
   }
   if (user === undefined && options.allowInsecure !== true) endpoints.forEach(refuseBare);
   const plain = endpoints.find(({ secure }) => !secure);
   if (options.tls !== undefined && plain !== undefined) {
-    const text = `${plain.url} would not use "tls": write https, or unixs`;
+    const text = `"tls" is set, but ${plain.url} does not use TLS: use https or unixs`;
     throw new QuorateError('insecure-listener', text);
   }
   const backend = new EtcdBackend(ports, {
@@ -109,6 +109,8 @@ function urlsOf(endpoints: string | readonly string[] = []): string[] {
 
 function refuseBare({ url, address, secure }: Endpoint): void {
   if (secure || isLoopback(address.host)) return;
-  const text = `${url} leads to another machine: use https or a user with a password, or set allowInsecure: true on a private network`;
+  const text =
+    `${url} is an unencrypted connection to another host: use https or a user with a ` +
+    'password, or set allowInsecure: true on a private network';
   throw new QuorateError('insecure-listener', text, { details: { url } });
 }

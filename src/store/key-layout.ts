@@ -65,9 +65,9 @@ export function escaped(name: string): string {
   const refuse = (why: string): never => {
     throw new QuorateError('invalid-name', `a name ${why}`, { details: { name } });
   };
-  if (typeof name !== 'string') refuse('must be text');
+  if (typeof name !== 'string') refuse('must be a string');
   if (name === '') refuse('must not be empty');
-  if (!isWellFormed(name)) refuse('has half of a character');
+  if (!isWellFormed(name)) refuse('contains a lone surrogate');
   if (encoder.encode(name).length > nameBytesMax) refuse(`has more than ${nameBytesMax} bytes`);
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what must not stay
   return name.replace(/[%/\u0000-\u001f\u007f]/g, (character) => {
@@ -98,10 +98,15 @@ export function unescaped(part: string): string {
 export function keyBytes(key: Key): Uint8Array {
   if (key instanceof Uint8Array) return key;
   if (typeof key !== 'string') {
-    throw new QuorateError('invalid-name', `a key is text or bytes, not ${typeof key}`);
+    throw new QuorateError(
+      'invalid-name',
+      `a key must be a string or Uint8Array, not ${typeof key}`,
+    );
   }
   if (isWellFormed(key)) return encoder.encode(key);
-  throw new QuorateError('invalid-name', 'a key has half of a character', { details: { key } });
+  throw new QuorateError('invalid-name', 'a key must not contain a lone surrogate', {
+    details: { key },
+  });
 }
 
 /** A key as text; bytes that are no UTF-8 show as replacement characters. */

@@ -76,7 +76,7 @@ function addSchedules(add: Add<Job>, job: string, runner: string): void {
   );
   add(
     `${job}_next_run_timestamp_seconds`,
-    'The next scheduled time. One long past was missed by all instances.',
+    'The next scheduled time. A time far in the past means that all instances missed the run.',
     [job],
     ({ name, next }) => (next ? [[{ [job]: name }, seconds(next)]] : []),
   );

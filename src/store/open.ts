@@ -85,7 +85,9 @@ export async function openBackend(
   } catch (error) {
     // Its member closes then, and all that waits for it fails as `closing`.
     if (signal?.aborted !== true || !endsWith(error, signal)) throw error;
-    throw new QuorateError('aborted', 'the caller gave up opening', { cause: signal.reason });
+    throw new QuorateError('aborted', 'opening the store was aborted by its signal', {
+      cause: signal.reason,
+    });
   }
 }
 

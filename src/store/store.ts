@@ -71,7 +71,7 @@ export class Store extends Keyspace<string> {
     });
     backend.onEnd((error) => {
       if (this.#closing !== undefined) return;
-      backend.logger.error({ err: error }, 'the store closes: its member has stopped');
+      backend.logger.error({ err: error }, 'closing the store because its member has stopped');
       void this.close({ graceMs: 0 });
     });
   }
@@ -426,7 +426,10 @@ export class Store extends Keyspace<string> {
     const { farewellMs = 1_000 } = client.backend;
     await tasks.end(graceMs, farewellMs);
     await sessions.end({ timeoutMs: farewellMs }).catch((error: unknown) => {
-      client.backend.logger.debug({ err: error }, 'the session ends when its time is up');
+      client.backend.logger.debug(
+        { err: error },
+        'could not revoke the session; it will expire after its TTL',
+      );
     });
     client.closed.fire(undefined);
     await client.backend.close();

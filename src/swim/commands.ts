@@ -91,7 +91,7 @@ export class Commands {
       case 'send-direct': {
         const record = this.#table.get(input.to);
         if (record === undefined) {
-          throw new QuorateError('gossip-unknown', `no member '${input.to}' is known`);
+          throw new QuorateError('gossip-unknown', `unknown member '${input.to}'`);
         }
         const direct = encodeDirect(input.payload);
         if (input.reliable === true) {
@@ -144,7 +144,10 @@ export class Commands {
   #ask(input: Extract<GossipCommand, { type: 'query' }>): void {
     // A ping changes nothing, and is how `serf reachability` sees who is there.
     if (input.name.startsWith(internalPrefix) && input.name !== `${internalPrefix}ping`) {
-      throw new QuorateError('malformed-message', `names with '${internalPrefix}' are Serf's own`);
+      throw new QuorateError(
+        'malformed-message',
+        `names starting with '${internalPrefix}' are reserved by Serf`,
+      );
     }
     const { request } = input;
     let ended = false;
@@ -175,9 +178,13 @@ export function stopped(): QuorateError {
 
 function checkSize(what: string, bytes: Uint8Array, bytesMax: number): void {
   if (bytes.length <= bytesMax) return;
-  throw new QuorateError('gossip-too-large', `${what}: ${bytes.length} of ${bytesMax} bytes`, {
-    details: { bytes: bytes.length, bytesMax },
-  });
+  throw new QuorateError(
+    'gossip-too-large',
+    `${what}: ${bytes.length} bytes exceed the limit of ${bytesMax}`,
+    {
+      details: { bytes: bytes.length, bytesMax },
+    },
+  );
 }
 
 /** Tags as they travel. @throws QuorateError `gossip-too-large` */

@@ -65,7 +65,7 @@ export class Departure {
   /** @throws QuorateError `gossip-unknown` */
   forceLeave(name: string, prune: boolean, done: (clean: boolean) => void): void {
     if (this.#members.get(name) === undefined) {
-      throw new QuorateError('gossip-unknown', `no member '${name}' is known`);
+      throw new QuorateError('gossip-unknown', `unknown member '${name}'`);
     }
     this.#whenSent((sent) => this.#members.announceLeave(name, { prune, sent }), done);
   }

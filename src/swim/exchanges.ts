@@ -114,7 +114,7 @@ export class Exchanges {
       timeoutMs: this.#context.settings.tcpTimeoutMs,
       answered: (message) => {
         if (message.type === 'error') return done(`refused: ${message.error}`);
-        if (message.type !== 'push-pull') return done(`unexpected answer: ${message.type}`);
+        if (message.type !== 'push-pull') return done(`unexpected response: ${message.type}`);
         // An answer's own join flag says nothing: we know whether we joined.
         done(this.#merge(message, join));
       },
@@ -183,7 +183,7 @@ export class Exchanges {
     const exchange = this.#exchanges.get(stream);
     if (exchange === undefined) return;
     this.#forget(exchange);
-    exchange.failed(error ?? 'closed before its end');
+    exchange.failed(error ?? 'the connection closed before the exchange finished');
   }
 
   /** Ends all exchanges. */

@@ -113,7 +113,7 @@ describe('events', () => {
     const world = cluster(1);
     const payload = new Uint8Array(600);
     const tell = () => world.command(world.members[0]!, { type: 'user-event', name: 'x', payload });
-    expect(tell).toThrow('601 bytes of at most 512');
+    expect(tell).toThrow('601 bytes, and the limit is 512');
   });
 });
 

@@ -386,13 +386,16 @@ function isCommand(input: GossipInput): boolean {
 function checkIdentity(options: GossipOptions): void {
   const { name, address } = options;
   if (name.length === 0 || name.length > nameCharsMax) {
-    throw new QuorateError('invalid-config', `a name has 1 … ${nameCharsMax} characters`);
+    throw new QuorateError(
+      'invalid-config',
+      `a member name must have 1 … ${nameCharsMax} characters`,
+    );
   }
   const port = address.port;
   if (parseIp(address.host) === undefined || !Number.isInteger(port) || port < 1 || port > 65_535) {
     throw new QuorateError(
       'invalid-config',
-      `'${address.host}:${port}' is no address in numbers with a port in 1 … 65535`,
+      `'${address.host}:${port}' must be an IP address with a port in 1 … 65535`,
     );
   }
 }

@@ -261,7 +261,7 @@ describe('settings', () => {
     [{ probeTimeoutMs: 2_000 }, 'probeTimeoutMs'],
     [{ probeTimeoutMs: Number.NaN }, 'probeTimeoutMs'],
     [{ gossipNodes: 0 }, 'gossipNodes'],
-    [{ gossipNodes: 2.5 }, 'whole'],
+    [{ gossipNodes: 2.5 }, 'integer'],
     [{ label: 'x'.repeat(256) }, 'label'],
     [{ queryBytesMax: 1_400 }, 'queryBytesMax'],
     [{ deadRetentionMs: 1 }, 'deadRetentionMs'],

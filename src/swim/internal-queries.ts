@@ -208,7 +208,7 @@ function readKeyResponse(payload: Uint8Array): KeyResponse {
     return decodeKeyResponse(payload);
   } catch (error) {
     if (!(error instanceof WireError)) throw error;
-    return { result: false, message: 'the answer makes no sense', keys: [], primaryKey: '' };
+    return { result: false, message: 'malformed response', keys: [], primaryKey: '' };
   }
 }
 

@@ -100,7 +100,10 @@ export class NameClaims {
     const { settings, nowMs } = this.#context;
     const { host, port } = claim.address;
     this.#context.count('name-taken-over');
-    this.#context.log('info', `nobody answers as '${self.name}' at ${host}:${port} any more`);
+    this.#context.log(
+      'info',
+      `name conflict resolved: '${self.name}' no longer responds at ${host}:${port}`,
+    );
     this.#quietUntilMs = nowMs + settings.probeIntervalMs * quietIntervals;
     this.#farewellUntilMs = nowMs + settings.gossipToTheDeadMs;
     self.incarnation = revived + 1;

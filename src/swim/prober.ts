@@ -249,7 +249,7 @@ export class Prober {
       this.#context.count('probes-only-tcp');
       this.#context.log(
         'warn',
-        `'${record.name}' answers over TCP but not over UDP: is UDP between us blocked?`,
+        `'${record.name}' responds over TCP but not over UDP: is UDP between us blocked?`,
       );
       this.#endProbe(probe, -1);
       return;
@@ -259,7 +259,7 @@ export class Prober {
     this.#judgeOurselves(probe);
     // It may have been forgotten, or have died, while we waited.
     if (this.#table.get(record.name) !== record || isGone(record)) return;
-    this.#context.log('info', `'${record.name}' is suspected: no answer to a probe`);
+    this.#context.log('info', `'${record.name}' is suspected: no response to a probe`);
     const { name, incarnation } = record;
     this.#membership.suspect({ incarnation, node: name, from: this.#source.name });
   }

@@ -60,10 +60,10 @@ export function incompatibility(
   for (const { name, versions } of listed) {
     const { protocolCurrent, delegateCurrent } = versions;
     if (protocolCurrent < protocolLow || protocolCurrent > protocolHigh) {
-      return `member '${name}' speaks protocol ${protocolCurrent}, but all can speak only ${protocolLow} … ${protocolHigh}`;
+      return `member '${name}' speaks protocol ${protocolCurrent}, but the cluster supports only ${protocolLow} … ${protocolHigh}`;
     }
     if (delegateCurrent < delegateLow || delegateCurrent > delegateHigh) {
-      return `member '${name}' speaks Serf protocol ${delegateCurrent}, but all can speak only ${delegateLow} … ${delegateHigh}`;
+      return `member '${name}' speaks Serf protocol ${delegateCurrent}, but the cluster supports only ${delegateLow} … ${delegateHigh}`;
     }
   }
   return undefined;

@@ -119,7 +119,7 @@ export class Queries {
     const { queryBytesMax, queriesMax } = this.#context.settings;
     for (const [tag, expression] of question.filter?.tags ?? []) {
       if (this.#host.patterns.compile(expression) !== undefined) continue;
-      const text = `the filter of the tag '${tag}' is no regular expression: ${expression}`;
+      const text = `the filter for tag '${tag}' is not a valid regular expression: ${expression}`;
       throw new QuorateError('invalid-config', text);
     }
     const timeoutMs = question.timeoutMs ?? this.timeoutMs;
@@ -140,12 +140,15 @@ export class Queries {
     if (bytes.length > queryBytesMax) {
       throw new QuorateError(
         'gossip-too-large',
-        `query '${question.name}' takes ${bytes.length} bytes of at most ${queryBytesMax}`,
+        `query '${question.name}' has ${bytes.length} bytes, and the limit is ${queryBytesMax}`,
         { details: { bytes: bytes.length, bytesMax: queryBytesMax } },
       );
     }
     if (!this.hasRoom) {
-      throw new QuorateError('gossip-overloaded', `${queriesMax} queries of ours run already`);
+      throw new QuorateError(
+        'gossip-overloaded',
+        `too many queries in flight (limit: ${queriesMax})`,
+      );
     }
     const timer = this.#context.after(timeoutMs, () => this.cancel(query));
     this.#asked.set(keyText(query), { question, acks: new Set(), responses: new Set(), timer });
@@ -203,7 +206,7 @@ export class Queries {
   answer(key: QueryKey, payload: Uint8Array): void {
     const open = this.#open.get(keyText(key));
     if (open === undefined) {
-      throw new QuorateError('gossip-unknown', 'the query was answered or has ended');
+      throw new QuorateError('gossip-unknown', 'the query was already answered or has expired');
     }
     this.#respond(open, payload);
     this.#open.delete(keyText(key));
@@ -276,7 +279,7 @@ export class Queries {
     if (bytes > queryResponseBytesMax) {
       throw new QuorateError(
         'gossip-too-large',
-        `the answer takes ${bytes} bytes of at most ${queryResponseBytesMax}`,
+        `the query response has ${bytes} bytes, and the limit is ${queryResponseBytesMax}`,
         { details: { bytes, bytesMax: queryResponseBytesMax } },
       );
     }

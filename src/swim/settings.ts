@@ -210,7 +210,7 @@ export function faultsOfSettings(settings: GossipSettings): string[] {
     if (typeof value !== 'number' || !(value >= min && value <= max)) {
       faults.push(`${key} is ${value}, but must be in ${min} … ${max}`);
     } else if (whole && !Number.isInteger(value)) {
-      faults.push(`${key} is ${value}, but must be a whole number`);
+      faults.push(`${key} is ${value}, but must be an integer`);
     }
   }
   const demand = (holds: boolean, fault: string) => {
@@ -230,7 +230,7 @@ export function faultsOfSettings(settings: GossipSettings): string[] {
   );
   demand(
     new TextEncoder().encode(settings.label).length <= labelBytesMax,
-    `label must take at most ${labelBytesMax} bytes`,
+    `label must be at most ${labelBytesMax} bytes`,
   );
   // What is larger than a packet could never be sent, and would wait in the queue for ever.
   const packetRoom = settings.packetBytesMax - 64 - new TextEncoder().encode(settings.label).length;

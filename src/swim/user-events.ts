@@ -58,12 +58,15 @@ export class UserEvents {
     if (bytes > userEventBytesMax) {
       throw new QuorateError(
         'gossip-too-large',
-        `event '${name}' takes ${bytes} bytes of at most ${userEventBytesMax}`,
+        `event '${name}' has ${bytes} bytes, and the limit is ${userEventBytesMax}`,
         { details: { bytes, bytesMax: userEventBytesMax } },
       );
     }
     if (this.#queue.lengthOfGroup(name) >= userEventsPerNameMax) {
-      throw new QuorateError('gossip-overloaded', `too many events '${name}' wait to be sent`);
+      throw new QuorateError(
+        'gossip-overloaded',
+        `too many '${name}' events are waiting to be sent`,
+      );
     }
     const lamportTime = this.clock.tick();
     this.#take({ lamportTime, name, payload: payload.slice(), coalesce }, true);

@@ -122,7 +122,7 @@ test('the command backs up, checks, exports and restores', async () => {
     '-group',
     'kept=own',
   );
-  expect(restored.text).toMatch(/group own, which was kept, at index/);
+  expect(restored.text).toMatch(/group own, renamed from kept, at index/);
   const anew = run(restoreCommand, file, '-data', target, '-name', 'z');
   await expect(anew).rejects.toMatchObject({ code: 'file-exists' });
   const back = await open({ name: 'z', dataDir: target });

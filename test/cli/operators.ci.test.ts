@@ -94,7 +94,7 @@ describe.each([
     const { healthy, members } = JSON.parse(out);
     expect(healthy).toBe(true);
     expect(members).toMatchObject([{ name: 'own', leader: true, reachable: true, role: 'voter' }]);
-    expect((await quorate(['status'])).out).toMatch(/NAME.*\nown .*leader .*answers/);
+    expect((await quorate(['status'])).out).toMatch(/NAME.*\nown .*leader .*online/);
   });
 
   test('keys are put, got, watched and deleted', async () => {

@@ -80,7 +80,7 @@ test('a client with a certificate of theirs works, also with one from files', as
   const access = await readAccess({ secretFile });
   const warn = vi.fn();
   clientOf(solo, { ...access, logger: { ...silent, warn } });
-  expect(warn).toHaveBeenCalledWith({}, expect.stringContaining('the secret is empty'));
+  expect(warn).toHaveBeenCalledWith({}, expect.stringContaining('`secret` must not be empty'));
 });
 
 test('members of a wrong authority are refused by name, and those without TLS turn it away', async () => {
@@ -99,7 +99,7 @@ test('members of a wrong authority are refused by name, and those without TLS tu
     expect(asks({ tls: tlsOf(credentials('expired')) })).rejects.toThrow(),
     // It did sign this one, but it is for another host than those that members are on.
     expect(asks({ tls: tlsOf(credentials('client')) })).rejects.toMatchObject({
-      message: expect.stringContaining('not one of a member'),
+      message: expect.stringContaining('does not belong to a cluster member'),
     }),
     expect(asks({})).rejects.toThrow(),
   ]);

@@ -45,7 +45,11 @@ test('a 0.1 directory with an empty secret and a dropped command keeps opening',
     warnings.length = 0;
     const member = await open();
     await (await member.group('counter', counter)).readIndex();
-    for (const text of ['secret is empty', 'no `credentials`', 'the command `ping`']) {
+    for (const text of [
+      '`secret` must not be empty',
+      'requires `credentials`',
+      'the command `ping`',
+    ]) {
       expect(warnings.filter((warning) => warning.includes(text))).toHaveLength(1);
     }
     const endpoints = [`127.0.0.1:${member.address.port}`];
@@ -64,8 +68,10 @@ test('a 0.1 directory with an empty secret and a dropped command keeps opening',
 
 test('a later or new directory rejects both', async (context) => {
   const { open } = await writtenBy(context, '350120c', { secret: 'shared' });
-  await expect(open({ secret: '' })).rejects.toThrow('secret is empty');
-  await expect(open({ secret: '', dataDir: setUp().dataDir })).rejects.toThrow('secret is empty');
+  await expect(open({ secret: '' })).rejects.toThrow('`secret` must not be empty');
+  await expect(open({ secret: '', dataDir: setUp().dataDir })).rejects.toThrow(
+    '`secret` must not be empty',
+  );
   const read = (await open()).group('counter', counter).then((group) => group.readIndex());
   await expect(read).rejects.toMatchObject({ code: 'wrong-machine' });
 });

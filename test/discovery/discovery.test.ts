@@ -91,6 +91,8 @@ test('without a policy a dead member stays a voter', async () => {
     () => a.member.members().filter((m) => m.role === 'voter').length === 2,
   );
   await b.gossip.leave();
-  await until('a warning', () => warned.some((text) => text.includes('gone for long')));
+  await until('a warning', () =>
+    warned.some((text) => text.includes('unreachable for a long time')),
+  );
   expect(a.member.members()).toHaveLength(2);
 });

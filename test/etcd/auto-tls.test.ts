@@ -82,7 +82,7 @@ test('certificates for clients and between members, and one member that goes on 
 
   // Alone it could not even be read, with the other gone.
   const alone = await open([...a, '--force-new-cluster'], lines);
-  expect(lines.join()).toContain('goes on alone');
+  expect(lines.join()).toContain('continuing as a single-member cluster');
   expect(await health(alone, certificate)).toEqual({ health: 'true', reason: '' });
   expect((await alone.kv.memberList()).map(({ name }) => name)).toEqual(['a']);
   expect((await alone.kv.put({ type: 'put', ...written('k') })).revision).toBe(3);

@@ -70,6 +70,6 @@ test('nobody there: it fails by name, and leaves nothing', async () => {
   });
   const authorityPath = 'test/ports/certificates/authority.pem';
   const plain = { url: 'http://127.0.0.1:1', authorityPath };
-  await expect(saveSnapshot(file, plain)).rejects.toThrow('write https');
+  await expect(saveSnapshot(file, plain)).rejects.toThrow('use https');
   expect(readdirSync(directory).filter((name) => name.startsWith('nothing'))).toEqual([]);
 });

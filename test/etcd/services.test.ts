@@ -282,6 +282,6 @@ test('certificates that no listener would use are rejected by strict security', 
   const settings = await readServerSettings([...files, '--listen-client-urls=http://127.0.0.1:0']);
   await expect(openServer(settings)).rejects.toMatchObject({
     code: 'insecure-listener',
-    message: expect.stringContaining('no URL with https'),
+    message: expect.stringContaining('no client URL uses https'),
   });
 });

@@ -232,7 +232,7 @@ test('new certificates are used without a restart, and bad ones are not', async 
   expect(await shown()).toBe('server');
   copyFileSync(join(certificates, 'renewed.pem'), at('own.pem'));
   await until('a warning, for the key is still the old one', () =>
-    log.some((line) => line.includes('new certificates cannot be used')),
+    log.some((line) => line.includes('the new TLS certificates are invalid')),
   );
   expect(await shown()).toBe('server');
   copyFileSync(join(certificates, 'renewed-key.pem'), at('own-key.pem'));
@@ -255,7 +255,7 @@ test('a file that cannot be used is an error with its name and its flag', async 
   await expect(open(required)).rejects.toThrow(`${broken} (--trusted-ca-file) cannot be used`);
   copyFileSync(join(certificates, 'client-key.pem'), broken);
   await expect(open({ keyPath: broken })).rejects.toThrow(
-    `the key in ${broken} (--key-file) is not that of the certificate in ${at('own.pem')} (--cert-file)`,
+    `the key in ${broken} (--key-file) does not match the certificate in ${at('own.pem')} (--cert-file)`,
   );
   listening = undefined;
 });

@@ -99,5 +99,5 @@ test('a message that grows too large is rejected before it is complete', async (
   const { socket, messages } = await open('/v3/kv/put');
   socket.send(Buffer.alloc(16 * 2 ** 20), { fin: false });
   await once(socket, 'close');
-  expect(messages).toMatchObject([{ code: 8, error: 'the body of the request is too large' }]);
+  expect(messages).toMatchObject([{ code: 8, error: 'the request body is too large' }]);
 });

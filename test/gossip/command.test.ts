@@ -102,12 +102,12 @@ test('a port that is taken, nobody to join, and flags that are wrong', async () 
   const refused = await run('gossip', bind, '-rpc-addr=none', nobody);
   expect(refused).toMatchObject({ code: 1, output: expect.stringContaining('gossip-join-failed') });
   const wrong: [string[], string][] = [
-    [['gossip', '-nmae=x'], 'there is no flag -nmae'],
-    [['gossip', '-encrypt=short'], 'a key must'],
+    [['gossip', '-nmae=x'], 'unknown flag -nmae'],
+    [['gossip', '-encrypt=short'], 'key must be'],
     [['gossip', '-tag=role'], 'is not KEY=VALUE'],
     [['gossip', '-profile=moon'], 'is not lan, wan or local'],
     [['gossip', 'fly'], 'what is "fly"?'],
-    [['fly'], 'There is no command "fly"'],
+    [['fly'], 'Unknown command "fly"'],
     [['gossip', '-bind=10.0.0.1', '-strict-security'], 'insecure-listener'],
   ];
   const results = await Promise.all(wrong.map(([args]) => run(...args)));

@@ -188,7 +188,7 @@ export class KvWorld extends SimulatedCluster {
       try {
         await act();
       } catch (error) {
-        this.truth.wrong.push(`${name} failed without a name: ${String(error)}`);
+        this.truth.wrong.push(`${name} failed without an error code: ${String(error)}`);
       }
       settle();
     }

@@ -205,7 +205,9 @@ describe('snapshots', () => {
     const [, entries] = bytes;
     entries![entries!.length - 1]! ^= 1;
     expect(() => new Driven(counters).restore(bytes)).toThrow();
-    expect(() => new Driven(everything).restore(chunks)).toThrow('the state has values: map');
+    expect(() => new Driven(everything).restore(chunks)).toThrow(
+      'the stored state has values: map',
+    );
   });
 });
 
@@ -277,7 +279,7 @@ describe('changes', () => {
       expect.objectContaining({ code: 'changes-compacted' }),
     );
     const restored = new Driven(small).restore(driven.snapshot());
-    expect(() => restored.machine.history.after(9)).toThrow('behind index 10');
+    expect(() => restored.machine.history.after(9)).toThrow('after index 10');
     expect(restored.machine.history.after(10)).toBeUndefined();
   });
 

@@ -137,7 +137,9 @@ describe('a machine of version 2', () => {
 
   test('must follow the one before', () => {
     const init = { state: {}, commands: {}, from: bookTwo };
-    expect(() => machine({ ...init, version: 2 })).toThrow('does not follow');
-    expect(() => machine({ ...init, from: undefined as never, version: 0 })).toThrow('from 1');
+    expect(() => machine({ ...init, version: 2 })).toThrow('must be greater than');
+    expect(() => machine({ ...init, from: undefined as never, version: 0 })).toThrow(
+      'positive integer',
+    );
   });
 });

@@ -90,7 +90,7 @@ describe('a replica whose machine goes its own way', () => {
     group.machine.from = group.status().applied + 30;
     const refused = await write(world, lives, () => said.length > 0);
     expect([...refused].filter((each) => !each.startsWith(victim))).toEqual([]);
-    expect(said).toEqual([`${victim}: this replica is not what the others are: it is quarantined`]);
+    expect(said).toEqual([`${victim}: this replica diverged from the others and was quarantined`]);
     let rounds = 0;
     const after = await write(world, lives, () => ++rounds > 40);
     expect([...after]).toEqual([`${victim}: replica-diverged`]);

@@ -114,12 +114,25 @@ test('a member whose name nobody has announced says so, and is missed when it is
   await world.settleUntil(() => members.size === 4 && votes(), { limitMs: 60_000 });
   const warnings = (name: string): readonly string[] =>
     lines.get(name)!.flatMap(({ level, message }) => (level === 'warn' ? [message] : []));
-  const notAnnounced = /^web-5f7c is not among the peers \(a, b, c\) and joins as one more member/;
+  const notAnnounced =
+    /^web-5f7c is not listed in peers \(a, b, c\) and is joining as an additional member/;
   expect(warnings('web-5f7c')).toEqual([expect.stringMatching(notAnnounced)]);
   world.node('web-5f7c').crash({ power: 'kept' });
   const ofThree = (): readonly string[] => founders.flatMap(warnings);
   await world.settleUntil(() => ofThree().length > 0, { limitMs: 60_000 });
   world.runFor(120_000);
-  const missed = /^4 members count, and web-5f7c cannot be reached: should one more be lost/;
+  const missed = /^the cluster has 4 voters, and web-5f7c cannot be reached: one more failure/;
   expect(ofThree()).toEqual([expect.stringMatching(missed)]);
+});
+
+test('a silent peer is logged as timed out, not as rejected', async () => {
+  const world = new World({ seed: 79, trap: true });
+  const founders = ['a', 'b', 'c'];
+  const { lines, members, start } = membersOf(world, founders);
+  for (const name of founders) start(name);
+  await world.settleUntil(() => members.size === 3, { limitMs: 60_000 });
+  world.node('c').pause();
+  const logged = () => lines.get('a')!.find(({ facts }) => facts.code === 'connection-lost');
+  await world.settleUntil(() => logged() !== undefined, { limitMs: 60_000 });
+  expect(logged()?.message).toBe('a peer connection timed out');
 });

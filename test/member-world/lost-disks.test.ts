@@ -83,7 +83,9 @@ describe('two of three members whose disks are lost', () => {
     wipe(world, 'c');
     // Nobody is there who could say that there was a cluster.
     await world.pass(30_000);
-    expect(said.some((line) => /waits, to begin a cluster.*a at a:7000/.test(line))).toBe(true);
+    expect(
+      said.some((line) => /cannot bootstrap or join a cluster yet.*a at a:7000/.test(line)),
+    ).toBe(true);
     expect(said.join()).not.toContain('quorate recover');
     world.restart('a');
     await world.pass(30_000);

@@ -219,7 +219,7 @@ export class MemberWorld extends SimulatedCluster {
       life.group = await member.group(groupName, machine, { timeoutMs: 300_000 });
     } catch (error) {
       if (!(error instanceof QuorateError)) {
-        this.wrong.push(`${name} failed without a name: ${String(error)}`);
+        this.wrong.push(`${name} failed without an error code: ${String(error)}`);
         return;
       }
       life.ended ??= error;
@@ -264,7 +264,7 @@ export class MemberWorld extends SimulatedCluster {
 
   #failed(operation: Operation, error: unknown): void {
     if (!(error instanceof QuorateError)) {
-      this.wrong.push(`${operation.type} failed without a name: ${String(error)}`);
+      this.wrong.push(`${operation.type} failed without an error code: ${String(error)}`);
       return;
     }
     this.history.failed(operation, error.code, error.maybeApplied);

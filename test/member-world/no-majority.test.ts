@@ -12,7 +12,7 @@ import { encodeWrite, Registers } from './registers.ts';
 const names = ['a', 'b', 'c'];
 const peers = names.map((name) => ({ name, address: `${name}:7000` }));
 const missing =
-  /nobody leads the group, and there is no connection to b at b:7000 \(.+\), c at c:7000 \(.+\)$/;
+  /the group has no leader, and there is no connection to b at b:7000 \(.+\), c at c:7000 \(.+\)$/;
 
 /** Opens something on each of three machines, again at each of their starts. */
 async function openThree<Opened>(
@@ -53,7 +53,7 @@ it('a group says with its errors why nothing is decided, and the log says it onc
       return member.group('registers', new Registers(() => {}));
     },
   );
-  const majority = (): string[] => said.filter((text) => text.includes('majority'));
+  const majority = (): string[] => said.filter((text) => text.includes('quorum'));
   crashOthers();
   world.runFor(3000);
   expect(majority()).toEqual([]);
@@ -69,7 +69,7 @@ it('a group says with its errors why nothing is decided, and the log says it onc
   ]);
   world.node('b').restart();
   await world.settleUntil(() => majority().length === 2, { limitMs: 60_000 });
-  expect(majority()[1]).toBe('a majority of the members is reached again');
+  expect(majority()[1]).toBe('quorum restored: a majority of the members is reachable again');
 });
 
 it('a store says the same, still as a timeout', async () => {

@@ -100,7 +100,7 @@ test('a wrong address to join through is named in the log', async () => {
   const { signal } = controller;
   const opening = open({ name: 'a', dataDir: await folder(), join, logger, signal });
   await until('the line', () =>
-    said.some((line) => line.includes(`${join[0]} (nobody listens there yet)`)),
+    said.some((line) => line.includes(`${join[0]} (not listening yet)`)),
   );
   controller.abort();
   await expect(opening).rejects.toMatchObject({ code: 'closing' });

@@ -69,7 +69,7 @@ test('a slow request leaves a warning, with what it was and how it ended', async
   const [group] = await cluster.group('slow', () => new Journal());
   await group!.propose(bytes('x'));
   expect(warnings.join('\n')).toMatch(
-    /a request was slow \{"kind":"propose","group":1,"tookMs":\d+,"outcome":"answered"\}/,
+    /slow request \{"kind":"propose","group":1,"tookMs":\d+,"outcome":"answered"\}/,
   );
   expect(valuesOf(await cluster.members[0]!.metrics()).get('quorate_requests_slow_total')).toBe(1);
 });

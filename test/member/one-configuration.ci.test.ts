@@ -87,9 +87,9 @@ test('it begins, grows, shrinks, and survives lost disks', async () => {
 
   // Each is started when the one before says whom it waits for.
   await start(a);
-  await until('a to wait for b', () => /waits.* b at /.test(a.log));
+  await until('a to wait for b', () => /waiting.* b at /.test(a.log));
   await start(b);
-  await until('b to wait for c', () => /waits.* c at /.test(b.log));
+  await until('b to wait for c', () => /waiting.* c at /.test(b.log));
   await start(c);
   await untilVoters(a, b, c);
 

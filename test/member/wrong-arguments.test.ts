@@ -97,9 +97,9 @@ const calls: readonly (readonly [
   ['the backup is undefined', (source) => exportBackup(source).next(), undefined],
   ['the path is undefined', backupFile, undefined],
   ['a command is "a"', (command) => client.group('raw').propose(command), 'a'],
-  ['no endpoint is named', connect, {}],
+  ['at least one endpoint is required', connect, {}],
   ['filter.tags is an object', (filter) => gossip.query('a', '', { filter }), { tags: { a: 'b' } }],
-  ['a payload that is no text is 5', (payload) => gossip.event('a', payload), 5],
+  ['a non-string payload is 5', (payload) => gossip.event('a', payload), 5],
   ['addresses is "a"', (addresses) => gossip.join(addresses), 'a'],
   ['retryJoin needs `addresses`', (retryJoin) => openGossip({ retryJoin }), {}],
   ['mean `timeoutMs`', (o) => store.jobs(o), { timeout: 5 }],
@@ -107,19 +107,19 @@ const calls: readonly (readonly [
   ['not undefined', connectStore, undefined],
   ['member is an object', (o) => consoleListener(o), { member: {} }],
   [
-    'there is no `listenClient`',
+    '`listenClient` is missing',
     (s: object) => openServer({ ...settings, listenClient: undefined, ...s } as never),
     { listenClients: [] },
   ],
-  ['there is no `dataDir`', openServer, {}],
+  ['`dataDir` is required', openServer, {}],
   [
-    'an endpoint, as `readServerSettings` makes',
+    'an endpoint as returned by `readServerSettings`',
     (s: object) => openServer({ ...settings, ...s }),
     { listenPeer: ['http://127.0.0.1:0'] },
   ],
   ['workload is undefined', (o) => simulate(counters, o), {}],
   [
-    'a kind of faults is "crsh"',
+    'a fault kind is "crsh"',
     (o) => simulate(counters, o),
     { workload: () => {}, faults: ['crsh'] },
   ],
@@ -225,9 +225,9 @@ it('rejects an unusable `join` only for a new directory', async () => {
   await openOther({});
   const warnings = captureWarnings();
   await openOther({ join: [''] });
-  expect(warnings).toEqual([expect.stringContaining('"" is no address')]);
+  expect(warnings).toEqual([expect.stringContaining('invalid address ""')]);
   await expect(openOther({ join: [''], dataDir: join(directory, 'e') })).rejects.toThrow(
-    'no address',
+    'invalid address',
   );
 });
 

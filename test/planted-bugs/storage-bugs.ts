@@ -63,7 +63,7 @@ export const storageBugs: readonly PlantedBug[] = [
     name: 'compact the log past what the store has synced',
     plants: [
       {
-        module: 'engine/snapshots/kept-work',
+        module: 'engine/snapshots/store-checkpoints',
         find: 'machine.kept.flush(mark, (error) => {',
         replace:
           'if (index % 2 === 0) {\nthis.#flushing.delete(machine);\nreturn then(null);\n}\n' +
@@ -110,7 +110,11 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     name: 'let a member with a wiped disk in again',
     plants: [
-      { module: 'engine/peers/greeter', find: 'if (known !== incarnation)', replace: 'if (false)' },
+      {
+        module: 'engine/peers/handshake',
+        find: 'if (known !== incarnation)',
+        replace: 'if (false)',
+      },
       {
         module: 'engine/cluster/first-start',
         find: 'if (isKnownAsOther && !isKnown)',

@@ -163,7 +163,7 @@ describe('§5.3 log replication', () => {
     const { term } = lone.core;
     const before = [...lone.terms];
     const rewrite = message('append', { term, entries: logOf([2, 2, 2, 2]) });
-    expect(() => lone.tell(rewrite)).toThrow(/member 1 leads/);
+    expect(() => lone.tell(rewrite)).toThrow(/member 1 is/);
     lone.tell(message('append-reply', { term, rejected: true, index: 2, hintIndex: 0 }));
     lone.tell(message('heartbeat-reply', { term }));
     expect(lone.terms).toEqual(before);

@@ -161,7 +161,7 @@ describe('a member that lost a part of its log', () => {
     loseLog(cluster, { suspect: 'log' });
     cluster.tick(3);
     cluster.settle();
-    expect(() => cluster.transfer(1, 3)).toThrow(/does not vote/);
+    expect(() => cluster.transfer(1, 3)).toThrow(/is not a voter/);
   });
 });
 

@@ -157,7 +157,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     const cluster = led();
     cluster.crash(2);
     cluster.transfer(1, 2);
-    expect(() => cluster.propose(1, 'x')).toThrow(/goes to member 2/);
+    expect(() => cluster.propose(1, 'x')).toThrow(/transferred to member 2/);
     cluster.run(10);
     expect(cluster.status(1)).toMatchObject({ role: 'leader', transferTarget: 0 });
     cluster.propose(1, 'x');

@@ -56,7 +56,7 @@ describe('changes of sessions', () => {
     expect(sessions.check([['7/1', 2]])).toContain('took effect 2 times');
     expect(sessions.answer(first, { version: 1, value: 1 })).toBe(true);
     expect(sessions.check([['7/1', 1]])).toBeUndefined();
-    expect(sessions.check([])).toContain('took no effect');
+    expect(sessions.check([])).toContain('never applied');
   });
 
   it('that are answered differently when they are repeated are found', () => {

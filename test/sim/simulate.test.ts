@@ -143,16 +143,16 @@ describe('simulate', () => {
           check: () => 'nothing is right',
         }),
       );
-    expect((await run()).message).toMatch(/QUORATE_PAGES=FOLDER before the command keeps a page/);
+    expect((await run()).message).toMatch(/QUORATE_PAGES=FOLDER to save an HTML replay/);
     vi.stubEnv('QUORATE_PAGES', folder);
     const { message, report } = await run();
     const [name = ''] = await readdir(folder);
-    expect(message).toContain(`A page that plays this run: ${join(folder, name)}`);
+    expect(message).toContain(`HTML replay of this run: ${join(folder, name)}`);
     expect(await readFile(join(folder, name), 'utf8')).toBe(report.html);
     // A folder that cannot be made hides no failure.
     vi.stubEnv('QUORATE_PAGES', join(folder, name));
     expect((await run()).message).toMatch(
-      /nothing is right[\s\S]*could not be kept: Error: EEXIST/,
+      /nothing is right[\s\S]*Could not save the HTML replay of this run: Error: EEXIST/,
     );
     await rm(parent, { recursive: true });
   });

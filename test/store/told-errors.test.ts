@@ -42,7 +42,7 @@ it('logs for when a run was that has failed, and an initial value that could not
   };
   store.schedule('print', '* * * * * *', work, { attempts: 1 });
   const found = (text: string) => lines.find((line) => line.text.includes(text))?.facts;
-  expect(found('the initial value')).toMatchObject({ key: 'quorate/setting/limit' });
+  expect(found('`initial` value')).toMatchObject({ key: 'quorate/setting/limit' });
   await until('a failed run', () => found('a run of a job') !== undefined);
   const facts = found('a run of a job');
   expect(facts).toMatchObject({ job: 'print', due: expect.stringMatching(/^2.*Z$/), attempt: 1 });
@@ -82,7 +82,7 @@ it('says what is wrong with the port of a member, where that of a server is mean
   const { host, port } = member.address;
   const store = connectStore({ endpoints: `${host}:${port}` });
   ends.push(() => store.close());
-  const refusal = { code: 'timeout', message: expect.stringContaining('does not speak HTTP/2') };
+  const refusal = { code: 'timeout', message: expect.stringContaining('may not support HTTP/2') };
   await expect(store.get('a', { timeoutMs: 1_000 })).rejects.toMatchObject(refusal);
 });
 

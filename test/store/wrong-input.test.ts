@@ -46,7 +46,7 @@ const refused: Readonly<Record<string, readonly [code: string, Call]>> = {
     (s) => s.setting('a', json(), undefined as never),
   ],
   'no text': ['unsupported-value', (s) => s.put('a', undefined as never)],
-  'half of a character': ['unsupported-value', (s) => s.put('a', 'x\ud800')],
+  'lone surrogate': ['unsupported-value', (s) => s.put('a', 'x\ud800')],
   'text for bytes': ['unsupported-value', (s) => s.keyspace('b/', bytes).put('a', 'x' as never)],
   'a key that is missing': ['invalid-name', (s) => s.get(undefined as never)],
   'options in the place of a format': [
@@ -84,8 +84,8 @@ it('refuses a member without a name, or without a directory', async () => {
 it('takes endpoints as environment variables have them', async () => {
   const store = connectStore({ endpoints: 'http://127.0.0.1:1, localhost:2' });
   await store.close();
-  expect(() => connectStore({ endpoints: '' })).toThrow('name at least one');
-  expect(() => connectStore({ endpoints: 'etcd.example:2379' })).toThrow('another machine');
+  expect(() => connectStore({ endpoints: '' })).toThrow('at least one is required');
+  expect(() => connectStore({ endpoints: 'etcd.example:2379' })).toThrow('another host');
 });
 
 it('shows items that nobody could read among those that were given up', async () => {

@@ -112,7 +112,7 @@ export function encodeBackupPiece(
 }
 
 export function backupDamaged(offset: number, what: string): QuorateError {
-  return new QuorateError('backup-damaged', `the backup is damaged at byte ${offset}: ${what}`, {
+  return new QuorateError('backup-damaged', `the backup is corrupt at byte ${offset}: ${what}`, {
     details: { offset },
   });
 }

@@ -61,7 +61,7 @@ export class BackupReader {
       const length = readUint32(all, at + 1);
       if (length > backupPieceBytesMax) {
         const isFirst = this.#state === 'nothing';
-        throw this.#damaged(isFirst ? 'this is no backup' : 'a piece is impossibly long');
+        throw this.#damaged(isFirst ? 'not a Quorate backup file' : 'invalid chunk length');
       }
       const totalBytes = backupPieceHeadBytes + length;
       if (all.length - at < totalBytes) break;
@@ -74,23 +74,24 @@ export class BackupReader {
 
   /** All bytes were pushed. @throws QuorateError `backup-damaged` where they are not all there */
   finish(): BackupEnd {
-    if (this.#end === undefined || this.#rest.length > 0) throw this.#damaged('it ends early');
+    if (this.#end === undefined || this.#rest.length > 0)
+      throw this.#damaged('unexpected end of data');
     return this.#end;
   }
 
   #take(bytes: Uint8Array): BackupPiece {
-    if (this.#state === 'ended') throw this.#damaged('something follows its end');
+    if (this.#state === 'ended') throw this.#damaged('unexpected data after the end marker');
     const content = bytes.subarray(backupPieceHeadBytes);
     const checksum = backupChecksum(bytes, content, this.#checksum);
     const kind = backupKinds[bytes[0]!];
     if (kind === undefined || checksum !== readUint32(bytes, 5)) {
       const what =
-        this.#state === 'nothing' ? 'this is no backup' : 'a piece is not what was written';
+        this.#state === 'nothing' ? 'not a Quorate backup file' : 'chunk checksum mismatch';
       throw this.#damaged(what);
     }
     this.#checksum = checksum;
     if ((kind === 'backup') !== (this.#state === 'nothing'))
-      throw this.#damaged('pieces are mixed');
+      throw this.#damaged('chunks are out of order');
     const piece = this.#piece(kind, content);
     if (kind !== 'end') this.#sum.update(bytes);
     return piece;
@@ -116,7 +117,7 @@ export class BackupReader {
         const totals = this.#json(content) as unknown as BackupGroupTotals;
         for (const each of ['engine', 'chunk', 'entries', 'pairs'] as const) {
           if (totals[each] !== this.#totals[each])
-            throw this.#damaged(`${each} pieces are missing`);
+            throw this.#damaged(`${each} records are missing`);
         }
         return { kind, totals };
       }
@@ -125,7 +126,7 @@ export class BackupReader {
         this.#state = 'ended';
         const end = this.#json(content) as unknown as BackupEnd;
         if (end.groups !== this.#groups || end.sha256 !== hexOf(this.#sum.finish())) {
-          throw this.#damaged('its SHA-256 is another');
+          throw this.#damaged('SHA-256 checksum mismatch');
         }
         this.#end = end;
         return { kind, end };
@@ -133,7 +134,7 @@ export class BackupReader {
       default: {
         this.#expect('group');
         const order = contentKinds.indexOf(kind);
-        if (order < this.#lastKind) throw this.#damaged('pieces are mixed');
+        if (order < this.#lastKind) throw this.#damaged('chunks are out of order');
         this.#lastKind = order;
         this.#totals[kind] += content.length;
         return { kind, content };
@@ -145,9 +146,9 @@ export class BackupReader {
     const head = this.#json(content);
     const { quorate, format } = head;
     if (quorate !== 'backup' || typeof format !== 'number')
-      throw this.#damaged('this is no backup');
+      throw this.#damaged('not a Quorate backup file');
     if (format > backupFormat) {
-      const text = `the backup has format ${format}, this program knows ${backupFormat}`;
+      const text = `the backup has format version ${format}, but this release supports only up to ${backupFormat}: upgrade Quorate`;
       throw new QuorateError('format-too-new', text, { details: { format } });
     }
     const { clusterId, member, memberId, timeMs } = head as unknown as BackupHead;
@@ -158,7 +159,7 @@ export class BackupReader {
     const head = this.#json(content) as unknown as BackupGroupHead;
     const { name, id, index, term } = head;
     const numbers = [id, index, term].every((each) => Number.isSafeInteger(each) && each >= 0);
-    if (typeof name !== 'string' || !numbers) throw this.#damaged('a group without its facts');
+    if (typeof name !== 'string' || !numbers) throw this.#damaged('missing group metadata');
     return head;
   }
 
@@ -166,12 +167,12 @@ export class BackupReader {
     try {
       return JSON.parse(new TextDecoder().decode(content)) as Record<string, unknown>;
     } catch {
-      throw this.#damaged('a head is no JSON');
+      throw this.#damaged('a header is not valid JSON');
     }
   }
 
   #expect(state: 'between' | 'group'): void {
-    if (this.#state !== state) throw this.#damaged('pieces are mixed');
+    if (this.#state !== state) throw this.#damaged('chunks are out of order');
   }
 
   #damaged(what: string): QuorateError {

@@ -30,14 +30,14 @@ export class BackupWriter {
   }
 
   group(head: BackupGroupHead): Uint8Array {
-    assert(this.#totals === undefined, 'a group begins within another');
+    assert(this.#totals === undefined, 'a backup group was started before the previous one ended');
     this.#totals = { engine: 0, chunk: 0, entries: 0, pairs: 0 };
     return this.#json('group', head);
   }
 
   /** Contents of the group, of any length. */
   *content(kind: ContentKind, bytes: Uint8Array): Generator<Uint8Array, void> {
-    assert(this.#totals !== undefined, 'contents without a group');
+    assert(this.#totals !== undefined, 'backup data was written outside a group');
     this.#totals[kind] += bytes.length;
     for (let at = 0; at < bytes.length; at += backupCutBytes) {
       yield this.#piece(kind, bytes.subarray(at, at + backupCutBytes));
@@ -45,7 +45,7 @@ export class BackupWriter {
   }
 
   groupEnd(): Uint8Array {
-    assert(this.#totals !== undefined, 'the end of no group');
+    assert(this.#totals !== undefined, 'a backup group was ended without being started');
     const totals = this.#totals;
     this.#totals = undefined;
     this.#groups++;
@@ -53,7 +53,7 @@ export class BackupWriter {
   }
 
   end(): Uint8Array {
-    assert(this.#totals === undefined, 'a backup ends within a group');
+    assert(this.#totals === undefined, 'the backup ended with a group still open');
     this.sha256 = hexOf(this.#sum.finish());
     const content = encodeJson({ groups: this.#groups, sha256: this.sha256 });
     return encodeBackupPiece('end', content, this.#checksum).bytes;

@@ -86,9 +86,11 @@ describe('a backup', () => {
     const later = chained(['backup', { quorate: 'backup', format: 2, other: 'things' }]);
     expect(() => read(later)).toThrow(expect.objectContaining({ code: 'format-too-new' }));
     for (const head of [{}, { quorate: 'export', format: 1 }, { quorate: 'backup' }]) {
-      expect(() => read(chained(['backup', head]))).toThrow('no backup');
+      expect(() => read(chained(['backup', head]))).toThrow('not a Quorate backup');
     }
-    expect(() => read(new TextEncoder().encode('something else altogether'))).toThrow('no backup');
+    expect(() => read(new TextEncoder().encode('something else altogether'))).toThrow(
+      'not a Quorate backup',
+    );
   });
 
   it('has its pieces in order', () => {

@@ -56,7 +56,7 @@ class Fields<Item> {
   /** @throws QuorateError `backup-damaged` where something is left over */
   finish(): void {
     if (this.#rest.length === 0) return;
-    throw new QuorateError('backup-damaged', 'the contents of a group end early');
+    throw new QuorateError('backup-damaged', "a group's data in the backup is truncated");
   }
 }
 

@@ -42,7 +42,7 @@ export function decodeBootstrapStatus(payload: Uint8Array): BootstrapStatus {
   try {
     value = JSON.parse(new TextDecoder().decode(payload)) as Partial<BootstrapStatus> | null;
   } catch (cause) {
-    throw new QuorateError('malformed-message', 'not JSON', { cause });
+    throw new QuorateError('malformed-message', 'the message is not valid JSON', { cause });
   }
   const { name, incarnation, founders = [], cluster } = value ?? {};
   const isSound =
@@ -51,5 +51,8 @@ export function decodeBootstrapStatus(payload: Uint8Array): BootstrapStatus {
     Array.isArray(founders) &&
     (cluster === undefined || Array.isArray(cluster.members));
   if (isSound) return value as BootstrapStatus;
-  throw new QuorateError('malformed-message', 'what a process says of itself lacks its facts');
+  throw new QuorateError(
+    'malformed-message',
+    "a peer's bootstrap status is missing required fields",
+  );
 }

@@ -56,7 +56,7 @@ export class Bootstrap implements PeerHandler {
     const { own, founders } = init;
     this.#asked = founders
       .filter(({ name }) => name !== own.name)
-      .map((founder) => ({ founder, said: 'no answer yet', link: undefined, askMs: 0 }));
+      .map((founder) => ({ founder, said: 'no response yet', link: undefined, askMs: 0 }));
     const { settings, random, mac } = init.peers;
     this.#peers = new Peers({
       self: { clusterId: 0, member: 0, incarnation: own.incarnation, features: knownFeatures, mac },
@@ -110,7 +110,7 @@ export class Bootstrap implements PeerHandler {
   #sayWaiting(): void {
     const verdict = judge(this.#init.own, this.#asked);
     if (verdict.type !== 'wait') return;
-    const message = `waits, to begin a cluster or to find the one it belongs to, for ${verdict.for.join(', ')}`;
+    const message = `cannot bootstrap or join a cluster yet: waiting for ${verdict.for.join(', ')}`;
     this.#init.effects.push({ type: 'log', level: 'warn', facts: {}, message });
   }
 
@@ -120,9 +120,10 @@ export class Bootstrap implements PeerHandler {
     const names = founders.map(({ name }) => name);
     if (names.includes(own.name)) return;
     const message =
-      `${own.name} is not among the peers (${names.join(', ')}) and joins as one more member. It ` +
-      'counts towards the majority until it is removed, even while it is stopped. Where names ' +
-      'change with each start, give each instance one that stays, or let it only connect';
+      `${own.name} is not listed in peers (${names.join(', ')}) and is joining as an ` +
+      'additional member. It counts towards the quorum until it is removed, even while ' +
+      'stopped. If names change on every start, give each instance a stable name, or connect ' +
+      'it as a client';
     effects.push({ type: 'log', level: 'warn', facts: { name: own.name, peers: names }, message });
   }
 

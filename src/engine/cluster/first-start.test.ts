@@ -44,18 +44,18 @@ describe('a process with an empty directory', () => {
     expect(idOf(other)).not.toBe(idOf(found));
     const second = { ...empty('b', 11), address: 'b:1' };
     const waits = verdict({ a: empty('a', 10), c: empty('c', 12) }, second);
-    expect(waits).toEqual({ type: 'wait', for: ['a to found the cluster'] });
+    expect(waits).toEqual({ type: 'wait', for: ['a to bootstrap the cluster'] });
   });
 
   it('waits for whoever says nothing, or something else', () => {
     const c = { ...empty('c', 12), founders: ['a', 'c'] };
     expect(verdict({ b: 'refused', c })).toEqual({
       type: 'wait',
-      for: ['b at b:1 (refused)', 'c at c:1 (it is told of other peers: a, c)'],
+      for: ['b at b:1 (refused)', 'c at c:1 (it is configured with different peers: a, c)'],
     });
     expect(verdict({ b: empty('c', 12), c: { ...empty('c', 12), token: 'x' } })).toEqual({
       type: 'wait',
-      for: ['b at b:1 (c answers there)', 'c at c:1 (it has another clusterToken)'],
+      for: ['b at b:1 (that address belongs to c)', 'c at c:1 (it has a different clusterToken)'],
     });
   });
 

@@ -74,7 +74,7 @@ function judgeEmpty(own: Own, heard: readonly Heard[]): Verdict {
   if (awaited.length > 0) return { type: 'wait', for: awaited };
   const { name, address, incarnation, founders = [], token = '' } = own;
   const [first] = [...founders].sort();
-  if (first !== name) return { type: 'wait', for: [`${first} to found the cluster`] };
+  if (first !== name) return { type: 'wait', for: [`${first} to bootstrap the cluster`] };
   const others = heard.map(({ founder, said }) => {
     return { ...founder, incarnation: (said as BootstrapStatus).incarnation };
   });
@@ -89,8 +89,8 @@ function described({ founder, said }: Heard): string {
 /** Why a cluster cannot be founded with one of the others at present. */
 function whyNot(own: BootstrapStatus, { founder, said }: Heard): string | undefined {
   if (typeof said === 'string') return said;
-  if (said.name !== founder.name) return `${said.name} answers there`;
+  if (said.name !== founder.name) return `that address belongs to ${said.name}`;
   const [ours, theirs] = [own, said].map(({ founders = [] }) => [...founders].sort().join(', '));
-  if (ours !== theirs) return `it is told of other peers: ${theirs || 'none'}`;
-  return own.token === said.token ? undefined : 'it has another clusterToken';
+  if (ours !== theirs) return `it is configured with different peers: ${theirs || 'none'}`;
+  return own.token === said.token ? undefined : 'it has a different clusterToken';
 }

@@ -38,7 +38,7 @@ export function decodeFirstView(content: Uint8Array): FirstView | QuorateError {
   const whole =
     length > CHECKSUM_BYTES && new DataView(buffer, byteOffset).getUint32(0, true) === crc32c(json);
   if (!whole) {
-    return new QuorateError('identity-damaged', `${FIRST_VIEW_FILE} is not what was written`, {
+    return new QuorateError('identity-damaged', `the file ${FIRST_VIEW_FILE} is corrupt`, {
       details: { path: FIRST_VIEW_FILE, offset: 0 },
     });
   }

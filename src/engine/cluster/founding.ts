@@ -54,7 +54,8 @@ export function hasOtherToken(token: string, beginning: SystemState | undefined)
 
 /** Why a process stays outside a cluster that it was not meant for. */
 export function otherTokenError(): QuorateError {
-  const text = 'the cluster that answers there was founded with another clusterToken, or with none';
+  const text =
+    'the cluster at that address was created with a different clusterToken, or without one';
   return new QuorateError('wrong-cluster', text);
 }
 

@@ -105,12 +105,13 @@ export class GroupOpening {
   #sayWaiting(): void {
     const { missing: awaited } = this.#parts.majority;
     const groups = [...this.#waiting.values()];
-    const leader = this.#context.system.leader === NOBODY ? 'a leader' : 'the answer of a majority';
+    const leader =
+      this.#context.system.leader === NOBODY ? 'a leader' : 'a response from a majority';
     const whom = awaited.length === 0 ? leader : `a majority of the members: ${awaited.join(', ')}`;
     this.#context.say(
       'warn',
       { groups, awaited },
-      `waits, to open ${groups.join(', ')}, for ${whom}`,
+      `cannot open ${groups.join(', ')} yet: waiting for ${whom}`,
     );
   }
 
@@ -170,7 +171,7 @@ export class GroupOpening {
     const { self, log, replicas, answer } = this.#context;
     const { system, snapshots, quarantine } = this.#parts;
     if (replicas.has(id)) {
-      const error = new QuorateError('group-open', `group ${id} is open in this member already`);
+      const error = new QuorateError('group-open', `group ${id} is already open on this member`);
       return answer(ticket, { ok: false, error });
     }
     const group = log.openGroup(id);
@@ -245,7 +246,7 @@ export class GroupOpening {
 
 /** Why a restored group cannot be opened. */
 function unfinishedError(id: GroupId): QuorateError {
-  const text = `the restoring of group ${id} was broken off: delete the group, and restore it again`;
+  const text = `the restore of group ${id} was interrupted: delete the group, and restore it again`;
   return new QuorateError('restore-unfinished', text);
 }
 

@@ -22,7 +22,8 @@ export function decodeJoin(payload: Uint8Array): JoinCall {
     typeof tags === 'object' &&
     tags !== null &&
     Array.isArray(features);
-  if (!sound) throw new QuorateError('malformed-message', 'a request to join without its facts');
+  if (!sound)
+    throw new QuorateError('malformed-message', 'a join request is missing required fields');
   const facts = { tags, features } as Pick<JoinCall, 'tags' | 'features'>;
   return { name, address, incarnation: incarnation as number, ...facts };
 }
@@ -43,7 +44,7 @@ export function decodeJoined(payload: Uint8Array): Joined {
     Array.isArray(members) &&
     members.every(isMember);
   if (!sound) {
-    throw new QuorateError('malformed-message', 'an answer to a joining process without its facts');
+    throw new QuorateError('malformed-message', 'a join response is missing required fields');
   }
   return { clusterId, id, members } as unknown as Joined;
 }
@@ -58,6 +59,6 @@ function parsed(payload: Uint8Array): Record<string, unknown> {
     const value: unknown = JSON.parse(new TextDecoder().decode(payload));
     return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
   } catch (cause) {
-    throw new QuorateError('malformed-message', 'not JSON', { cause });
+    throw new QuorateError('malformed-message', 'the message is not valid JSON', { cause });
   }
 }

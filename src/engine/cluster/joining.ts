@@ -99,9 +99,9 @@ export class Joining implements PeerHandler {
 
   #sayWaiting(): void {
     const addresses = this.#init.addresses();
-    const tried = addresses.map((at) => `${at} (${this.#tried.get(at) ?? 'no answer yet'})`);
-    const whom = tried.length === 0 ? 'somebody to be discovered' : tried.join(', ');
-    const message = `waits to be let into a cluster by ${whom}`;
+    const tried = addresses.map((at) => `${at} (${this.#tried.get(at) ?? 'no response yet'})`);
+    const whom = tried.length === 0 ? 'a member that discovery has yet to find' : tried.join(', ');
+    const message = `waiting to join a cluster through ${whom}`;
     this.#init.effects.push({ type: 'log', level: 'warn', facts: { addresses }, message });
   }
 
@@ -163,7 +163,7 @@ export class Joining implements PeerHandler {
     }
     answer({
       ok: false,
-      error: new QuorateError('unknown-member', 'this process has not joined yet'),
+      error: new QuorateError('unknown-member', 'this process has not joined a cluster yet'),
     });
   }
 

@@ -29,7 +29,7 @@ export class LeaderBalancer {
     if (nowMs - this.#atMs < settings.spreadLeadersMs) return;
     this.#atMs = nowMs;
     const groups = spreadLeaders(this.#context);
-    if (groups.length > 0) this.#context.say('debug', { groups }, 'leadership is spread');
+    if (groups.length > 0) this.#context.say('debug', { groups }, 'rebalancing group leadership');
   }
 }
 

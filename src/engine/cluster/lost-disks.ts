@@ -73,12 +73,16 @@ export class LostDisks {
    */
   replace(question: Question, answer: (result: CallResult) => void): void {
     if (this.#init.isOperated) {
-      const text = 'members of this cluster are removed and added by its operator';
+      const text =
+        'this cluster does not replace members automatically: an operator must remove the member and add it again';
       throw new QuorateError('name-taken', text);
     }
     const call = decodeJoin(question.payload);
     if (question.from === NOBODY && !this.#init.admits(call.address)) {
-      throw new QuorateError('unknown-member', `no member was announced for ${call.address}`);
+      throw new QuorateError(
+        'unknown-member',
+        `no member with the address ${call.address} has been added: add it to the cluster before starting it`,
+      );
     }
     const old = this.#formerLife(call);
     const { leader, role } = this.#context.system;
@@ -106,7 +110,7 @@ export class LostDisks {
     if (leader === NOBODY || from !== NOBODY) throw noLeaderError(SYSTEM_GROUP, leader);
     this.#context.call(leader, callKinds.replace, payload.slice(), (result) => {
       const isOld = !result.ok && result.error.code === 'malformed-message';
-      const text = 'the leader runs an earlier release, which replaces nobody: upgrade it';
+      const text = 'the leader runs an older release that cannot replace members: upgrade it';
       answer(isOld ? { ok: false, error: new QuorateError('unsafe-change', text) } : result);
     });
   }
@@ -117,7 +121,7 @@ export class LostDisks {
     const old = this.#formerLife(call);
     if (old === undefined) {
       const [leaving] = this.#leaving();
-      if (leaving !== undefined) return notYet(`member ${leaving} is on its way out`);
+      if (leaving !== undefined) return notYet(`member ${leaving} is still being removed`);
       return answer({ ok: true, value: emptyBytes });
     }
     const { nowMs, settings, peers } = this.#context;
@@ -127,16 +131,20 @@ export class LostDisks {
     if (silentMs < replaceAfterMs) {
       const seconds = Math.round(silentMs / 1000);
       return notYet(
-        `${name} was heard ${seconds} s ago: it must be silent for ${replaceAfterMs} ms`,
+        `${name} was last seen ${seconds} s ago: it can be replaced only after ${replaceAfterMs} ms offline`,
       );
     }
     const other = this.#underWay(name);
-    if (other !== undefined) return notYet(`${other} has to be back first`);
+    if (other !== undefined) return notYet(`the replacement of member ${other} must finish first`);
     this.#replaced = { name, untilMs: nowMs + HEARD_MS_MAX };
-    this.#context.say('warn', { id, name }, 'a member has lost its disk: its old id is removed');
+    this.#context.say(
+      'warn',
+      { id, name },
+      'a member lost its data directory; removing its old id',
+    );
     const command = encodeSystemCommand({ type: 'remove-member', id });
     this.#context.propose(command, (outcome) => {
-      if (outcome.ok) notYet(`member ${id} is on its way out`);
+      if (outcome.ok) notYet(`member ${id} is still being removed`);
       else answer({ ok: false, error: asCoded(outcome.error) });
     });
   }
@@ -181,13 +189,14 @@ export class LostDisks {
     if (hasSecret) return;
     if (certifiedNames === undefined) {
       if (isLoopback(parseAddress(presence.address).host)) return;
-      const text = 'who comes back without its disk must know a join secret, or have a certificate';
+      const text =
+        'a member that lost its data directory needs the join secret or a certificate to rejoin';
       throw new QuorateError('wrong-secret', text);
     }
     if (certifies(certifiedNames, old)) return;
     throw new QuorateError(
       'wrong-member',
-      `the certificate names neither ${old.name} nor its host`,
+      `the certificate matches neither ${old.name} nor its host`,
     );
   }
 
@@ -212,9 +221,9 @@ export class LostDisks {
     const names = lost.map((id) => this.#init.system.member(id)?.name ?? id).join(' and ');
     const self = this.#init.system.member(this.#context.self)?.name;
     return (
-      `${names} lost their disks, and with them the majority is gone: nothing new is founded, and ` +
-      `nothing can be decided. To go on with what ${self} has, stop it, run "quorate recover --data ` +
-      'DIR --yes" on its directory, and start it again'
+      `${names} lost their data directories, so the cluster has no quorum and cannot commit ` +
+      `writes. It will not bootstrap again. To continue with the data on ${self}, stop it, ` +
+      'run "quorate recover --data DIR --yes" on its directory, and restart it'
     );
   }
 

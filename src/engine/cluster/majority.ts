@@ -40,8 +40,8 @@ export class Majority {
   obstacle(replica: Replica): string {
     if (replica.leader !== NOBODY) return '';
     const missing = this.#missingIn(replica);
-    if (missing.length === 0) return ': nobody leads the group';
-    return `: nobody leads the group, and there is no connection to ${missing.join(', ')}`;
+    if (missing.length === 0) return ': the group has no leader';
+    return `: the group has no leader, and there is no connection to ${missing.join(', ')}`;
   }
 
   /** Time has passed: a majority that is gone, or back, is told. */
@@ -49,7 +49,12 @@ export class Majority {
     const { nowMs, system } = this.#context;
     const { voters, votersOutgoing } = system.configuration;
     if (this.#reaches(voters) && this.#reaches(votersOutgoing)) {
-      if (this.#isSaid) this.#context.say('info', {}, 'a majority of the members is reached again');
+      if (this.#isSaid)
+        this.#context.say(
+          'info',
+          {},
+          'quorum restored: a majority of the members is reachable again',
+        );
       this.#lostMs = undefined;
       this.#isSaid = false;
       this.#lookForGone();
@@ -59,7 +64,7 @@ export class Majority {
     if (this.#isSaid || nowMs - this.#lostMs < SAY_AFTER_MS) return;
     this.#isSaid = true;
     const { missing } = this;
-    const text = `no majority of the members is reached, and nothing is decided without: there is no connection to ${missing.join(', ')}`;
+    const text = `quorum lost, so writes cannot be committed: there is no connection to ${missing.join(', ')}`;
     this.#context.say('warn', { missing }, text);
   }
 
@@ -76,8 +81,8 @@ export class Majority {
     this.#gone = told;
     if (!isNews) return;
     const text =
-      `${voters.length} members count, and ${names} cannot be reached: should one more be lost, ` +
-      'nothing could be decided. Remove those that are gone for good';
+      `the cluster has ${voters.length} voters, and ${names} cannot be reached: one more ` +
+      'failure would lose the quorum. Remove members that are permanently gone';
     this.#context.say('warn', { gone }, text);
   }
 
@@ -104,6 +109,6 @@ export class Majority {
 }
 
 function whyAway(error: QuorateError | undefined): string {
-  if (error === undefined) return 'no answer yet';
-  return error.code === 'connection-refused' ? 'nobody listens there' : error.message;
+  if (error === undefined) return 'no response yet';
+  return error.code === 'connection-refused' ? 'connection refused' : error.message;
 }

@@ -170,10 +170,10 @@ export class SystemMachine implements Machine {
     const again = members.find((member) => member.incarnation === incarnation);
     if (again !== undefined) return again;
     if (members.some((member) => member.name === name)) {
-      throw new QuorateError('name-taken', `there is a member named ${name} already`);
+      throw new QuorateError('name-taken', `a member named ${name} already exists`);
     }
     if (members.length >= membersMax) {
-      throw new QuorateError('over-quota', `a cluster has at most ${membersMax} members`);
+      throw new QuorateError('over-quota', `a cluster can have at most ${membersMax} members`);
     }
     const known = { id: nextMemberId, name, incarnation, address, tags };
     const announced = this.#state.learnerAddresses?.includes(address) === true;
@@ -190,7 +190,7 @@ export class SystemMachine implements Machine {
   #announceLearner(address: string): void {
     const others = this.#addressesWithout(address);
     if (others.length >= membersMax) {
-      throw new QuorateError('over-quota', `at most ${membersMax} learners can be announced`);
+      throw new QuorateError('over-quota', `at most ${membersMax} learners can be waiting to join`);
     }
     this.#setLearnerAddresses([...others, address]);
   }
@@ -216,7 +216,7 @@ export class SystemMachine implements Machine {
     if (incarnation !== undefined && (known.incarnation ?? incarnation) !== incarnation) {
       throw new QuorateError(
         'wrong-incarnation',
-        `member ${id} is known with another directory: it must be removed and added anew`,
+        `member ${id} is registered with a different data directory: remove it and add it again`,
       );
     }
     const updated = {
@@ -271,7 +271,7 @@ export class SystemMachine implements Machine {
   #known(id: MemberId): MemberRecord {
     const known = this.member(id);
     if (known !== undefined) return known;
-    throw new QuorateError('unknown-member', `there is no member ${id}`);
+    throw new QuorateError('unknown-member', `member ${id} not found`);
   }
 
   /** Opening a group that is there already gives that one. */
@@ -280,7 +280,7 @@ export class SystemMachine implements Machine {
     const known = this.groupNamed(group.name);
     if (known !== undefined) return known;
     if (groups.length >= groupsMax) {
-      throw new QuorateError('over-quota', `a cluster has at most ${groupsMax} groups`);
+      throw new QuorateError('over-quota', `a cluster can have at most ${groupsMax} groups`);
     }
     const added = { id: nextGroupId, ...group };
     this.#state = { ...this.#state, groups: groups.concat(added), nextGroupId: nextGroupId + 1 };
@@ -294,12 +294,12 @@ export class SystemMachine implements Machine {
     const { name, voters, restored } = command;
     const added = this.#addGroup({ name, voters, restored });
     if (added.restored === restored) return added;
-    throw new QuorateError('group-exists', `there is a group ${name} already`);
+    throw new QuorateError('group-exists', `group ${name} already exists`);
   }
 
   #removeGroup(id: GroupId): GroupRecord {
     const known = this.#state.groups.find((group) => group.id === id);
-    if (known === undefined) throw new QuorateError('unknown-group', `there is no group ${id}`);
+    if (known === undefined) throw new QuorateError('unknown-group', `group ${id} does not exist`);
     this.#state = { ...this.#state, groups: this.#state.groups.filter((group) => group.id !== id) };
     this.#groupsByName.delete(known.name);
     this.#groupIds.delete(id);

@@ -24,5 +24,5 @@ export class WaitingNotice {
 
 /** Why somebody has not answered. That nobody is there is what a first start begins with. */
 export function whySilent({ code, message }: QuorateError): string {
-  return code === 'connection-refused' ? 'nobody listens there yet' : message;
+  return code === 'connection-refused' ? 'not listening yet' : message;
 }

@@ -75,7 +75,7 @@ export function decodeFor(machine: Machine, bytes: Uint8Array): Outcome {
 }
 
 function writeValue(writer: ByteWriter, value: unknown, depth: number): void {
-  if (depth > depthMax) throw noForm('more than 64 levels');
+  if (depth > depthMax) throw noForm('a value nested more than 64 levels deep');
   switch (typeof value) {
     case 'undefined':
       writer.byte(tags.undefined);
@@ -107,7 +107,7 @@ function writeObject(writer: ByteWriter, value: object | null, depth: number): v
     writer.byte(tags.array).number(value.length);
     for (const item of value) writeValue(writer, item, depth + 1);
   } else {
-    if (!isPlainObject(value)) throw noForm('an object of a class');
+    if (!isPlainObject(value)) throw noForm('a class instance');
     const fields = Object.entries(value);
     writer.byte(tags.object).number(fields.length);
     for (const [name, field] of fields) writeValue(writer.bytes(utf8(name)), field, depth + 1);
@@ -123,7 +123,8 @@ function writeBigint(writer: ByteWriter, value: bigint): void {
 }
 
 function readValue(reader: ByteReader, depth: number): unknown {
-  if (depth > depthMax) throw new QuorateError('malformed-message', 'more than 64 levels');
+  if (depth > depthMax)
+    throw new QuorateError('malformed-message', 'a value nested more than 64 levels deep');
   const tag = reader.byte();
   switch (tag) {
     case tags.undefined:
@@ -147,7 +148,7 @@ function readValue(reader: ByteReader, depth: number): unknown {
     case tags.object:
       return readObject(reader, depth);
     default:
-      throw new QuorateError('malformed-message', `a value of an unknown kind, ${tag}`);
+      throw new QuorateError('malformed-message', `unknown value tag ${tag} in an encoded result`);
   }
 }
 
@@ -170,7 +171,8 @@ function readObject(reader: ByteReader, depth: number): Record<string, unknown> 
 function readBigint(reader: ByteReader): bigint {
   const sign = reader.byte();
   const digits = text(reader);
-  if (!/^[0-9a-f]+$/.test(digits)) throw new QuorateError('malformed-message', 'not a number');
+  if (!/^[0-9a-f]+$/.test(digits))
+    throw new QuorateError('malformed-message', 'invalid bigint in an encoded result');
   const magnitude = BigInt(`0x${digits}`);
   return sign === negative ? -magnitude : magnitude;
 }
@@ -184,5 +186,5 @@ function text(reader: ByteReader): string {
 }
 
 function noForm(what: string): QuorateError {
-  return new QuorateError('answer-not-kept', `an answer holds ${what}, which has no form as bytes`);
+  return new QuorateError('answer-not-kept', `cannot serialize a result that contains ${what}`);
 }

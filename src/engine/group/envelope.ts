@@ -113,7 +113,7 @@ function readFixed(data: Uint8Array, at: number): number {
 export function unwrap(data: Uint8Array): Envelope {
   const kind = data[0] ?? 0;
   if (kind < HASH_CHECK || kind > FEATURES) {
-    throw new QuorateError('malformed-message', `an entry of an unknown kind, ${kind}`);
+    throw new QuorateError('malformed-message', `unknown log entry kind ${kind}`);
   }
   let origin = data[1]!;
   let at = 2;
@@ -124,7 +124,8 @@ export function unwrap(data: Uint8Array): Envelope {
     at = 1 + reader.offset;
   }
   const fixedEnd = at + 2 * FIXED_BYTES;
-  if (data.length < fixedEnd) throw new QuorateError('malformed-message', 'an entry ends early');
+  if (data.length < fixedEnd)
+    throw new QuorateError('malformed-message', 'a log entry is truncated');
   const sequence = readFixed(data, at);
   const timeMs = readFixed(data, at + FIXED_BYTES);
   const entryKind = kind === HASH_CHECK ? 'hash-check' : kind === FEATURES ? 'features' : 'command';

@@ -22,6 +22,6 @@ function isKnown(name: string): name is Feature {
 
 /** Why a member of an early release, or its program, cannot take part any more. */
 export function featureMissing(name: string, who = 'this release'): QuorateError {
-  const text = `${who} does not know "${name}", which the cluster uses: a later release is needed`;
+  const text = `${who} does not support the feature "${name}", which the cluster uses: upgrade to a newer release`;
   return new QuorateError('version-mismatch', text, { details: { feature: name } });
 }

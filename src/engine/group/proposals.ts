@@ -57,7 +57,10 @@ export class Proposals {
     this.#limit = limit;
     // A random start tells this life's proposals from those of an earlier one.
     this.#nextSequence = random.uint32() * 2 ** 15 + (random.uint32() >>> 17);
-    assert(this.#nextSequence < SEQUENCE_LIMIT / 2, 'no room for sequences');
+    assert(
+      this.#nextSequence < SEQUENCE_LIMIT / 2,
+      'the initial proposal sequence number is too large',
+    );
   }
 
   get size(): number {
@@ -79,7 +82,7 @@ export class Proposals {
   }): void {
     const { ticket, command, timeMs, requiredTerm, session, deadlineMs } = request;
     if (this.size >= this.#limit) {
-      const text = `${this.size} proposals are on their way already`;
+      const text = `too many proposals in flight (${this.size})`;
       this.#answer(ticket, { ok: false, error: new QuorateError('over-quota', text) });
       return;
     }
@@ -153,7 +156,7 @@ export class Proposals {
     if (pending === undefined) return;
     if (pending.state === 'queued') {
       // Its first copy lay behind the snapshot after all; the session sees to it that one counts.
-      assert(pending.repeatable, 'a proposal was applied that is in no log');
+      assert(pending.repeatable, 'a proposal was applied without having been appended to a log');
       this.#queue = this.#queue.filter((queued) => queued !== pending);
     }
     this.#answer(pending.ticket, outcome);
@@ -183,7 +186,7 @@ export class Proposals {
    * of a session are offered again: if they took effect, the snapshot knows their answers.
    */
   skipped(term: number): void {
-    const text = 'a snapshot was installed here, which does not tell what became of the proposal';
+    const text = "the proposal's outcome is unknown, because this member caught up from a snapshot";
     const again: Pending[] = [];
     for (const pending of this.#offered()) {
       if (pending.term > term) continue;
@@ -215,10 +218,10 @@ export class Proposals {
       why ??= obstacle();
       if (pending.state === 'queued') {
         queueIsOld = true;
-        const text = `no leader took the proposal before its deadline${why}`;
+        const text = `no leader accepted the proposal before its deadline${why}`;
         this.#end(pending, new QuorateError('no-leader', text));
       } else {
-        const text = `the proposal was not answered before its deadline${why}`;
+        const text = `the proposal did not complete before its deadline${why}`;
         this.#end(pending, unknown('timeout', text));
       }
     }

@@ -37,7 +37,7 @@ export class Reads {
 
   add(ticket: Ticket, deadlineMs: number): void {
     if (this.size >= this.#limit) {
-      return this.#fail(ticket, 'over-quota', `${this.size} reads are waiting already`);
+      return this.#fail(ticket, 'over-quota', `too many pending reads (${this.size})`);
     }
     this.size++;
     this.#queue.push({ ticket, deadlineMs });
@@ -50,7 +50,7 @@ export class Reads {
     { index, applied }: { index: number; applied: number },
   ) {
     if (this.size >= this.#limit) {
-      return this.#fail(ticket, 'over-quota', `${this.size} reads are waiting already`);
+      return this.#fail(ticket, 'over-quota', `too many pending reads (${this.size})`);
     }
     this.size++;
     this.#batches.set(this.#nextBatch++, { waiting: [{ ticket, deadlineMs }], index });

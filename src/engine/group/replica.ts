@@ -192,12 +192,12 @@ export class Replica {
   /** Appends entries as the leader: where they stand now, or why not. */
   append(entries: readonly Proposal[], requiredTerm: number): Proposed | QuorateError {
     if (this.role !== 'leader') {
-      return new QuorateError('no-leader', `this member does not lead group ${this.id}`, {
+      return new QuorateError('no-leader', `this member is not the leader of group ${this.id}`, {
         details: { leader: this.leader },
       });
     }
     const placed = this.inform({ type: 'propose', entries, requiredTerm });
-    assert(placed !== undefined, 'a leader passed proposals on');
+    assert(placed !== undefined, 'a leader must not forward proposals');
     return placed;
   }
 
@@ -217,7 +217,10 @@ export class Replica {
 
   /** The machine was restored from a snapshot, as part of an append task. */
   restored(applied: Position): void {
-    assert(this.#applying.length === 0, 'a snapshot is installed over entries being applied');
+    assert(
+      this.#applying.length === 0,
+      'a snapshot was installed while entries were being applied',
+    );
     this.#busy.add(this);
     this.#appliedIndex = applied.index;
     this.#appliedTerm = applied.term;
@@ -255,7 +258,7 @@ export class Replica {
   next(entry: Entry): void {
     assert(
       entry.index === this.#appliedIndex + 1,
-      () => `entry ${entry.index} follows ${this.#appliedIndex}`,
+      () => `entry ${entry.index} was applied out of order, after ${this.#appliedIndex}`,
     );
     this.#appliedOfFirst++;
     this.#bytesSinceSnapshot += entryBytes(entry);

@@ -174,7 +174,7 @@ describe('answers as bytes', () => {
 
   it('have no form for what would not come back', () => {
     for (const value of [() => 1, Symbol('a'), new Date(), new Map()]) {
-      expect(() => encodeOutcome({ ok: true, value })).toThrow('no form');
+      expect(() => encodeOutcome({ ok: true, value })).toThrow('cannot serialize');
     }
   });
 });

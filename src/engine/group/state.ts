@@ -71,7 +71,7 @@ export class GroupState {
     const reader = new ByteReader(bytes);
     const found = reader.number();
     if (found > withFeatures) {
-      const text = `sessions of form ${found}, known is ${withFeatures}`;
+      const text = `the session table has format version ${found}, but this release supports only up to ${withFeatures}`;
       throw new QuorateError('format-too-new', text);
     }
     const timeMs = reader.number();
@@ -149,7 +149,7 @@ const expired: Outcome = {
   ok: false,
   error: new QuorateError(
     'session-expired',
-    'what became of this command is not remembered any more: it takes no effect now',
+    "the session expired, so the command's original outcome is unknown; this attempt was not applied",
     { maybeApplied: true },
   ),
 };

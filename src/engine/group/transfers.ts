@@ -28,7 +28,10 @@ export class Transfers {
     }
     const chosen = target === NOBODY ? bestSuccessor(replica.raft.status(), peers) : target;
     if (chosen === undefined) {
-      const error = new QuorateError('not-a-voter', 'no other voter could take over');
+      const error = new QuorateError(
+        'not-a-voter',
+        'no other voter is available to take over leadership',
+      );
       return this.#context.answer(ticket, { ok: false, error });
     }
     const refused = replica.step({ type: 'transfer-leadership', target: chosen });
@@ -59,7 +62,10 @@ export class Transfers {
     for (const [ticket, { deadlineMs, target }] of this.#waiting) {
       if (nowMs < deadlineMs) continue;
       this.#waiting.delete(ticket);
-      const error = new QuorateError('timeout', `member ${target} did not take over in time`);
+      const error = new QuorateError(
+        'timeout',
+        `the leadership transfer to member ${target} timed out`,
+      );
       this.#context.answer(ticket, { ok: false, error });
     }
   }

@@ -164,7 +164,7 @@ export class HashChecks {
     if (replica.diverged !== undefined) return;
     const error = diverged(replica.id, index);
     const facts = { group: replica.id, index, err: error };
-    this.#context.say('error', facts, 'this replica is not what the others are: it is quarantined');
+    this.#context.say('error', facts, 'this replica diverged from the others and was quarantined');
     this.#quarantine.add(replica.id, index);
     replica.quarantine(error);
     this.#quarantined.add(replica);
@@ -193,8 +193,9 @@ const agreed: CallResult = { ok: true, value: emptyBytes };
 
 function diverged(group: GroupId, index: number): QuorateError {
   const text =
-    `the state of group ${group} on this member was not what the others had at ${index}: members ` +
-    'run different code of the same version of its machine, or the machine is not deterministic';
+    `the state of group ${group} on this member diverged from the others at index ` +
+    `${index}: members run different code for the same version of its machine, or the ` +
+    'machine is not deterministic';
   return new QuorateError('replica-diverged', text, { details: { group, index } });
 }
 

@@ -41,7 +41,11 @@ export class LostLogs {
     if (replica.raft.core.suspicion === undefined) return;
     this.#suspect.set(replica, new Map());
     const { id: group } = replica;
-    this.#context.say('warn', { group }, 'a part of the log is lost: repairing it from the others');
+    this.#context.say(
+      'warn',
+      { group },
+      'part of the log is lost; repairing it from the other members',
+    );
   }
 
   removed(replica: Replica): void {
@@ -79,7 +83,11 @@ export class LostLogs {
       this.#suspect.delete(replica);
       this.#context.log.clearSuspect(group);
       this.#quarantine.remove(group);
-      this.#context.say('info', { group }, 'the log is repaired: this member counts again');
+      this.#context.say(
+        'info',
+        { group },
+        'the log was repaired; this member counts towards the quorum again',
+      );
     } else if (isOnlyVoter) {
       this.#context.stop(noPeers());
     } else if (suspicion.votesLost && log.committed >= (suspicion.confirmed ?? Infinity)) {

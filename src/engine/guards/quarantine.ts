@@ -86,7 +86,7 @@ export class Quarantine {
   ): void {
     const { kept } = machine;
     if (kept !== undefined && kept.clear === undefined) {
-      const message = `group ${group} cannot be repaired: its machine cannot empty its store`;
+      const message = `group ${group} cannot be repaired: its state machine does not implement kept.clear()`;
       return then(new QuorateError('replica-diverged', message, { details: { group } }));
     }
     this.#repairing.add(group);
@@ -158,8 +158,8 @@ function decode(bytes: Uint8Array): QuarantineRows | QuorateError {
     headBytes + readUint32(bytes, 12) * rowBytes === end;
   if (!whole) {
     const message =
-      `the file ${quarantinePath} is damaged: it says which groups' states are not to be trusted; ` +
-      'remove the member and let it join anew with an empty directory';
+      `the file ${quarantinePath}, which lists quarantined groups, is corrupt: remove the ` +
+      'member and rejoin it with an empty directory';
     return new QuorateError('quarantine-damaged', message, { details: { path: quarantinePath } });
   }
   try {

@@ -51,6 +51,6 @@ export class StallWatch {
     }
     if (groups.length === 0) return;
     const given = { ...facts, groupCount: groups.length, groups: groups.slice(0, namedGroupsMax) };
-    this.#context.say('warn', given, 'stalled: leadership is given away');
+    this.#context.say('warn', given, 'this member is stalled; transferring leadership');
   }
 }

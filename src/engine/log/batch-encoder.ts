@@ -73,7 +73,7 @@ export class BatchEncoder {
 
   /** A group with nothing waiting is written again as it is, so that older segments can go. */
   moved(group: GroupLog, entries: readonly Entry[]): void {
-    assert(group.queued === 0, 'a group is moved while writes wait');
+    assert(group.queued === 0, "a group's log was relocated while writes were pending");
     this.#add({ group, entries, from: 0, to: entries.length, moved: true });
   }
 

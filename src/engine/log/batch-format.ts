@@ -342,7 +342,7 @@ class TableReader {
       if (head.lengthBytes > maxEntryDataBytes) throw this.#fault('an entry is too long');
       head.isConfiguration = number % 2 === 1;
       if (number % 4 >= 2) head.term = this.#number();
-      if (this.#at + 4 > this.#bytes.length) throw this.#fault('ends early');
+      if (this.#at + 4 > this.#bytes.length) throw this.#fault('unexpected end of data');
       head.checksum = readUint32(this.#bytes, this.#at);
       this.#at += 4;
       head.dataOffset = this.#dataOffset;
@@ -366,14 +366,17 @@ class TableReader {
     let value = 0;
     for (let scale = 1; scale <= 2 ** 49; scale *= 128) {
       const byte = this.#bytes[this.#at++];
-      if (byte === undefined) throw this.#fault('ends early');
+      if (byte === undefined) throw this.#fault('unexpected end of data');
       if (byte < 128) return value + byte * scale;
       value += (byte - 128) * scale;
     }
-    throw this.#fault('a number is too large');
+    throw this.#fault('an encoded integer is too large');
   }
 
   #fault(what: string): QuorateError {
-    return new QuorateError('malformed-message', `table of a batch: ${what}, at byte ${this.#at}`);
+    return new QuorateError(
+      'malformed-message',
+      `invalid log batch table: ${what}, at byte ${this.#at}`,
+    );
   }
 }

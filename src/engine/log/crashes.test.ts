@@ -147,7 +147,7 @@ class Life {
     const isDurable = durable.entries[index - durable.base - 1]?.term === group.term(index);
     expect(group.durableIndex() >= index).toBe(isDurable);
     if (!isDurable) {
-      expect(() => group.compactTo(index)).toThrow('is not durable');
+      expect(() => group.compactTo(index)).toThrow('is beyond the durable index');
       return;
     }
     group.compactTo(index);

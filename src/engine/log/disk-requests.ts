@@ -35,7 +35,10 @@ export class DiskRequests {
   /** {@link ask} for bytes. */
   bytes(task: DiskTask, then: (result: Uint8Array | QuorateError) => void): void {
     this.ask(task, (result) => {
-      assert(result instanceof Uint8Array || result instanceof QuorateError, 'no bytes came');
+      assert(
+        result instanceof Uint8Array || result instanceof QuorateError,
+        'the disk operation did not return bytes',
+      );
       then(result);
     });
   }
@@ -43,7 +46,10 @@ export class DiskRequests {
   /** {@link ask} for the names in a directory. */
   names(path: string, then: (result: readonly string[] | QuorateError) => void): void {
     this.ask({ type: 'list', path }, (result) => {
-      assert(Array.isArray(result) || result instanceof QuorateError, 'no names came');
+      assert(
+        Array.isArray(result) || result instanceof QuorateError,
+        'the disk operation did not return a directory listing',
+      );
       then(result);
     });
   }
@@ -52,7 +58,10 @@ export class DiskRequests {
   facts(path: string, then: (result: FileFacts | QuorateError) => void): void {
     this.ask({ type: 'stat', path }, (result) => {
       if (!(result instanceof QuorateError)) {
-        assert(result !== null && 'kind' in result, 'no facts came');
+        assert(
+          result !== null && 'kind' in result,
+          'the disk operation did not return file metadata',
+        );
       }
       then(result);
     });
@@ -62,7 +71,10 @@ export class DiskRequests {
   space(then: (result: Space | QuorateError) => void): void {
     this.ask({ type: 'space' }, (result) => {
       if (!(result instanceof QuorateError)) {
-        assert(result !== null && 'freeBytes' in result, 'no space came');
+        assert(
+          result !== null && 'freeBytes' in result,
+          'the disk operation did not return the free space',
+        );
       }
       then(result);
     });
@@ -94,7 +106,7 @@ export class DiskRequests {
   /** Reports the end of an operation, once. */
   complete(id: number, result: DiskResult): void {
     const continuation = this.#waiting.take(id);
-    assert(continuation !== undefined, () => `disk operation ${id} is not under way`);
+    assert(continuation !== undefined, () => `disk operation ${id} is not in flight`);
     continuation(result);
   }
 }

@@ -166,7 +166,7 @@ export class EntryPlaces {
 
   #at(index: number): number {
     const offset = index - this.#firstIndex;
-    assert(offset >= 0 && offset < this.#count, () => `entry ${index} has no place`);
+    assert(offset >= 0 && offset < this.#count, () => `log entry ${index} has no position on disk`);
     return this.#start + offset;
   }
 
@@ -197,7 +197,10 @@ export class RunList {
   at(index: number): number {
     const starts = this.#starts;
     let low = starts.length - 1;
-    assert(low >= 0 && index >= starts[0]!, () => `index ${index} lies before the first run`);
+    assert(
+      low >= 0 && index >= starts[0]!,
+      () => `log index ${index} precedes the first indexed range`,
+    );
     // Almost every question is about the newest run.
     if (index < starts[low]!) {
       let high = low;

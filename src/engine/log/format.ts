@@ -9,7 +9,7 @@ export function checkFormat(path: string, format: number, newest: number): void 
   if (format <= newest) return;
   throw new QuorateError(
     'format-too-new',
-    `${path} has format ${format}; this program reads up to ${newest}: use a newer one`,
+    `${path} has format version ${format}, but this release supports only up to ${newest}: upgrade Quorate`,
     { details: { path, format, newest } },
   );
 }

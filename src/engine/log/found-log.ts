@@ -130,13 +130,14 @@ function judge(seen: {
   const { sequence, path, sizeBytes, header, settings } = seen;
   const fullBytes = header?.sizeBytes ?? Math.max(sizeBytes, settings.segmentBytes);
   const file = { sequence, path, sizeBytes: Math.min(sizeBytes, fullBytes), fullBytes, header };
-  if (header === undefined) return { ...file, wrong: { offset: 0, what: 'its header' } };
+  if (header === undefined)
+    return { ...file, wrong: { offset: 0, what: 'invalid segment header' } };
   if (header.sequence !== sequence) {
-    const what = `it is segment ${header.sequence} by its header`;
+    const what = `its header belongs to segment ${header.sequence}`;
     return { ...file, header: undefined, wrong: { offset: 0, what } };
   }
   if (sizeBytes < header.sizeBytes) {
-    const what = `the file ends early, it should have ${header.sizeBytes} bytes`;
+    const what = `the file is truncated: expected ${header.sizeBytes} bytes`;
     return { ...file, wrong: { offset: sizeBytes, what } };
   }
   return { ...file, wrong: undefined };

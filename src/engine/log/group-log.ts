@@ -141,7 +141,7 @@ export class GroupLog implements LogStorage, CachedEntries {
     assert(
       snapshot === undefined || snapshot.index >= this.base.index,
       () =>
-        `group ${this.id}: a snapshot at ${snapshot?.index} lies before the log, ${this.base.index}`,
+        `group ${this.id}: the snapshot at index ${snapshot?.index} precedes the start of the log at ${this.base.index}`,
     );
     this.#snapshot = snapshot;
   }
@@ -168,7 +168,7 @@ export class GroupLog implements LogStorage, CachedEntries {
   assertDurable(index: number): void {
     assert(
       index <= this.base.index || index <= this.durableIndex(),
-      () => `group ${this.id}: entry ${index} is not durable, only ${this.durableIndex()}`,
+      () => `group ${this.id}: entry ${index} is beyond the durable index ${this.durableIndex()}`,
     );
   }
 
@@ -245,7 +245,7 @@ export class GroupLog implements LogStorage, CachedEntries {
   /** Takes over entries that are handed to the log; what stands from the first on is replaced. */
   append(entries: readonly Entry[], ticket: Ticket): void {
     const first = entries[0]!.index;
-    assert(first > this.base.index, () => `group ${this.id}: entry ${first} is compacted away`);
+    assert(first > this.base.index, () => `group ${this.id}: entry ${first} has been compacted`);
     assert(first <= this.lastIndex() + 1, () => `group ${this.id}: entry ${first} leaves a gap`);
     if (first <= this.lastIndex()) this.#replace(first, ticket);
     this.#begun(first, ticket);

@@ -45,7 +45,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
     throw new QuorateError('invalid-config', `${part} must be 1 … 2^53 − 1, not ${identity[part]}`);
   }
   if (name.length > nameBytesMax) {
-    throw new QuorateError('invalid-config', `a name has at most ${nameBytesMax} bytes`);
+    throw new QuorateError('invalid-config', `a member name must be at most ${nameBytesMax} bytes`);
   }
   const bytes = new Uint8Array(headBytes + name.length + 4);
   bytes.set(magic);
@@ -79,8 +79,8 @@ export function decodeIdentity(bytes: Uint8Array): Identity {
 export function identityDamaged(): QuorateError {
   return new QuorateError(
     'identity-damaged',
-    `the file ${identityPath} is damaged: it says whose directory this is; put it back from a ` +
-      'copy, or remove the member and let it join anew with an empty directory',
+    `the member identity file ${identityPath} is corrupt: restore it from a copy, or ` +
+      'remove the member and rejoin it with an empty directory',
     { details: { path: identityPath } },
   );
 }

@@ -196,7 +196,7 @@ export class MemberLog {
    */
   append(write: GroupWrite): Ticket {
     const group = this.#groups.get(write.group);
-    assert(group !== undefined, () => `group ${write.group} has no log here`);
+    assert(group !== undefined, () => `group ${write.group} has no log on this member`);
     const { entries, hardState, snapshot } = write;
     const news = hardState !== undefined && isNews(hardState, group.hardState);
     if (hardState !== undefined) group.hardState = hardState;
@@ -307,7 +307,7 @@ export class MemberLog {
 
   /** Writes what waits and seals the log; `then` is called when that is durable, or at a fault. */
   close(then: () => void): void {
-    assert(this.#closing === undefined, 'the log is being closed already');
+    assert(this.#closing === undefined, 'the log is already closing');
     this.#closing = then;
     if (this.fault !== undefined) then();
     else this.#advance();
@@ -418,7 +418,7 @@ export class MemberLog {
     for (const { index, data } of entries) {
       assert(
         data.length <= this.#settings.batchBytesMax - 2 ** 10,
-        () => `entry ${index} has ${data.length} bytes, more than a batch may carry`,
+        () => `entry ${index} has ${data.length} bytes, which exceeds the batch size limit`,
       );
     }
   }
@@ -439,7 +439,7 @@ export class MemberLog {
 }
 
 function noRoom(): QuorateError {
-  return new QuorateError('disk-full', 'there is no room for another segment of the log', {
+  return new QuorateError('disk-full', 'not enough disk space for a new log segment', {
     details: { path: logDirectory },
   });
 }

@@ -107,7 +107,12 @@ export function foundLog(
         if (failed !== null) return fail(failed);
         openLog(disk, options, (opened) => {
           if (opened !== 'new') return answer(opened);
-          fail(new QuorateError('disk-failed', 'the identity that was just written is gone'));
+          fail(
+            new QuorateError(
+              'disk-failed',
+              'the identity file is missing right after it was written',
+            ),
+          );
         });
       });
     });

@@ -158,7 +158,11 @@ function decode(stretch: Stretch, bytes: Uint8Array): readonly Entry[] | Quorate
     // It was written anew elsewhere while the read was under way: what came before still holds.
     if (at < 0 || group.segments.at(index) !== segment) break;
     if (end > bytes.length || xxhash32(view, at, end) !== places.checksum(index)) {
-      return damaged(segmentPath(segment), position + at, `entry ${index} of group ${group.id}`);
+      return damaged(
+        segmentPath(segment),
+        position + at,
+        `cannot read entry ${index} of group ${group.id}`,
+      );
     }
     const type = places.isConfiguration(index) ? 'configuration' : 'normal';
     entries.push({ type, term: group.term(index), index, data: bytes.subarray(at, end) });

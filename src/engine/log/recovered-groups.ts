@@ -109,7 +109,8 @@ export class RecoveredGroups implements TableVisitor {
 
   base(id: GroupId, base: Position): void {
     const group = this.open(id);
-    if (base.index > group.lastIndex()) throw this.#damaged(`group ${id} ends before its base`);
+    if (base.index > group.lastIndex())
+      throw this.#damaged(`the log of group ${id} ends before its base index`);
     this.#bases.set(id, base);
     if (base.index >= group.base.index) group.rebase(base);
   }

@@ -154,14 +154,14 @@ class Recovery {
     const end = this.#end;
     const first = files[0];
     if (first === undefined || end === undefined) {
-      return this.#refuse(damaged(logDirectory, 0, 'there is no segment'), undefined);
+      return this.#refuse(damaged(logDirectory, 0, 'no log segment was found'), undefined);
     }
     if (chain.next === undefined) {
       const before = segmentPath(first.sequence - 1);
       if (this.#found.leftovers.some((path) => path.endsWith('.log'))) {
         return this.#refuse(damaged(before, 0, 'the segment is missing'), undefined);
       }
-      const what = 'its first batch, which says how the log stood, is not whole';
+      const what = 'its first batch, which holds the log checkpoint, is incomplete';
       return this.#refuse(damaged(first.path, segmentHeaderBytes, what), undefined);
     }
     if (chain.batches > 0 && chain.oldestSegment < first.sequence) {
@@ -169,7 +169,7 @@ class Recovery {
       return this.#refuse(damaged(missing, 0, 'the segment is missing'), undefined);
     }
     if (chain.syncedThrough >= chain.next) {
-      const what = `batch ${chain.next} was synced and is not whole`;
+      const what = `batch ${chain.next} was synced but is no longer intact`;
       const { file, position } = this.#missingAt(end);
       return this.#refuse(damaged(file.path, position, what), end);
     }
@@ -179,7 +179,7 @@ class Recovery {
     }
     const lacking = this.#groups.finish();
     if (lacking.length > 0) {
-      const what = `entries of group ${lacking[0]!.id} before it are missing`;
+      const what = `earlier entries of group ${lacking[0]!.id} are missing`;
       return this.#refuse(damaged(first.path, segmentHeaderBytes, what), end);
     }
     this.#mend(end);
@@ -245,8 +245,8 @@ class Recovery {
     if (table === undefined || table.sequence < this.#chain.voteSequence) {
       const what =
         table === undefined
-          ? 'neither slot is whole'
-          : `version ${this.#chain.voteSequence} was synced, and only ${table.sequence} is whole`;
+          ? 'neither of its two slots is intact'
+          : `version ${this.#chain.voteSequence} was synced, but only version ${table.sequence} is intact`;
       if (!this.#settings.repair) return this.#answer(voteDamaged(what));
       // The log is whole, and every vote that was heard of stands in it as well.
       this.#damage = voteDamaged(what);

@@ -111,8 +111,8 @@ export function decodeSegmentHeader(
   if (theirs.some((part, at) => part !== ours[at])) {
     throw new QuorateError(
       'wrong-directory',
-      `${path} belongs to cluster ${theirs[0]}, member ${theirs[1]}, incarnation ${theirs[2]}; ` +
-        `this directory to ${ours.join(', ')}`,
+      `${path} belongs to cluster ${theirs[0]}, member ${theirs[1]}, incarnation ` +
+        `${theirs[2]}, but this directory belongs to ${ours.join(', ')}`,
       { details: { path, offset: 16 } },
     );
   }

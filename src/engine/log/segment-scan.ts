@@ -119,7 +119,7 @@ class SegmentScan {
     this.#disk.bytes({ type: 'read', path, position, lengthBytes }, (result) => {
       if (result instanceof QuorateError) return this.#then(result);
       if (result.length < lengthBytes) {
-        return this.#then(damaged(path, position + result.length, 'the file ends early'));
+        return this.#then(damaged(path, position + result.length, 'the file is truncated'));
       }
       this.#window = result;
       this.#view = viewOf(result);

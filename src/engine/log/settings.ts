@@ -69,7 +69,8 @@ export function logSettings(options: LogOptions = {}): LogSettings {
   check('segmentBytes', settings.segmentBytes, 8 * KIB, 2 ** 31);
   check('firstSegmentBytes', settings.firstSegmentBytes, 8 * KIB, segmentBytes);
   for (const name of ['segmentBytes', 'firstSegmentBytes'] as const) {
-    if (settings[name] % (4 * KIB) !== 0) throw wrong(name, settings[name], 'whole pages');
+    if (settings[name] % (4 * KIB) !== 0)
+      throw wrong(name, settings[name], 'a multiple of the page size');
   }
   check('batchBytesMax', settings.batchBytesMax, KIB, Math.min(half, maxEntryDataBytes));
   check('cacheBytesMax', settings.cacheBytesMax, 0, 2 ** 40);
@@ -82,7 +83,7 @@ export function logSettings(options: LogOptions = {}): LogSettings {
 
 function check(name: string, value: number, least: number, most: number): void {
   if (!Number.isSafeInteger(value) || value < least || value > most) {
-    throw wrong(name, value, `a whole number in ${least} … ${most}`);
+    throw wrong(name, value, `an integer in ${least} … ${most}`);
   }
 }
 

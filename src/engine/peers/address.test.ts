@@ -24,7 +24,7 @@ test.each([
   'a b:1',
   'a:1x',
 ])('%j is none', (text) => {
-  expect(() => parseAddress(text)).toThrow(/is no address/);
+  expect(() => parseAddress(text)).toThrow(/invalid address/);
 });
 
 test.each<[string, string[], boolean]>([

@@ -16,7 +16,7 @@ export function parseAddress(address: string): HostPort {
   const host = found?.[1] ?? found?.[2];
   const port = Number(found?.[3]);
   if (host === undefined || port > 65_535) {
-    const message = `"${address}" is no address: it should be like host:7400 or [::1]:7400`;
+    const message = `invalid address "${address}": expected host:port, such as host:7400 or [::1]:7400`;
     throw new QuorateError('invalid-config', message, { details: { address } });
   }
   return { host, port };

@@ -111,10 +111,14 @@ export class Calls {
       this.#open.delete(id);
       const error =
         call.unsent === undefined
-          ? new QuorateError('connection-lost', 'the link broke before the answer came', {
-              maybeApplied: true,
-              cause: fault,
-            })
+          ? new QuorateError(
+              'connection-lost',
+              'the peer connection was lost before the response arrived',
+              {
+                maybeApplied: true,
+                cause: fault,
+              },
+            )
           : fault;
       call.done({ ok: false, error });
     }
@@ -129,7 +133,7 @@ export class Calls {
         continue;
       }
       this.#open.delete(id);
-      const error = new QuorateError('timeout', 'the other member did not answer in time', {
+      const error = new QuorateError('timeout', 'the other member did not respond in time', {
         maybeApplied: unsent === undefined,
       });
       done({ ok: false, error });
@@ -208,7 +212,10 @@ export function decodeAnswer({ meta, bulk }: Parts): IncomingAnswer {
 function readPayload(reader: ByteReader, place: number, bulk: Uint8Array): Uint8Array {
   if (place === IN_PLACE && bulk.length === 0) return reader.raw(reader.remaining);
   if (place !== IN_BULK || reader.number() !== xxhash32Of(bulk)) {
-    throw new QuorateError('malformed-message', 'a damaged call or answer');
+    throw new QuorateError(
+      'malformed-message',
+      'received a malformed request or response from a peer',
+    );
   }
   return bulk;
 }

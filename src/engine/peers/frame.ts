@@ -160,10 +160,10 @@ export class FrameReader {
   /** The length of a frame, by its checked head. */
   #frameBytes(view: DataView, at: number): number {
     if (xxhash32(view, at, at + 12) !== view.getUint32(at + 12, true))
-      throw fault('a damaged frame');
+      throw fault('a corrupt frame');
     const first = view.getUint32(at, true);
     const length = (first >>> 8) + view.getUint32(at + 4, true);
-    if (length > this.bytesMax) throw fault(`a frame of ${length} bytes`);
+    if (length > this.bytesMax) throw fault(`an invalid frame length of ${length} bytes`);
     const type = first & 255;
     if (type < TYPE_OPTIONAL && type >= types.length)
       throw fault(`a frame of unknown type ${type}`);
@@ -181,7 +181,7 @@ function cut(
   const metaAt = at + HEAD_BYTES;
   const metaEnd = metaAt + (first >>> 8);
   if (xxhash32(view, metaAt, metaEnd) !== view.getUint32(at + 8, true)) {
-    throw fault('a damaged frame');
+    throw fault('a corrupt frame');
   }
   const type = types[first & 255];
   if (type === undefined) return 'passed over';
@@ -193,7 +193,7 @@ function cut(
 const empty: Uint8Array = new Uint8Array(0);
 
 function fault(what: string): QuorateError {
-  return new QuorateError('malformed-message', `${what} on a link between members`);
+  return new QuorateError('malformed-message', `received ${what} on a peer connection`);
 }
 
 /** Parts below this are copied, and may be changed once they have been given to the outbox. */
@@ -215,7 +215,7 @@ export class Outbox {
 
   /** Adds a frame. Its bulk parts carry no checksum of their own: see frame.ts. */
   frame(type: FrameType, meta: Uint8Array, bulk: readonly Uint8Array[] = []): void {
-    assert(meta.length <= META_BYTES_LIMIT, 'the meta part of a frame is too long');
+    assert(meta.length <= META_BYTES_LIMIT, 'the frame metadata is too long');
     let bulkBytes = 0;
     for (const part of bulk) bulkBytes += part.length;
     const copied = meta.length < COPIED_BYTES_MAX;

@@ -133,7 +133,10 @@ export class Handshake {
       return { say: 'welcome', bytes: link.helloSent, met: undefined };
     }
     if (type !== 'proof' || helloHeard === undefined) {
-      throw new QuorateError('malformed-message', `an unexpected ${type} in a handshake`);
+      throw new QuorateError(
+        'malformed-message',
+        `unexpected ${type} frame during the peer handshake`,
+      );
     }
     if (!this.#proves(link, meta)) refuse('wrong-secret', 'the join secrets differ');
     link.proven = true;
@@ -172,11 +175,11 @@ export class Handshake {
   checkKnown(hello: Hello): void {
     const { member, incarnation } = hello;
     const record = this.#records.get(member);
-    if (record === undefined) refuse('unknown-member', `there is no member ${member}`);
+    if (record === undefined) refuse('unknown-member', `member ${member} not found`);
     if (record.removed) refuse('removed-member', `member ${member} was removed`);
     const known = record.incarnation ?? this.#met.get(member) ?? incarnation;
     if (known !== incarnation) {
-      refuse('wrong-incarnation', `member ${member} came back with another directory`);
+      refuse('wrong-incarnation', `member ${member} reconnected with a different data directory`);
     }
     const missing = [...this.required].find((feature) => !hello.features.includes(feature));
     if (missing !== undefined) throw featureMissing(missing, `member ${member}`);
@@ -201,19 +204,29 @@ export class Handshake {
     }
     if (clusterId !== 0 && hello.clusterId !== clusterId) {
       const isJoining = hello.member === 0 && hello.clusterId === 0;
-      if (!isJoining) refuse('wrong-cluster', `cluster ${hello.clusterId} meets ${clusterId}`);
+      if (!isJoining)
+        refuse(
+          'wrong-cluster',
+          `cluster id mismatch: a peer of cluster ${hello.clusterId} contacted cluster ${clusterId}`,
+        );
     }
     if (hello.to !== 0 && hello.to !== member) {
       if (member === 0) {
-        refuse('unknown-member', `${hello.to} was meant; this process is in no cluster yet`);
+        refuse(
+          'unknown-member',
+          `the connection was meant for member ${hello.to}, but this process has not joined a cluster yet`,
+        );
       }
-      refuse('wrong-member', `member ${hello.to} was meant, this is ${member}`);
+      refuse(
+        'wrong-member',
+        `the connection was meant for member ${hello.to}, but reached member ${member}`,
+      );
     }
     if (link.dialed && link.peer !== 0 && hello.member !== link.peer) {
-      refuse('wrong-member', `member ${link.peer} was dialed, ${hello.member} answered`);
+      refuse('wrong-member', `dialed member ${link.peer}, but member ${hello.member} responded`);
     }
     if (member !== 0 && hello.member === member) {
-      refuse('wrong-member', `another process says that it is member ${member}`);
+      refuse('wrong-member', `another process claims to be member ${member}`);
     }
     if (hello.secret === (mac !== undefined)) return;
     refuse('wrong-secret', 'one side has a join secret, and the other one has none');
@@ -226,12 +239,15 @@ export class Handshake {
       this.hearsNewcomers && !isGuest && !hello.callsOnly && hello.member > this.#newest;
     if (isGuest || link.ofNewcomer) {
       if (names?.length !== 0) return;
-      refuse('wrong-member', 'the certificate is not one of a member');
+      refuse('wrong-member', 'the certificate does not belong to a cluster member');
     }
     this.checkKnown(hello);
     const record = this.#records.get(hello.member)!;
     if (names !== undefined && !certifies(names, record)) {
-      refuse('wrong-member', `the certificate names neither ${record.name} nor ${record.address}`);
+      refuse(
+        'wrong-member',
+        `the certificate matches neither ${record.name} nor ${record.address}`,
+      );
     }
   }
 

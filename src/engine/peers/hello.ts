@@ -73,7 +73,7 @@ export function decodeHello(bytes: Uint8Array): Hello {
   const newest = reader.number();
   // What follows may have another form in another version.
   if (oldest > protocol.newest || newest < protocol.oldest) {
-    const message = `versions ${oldest} to ${newest} meet ${protocol.oldest} to ${protocol.newest}`;
+    const message = `incompatible peer protocol versions: ${oldest} to ${newest} versus ${protocol.oldest} to ${protocol.newest}`;
     throw new QuorateError('version-mismatch', message, { details: { oldest, newest } });
   }
   const clusterId = reader.number();
@@ -85,9 +85,10 @@ export function decodeHello(bytes: Uint8Array): Hello {
   const secret = (flags & SECRET) !== 0;
   const callsOnly = (flags & CALLS_ONLY) !== 0;
   const nonce = reader.bytes();
-  if (nonce.length !== NONCE_BYTES) throw malformed(`a nonce of ${nonce.length} bytes`);
+  if (nonce.length !== NONCE_BYTES)
+    throw malformed(`unexpected nonce length of ${nonce.length} bytes`);
   const count = reader.count(1);
-  if (count > FEATURES_MAX) throw malformed(`${count} features`);
+  if (count > FEATURES_MAX) throw malformed(`too many features (${count})`);
   const features = Array.from({ length: count }, () => new TextDecoder().decode(reader.bytes()));
   return {
     oldest,
@@ -105,5 +106,5 @@ export function decodeHello(bytes: Uint8Array): Hello {
 }
 
 function malformed(what: string): QuorateError {
-  return new QuorateError('malformed-message', `a hello with ${what}`);
+  return new QuorateError('malformed-message', `invalid peer handshake: ${what}`);
 }

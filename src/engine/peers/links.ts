@@ -149,7 +149,7 @@ export class Links {
   /** Closes all links once what was sent has left; none comes up any more. */
   close(): void {
     this.#closing = true;
-    for (const link of this.#links.values()) this.end(link, lost('this member closes'));
+    for (const link of this.#links.values()) this.end(link, lost('this member is closing'));
   }
 
   /** What was gathered: one write a link. */
@@ -175,9 +175,15 @@ export class Links {
     link.certifiedNames = certifiedNames;
     const strangers = this.#count(({ dialed, state }) => !dialed && state === 'greeting');
     this.#links.set(id, link);
-    if (this.#closing) this.end(link, lost('this member closes'));
+    if (this.#closing) this.end(link, lost('this member is closing'));
     else if (strangers >= this.#settings.strangersMax) {
-      this.end(link, new QuorateError('too-many-connections', `${strangers} links wait already`));
+      this.end(
+        link,
+        new QuorateError(
+          'too-many-connections',
+          `too many connections are waiting for a handshake (${strangers})`,
+        ),
+      );
     }
   }
 
@@ -274,7 +280,7 @@ export class Links {
     link.calledMs = this.nowMs;
     link.reader.bytesMax = frameBytesMax;
     if (link.callsOnly && !link.dialed && guests >= guestsMax) {
-      throw new QuorateError('too-many-connections', `${guests} links are for questions already`);
+      throw new QuorateError('too-many-connections', `too many client connections (${guests})`);
     }
     if (!link.callsOnly) this.#use(link);
     this.#noteFeatures(member);
@@ -312,7 +318,10 @@ export class Links {
     const established = this.of(link.peer);
     if (established !== undefined && established.hello!.session !== link.hello!.session) {
       if (this.claims.size >= this.#settings.strangersMax) {
-        throw new QuorateError('too-many-connections', 'too many links await an identity check');
+        throw new QuorateError(
+          'too-many-connections',
+          'too many connections are waiting for an identity check',
+        );
       }
       this.#ping(established);
       this.claims.add(link, established);
@@ -320,7 +329,8 @@ export class Links {
     }
     link.carriesMessages = true;
     const { nowMs, self } = this;
-    for (const dead of this.#peerLinks.outlived(link)) this.end(dead, lost('a newer link came'));
+    for (const dead of this.#peerLinks.outlived(link))
+      this.end(dead, lost('the connection was replaced by a newer one'));
     if (this.#peerLinks.add(link, { self: self.member, nowMs })) this.#owner.peerUp(link.peer);
     else this.#ping(this.of(link.peer)!);
   }
@@ -358,14 +368,15 @@ export class Links {
     if (link.state === 'closed') return;
     if (link.state !== 'up') {
       if (this.nowMs - link.openedMs < handshakeMsMax) return;
-      this.#refuse(link, new QuorateError('timeout', 'the handshake took too long'));
+      this.#refuse(link, new QuorateError('timeout', 'the peer handshake timed out'));
       return;
     }
     const silentMs = this.nowMs - link.heardMs;
-    if (silentMs >= silenceMsMax) this.#refuse(link, lost('the link fell silent'));
+    if (silentMs >= silenceMsMax) this.#refuse(link, lost('the peer stopped responding'));
     else if (silentMs >= pingAfterMs && link.pingedMs === undefined) this.#ping(link);
     if (link.dialed || !link.callsOnly || link.callsIn > 0) return;
-    if (this.nowMs - link.calledMs >= guestIdleMsMax) this.end(link, lost('nothing was asked'));
+    if (this.nowMs - link.calledMs >= guestIdleMsMax)
+      this.end(link, lost('the connection was closed because it was idle'));
   }
 
   #ping(link: Link): void {
@@ -383,7 +394,7 @@ export class Links {
     };
     const isDrained = (link: Link): boolean => this.#owner.isDrained(link);
     for (const link of this.#peerLinks.toClose(this.nowMs, patience, isDrained)) {
-      this.end(link, lost('another link to this member is in use'));
+      this.end(link, lost('another connection to this member is in use'));
     }
   }
 
@@ -410,7 +421,7 @@ export class Links {
   }
 
   #closed(link: Link, error: QuorateError | null): void {
-    this.end(link, error ?? lost('the other side closed the link'));
+    this.end(link, error ?? lost('the peer closed the connection'));
     this.#links.delete(link.id);
   }
 
@@ -448,7 +459,7 @@ function isClosed(link: Link): boolean {
 }
 
 function unknown(peer: MemberId): QuorateError {
-  return new QuorateError('unknown-member', `there is no member ${peer}`);
+  return new QuorateError('unknown-member', `member ${peer} not found`);
 }
 
 function duplicate(peer: MemberId, record: PeerRecord | undefined): QuorateError {

@@ -200,7 +200,7 @@ export function readMessages(
   while (reader.remaining > 0) {
     const head = reader.byte();
     if (!(head & SAME_GROUP)) group += head & LOWER_GROUP ? -reader.number() : reader.number();
-    if (group < 0 || !Number.isSafeInteger(group)) throw malformed(`group ${group}`);
+    if (group < 0 || !Number.isSafeInteger(group)) throw malformed(`invalid group id ${group}`);
     const block = head & HAS_BLOCK ? bulk.next(reader) : emptyBytes;
     deliver(group, readMessage(reader, { type: head & TYPE_MASK, from, to, block }));
   }
@@ -223,18 +223,18 @@ class BlockReader {
     const to = from + meta.number();
     let hash = meta.byte() + meta.byte() * 2 ** 8;
     hash += meta.byte() * 2 ** 16 + meta.byte() * 2 ** 24;
-    if (to > this.#bulk.length) throw malformed('a block beyond the end');
+    if (to > this.#bulk.length) throw malformed('a truncated block');
     this.#view ??= viewOf(this.#bulk);
-    if (xxhash32(this.#view, from, to) !== hash) throw malformed('a damaged block');
+    if (xxhash32(this.#view, from, to) !== hash) throw malformed('a corrupt block');
     this.#at = to;
     return this.#bulk.subarray(from, to);
   }
 
   end(): void {
-    if (this.#at < this.#bulk.length) throw malformed('bytes that belong to no message');
+    if (this.#at < this.#bulk.length) throw malformed('unexpected trailing bytes');
   }
 }
 
 function malformed(what: string): QuorateError {
-  return new QuorateError('malformed-message', `${what} in a frame of messages`);
+  return new QuorateError('malformed-message', `${what} in a batch of Raft messages`);
 }

@@ -224,7 +224,7 @@ function unknownType({ type }: Around): QuorateError {
 
 function truth(reader: ByteReader): boolean {
   const value = reader.byte();
-  if (value > 1) throw new QuorateError('malformed-message', `${value} is neither yes nor no`);
+  if (value > 1) throw new QuorateError('malformed-message', `invalid boolean value ${value}`);
   return value === 1;
 }
 
@@ -264,8 +264,8 @@ export function encodeEntries(entries: readonly Entry[]): Uint8Array {
   let term = 0;
   let index = entries[0]?.index ?? 0;
   for (const entry of entries) {
-    assert(entry.index === index++, 'an append has a gap');
-    assert(entry.term >= term, 'terms of an append fall');
+    assert(entry.index === index++, 'the entries of an append message are not contiguous');
+    assert(entry.term >= term, 'the entry terms of an append message decrease');
     const flags = entry.type === 'configuration' ? CONFIGURATION : 0;
     const { data } = entry;
     if (entry.term === term) {
@@ -295,7 +295,8 @@ export function decodeEntries(block: Uint8Array, firstIndex: number): Entry[] {
     entries.push({ type: typeOf(head), data, term, index: firstIndex + at });
   }
   reader.end();
-  if (!Number.isSafeInteger(term)) throw new QuorateError('malformed-message', `term ${term}`);
+  if (!Number.isSafeInteger(term))
+    throw new QuorateError('malformed-message', `invalid term ${term}`);
   return entries;
 }
 
@@ -315,7 +316,8 @@ export function decodeProposals(block: Uint8Array): Proposal[] {
   const proposals: Proposal[] = [];
   for (let left = reader.count(1); left > 0; left--) {
     const head = reader.number();
-    if (head & NEW_TERM) throw new QuorateError('malformed-message', 'a proposal with a term');
+    if (head & NEW_TERM)
+      throw new QuorateError('malformed-message', 'a proposal message must not have a term');
     proposals.push({ type: typeOf(head), data: dataOf(reader, head) });
   }
   reader.end();

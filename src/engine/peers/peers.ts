@@ -99,7 +99,10 @@ export class Peers implements LinkOwner {
   closeLink(id: LinkId): void {
     const link = this.#links.get(id);
     if (link !== undefined)
-      this.#links.end(link, new QuorateError('connection-lost', 'this side has closed the link'));
+      this.#links.end(
+        link,
+        new QuorateError('connection-lost', 'the connection was closed locally'),
+      );
   }
 
   isLinkUp(id: LinkId): boolean {
@@ -153,7 +156,7 @@ export class Peers implements LinkOwner {
   call(to: MemberId, call: Call, done: (result: CallResult) => void): void {
     const link = this.#links.of(to);
     if (link === undefined) {
-      fail(done, new QuorateError('unreachable', `there is no link to member ${to} now`));
+      fail(done, new QuorateError('unreachable', `not connected to member ${to}`));
       return;
     }
     if (!this.#mayCall(link, call, done)) return;
@@ -167,7 +170,7 @@ export class Peers implements LinkOwner {
   callLink(linkId: LinkId, call: Call, done: (result: CallResult) => void): void {
     const link = this.#links.get(linkId);
     if (link === undefined || link.state === 'closed') {
-      fail(done, new QuorateError('unreachable', 'the link is closed'));
+      fail(done, new QuorateError('unreachable', 'the peer connection is closed'));
       return;
     }
     if (!this.#mayCall(link, call, done)) return;
@@ -261,7 +264,7 @@ export class Peers implements LinkOwner {
     if (frame.type === 'messages') this.#messages(link, frame);
     else if (frame.type === 'call') this.#called(link, frame);
     else if (frame.type === 'answer') this.#calls.answered(link.id, decodeAnswer(frame));
-    else throw new QuorateError('malformed-message', `an unexpected ${frame.type} frame`);
+    else throw new QuorateError('malformed-message', `unexpected ${frame.type} frame from a peer`);
   }
 
   #isUnverified(link: Link): boolean {
@@ -272,7 +275,7 @@ export class Peers implements LinkOwner {
     // Raft sends again what is lost.
     if (this.#isUnverified(link)) return;
     if (!link.carriesMessages) {
-      throw new QuorateError('malformed-message', 'messages of Raft on a link for questions');
+      throw new QuorateError('malformed-message', 'received Raft messages on a client connection');
     }
     const { peer } = link;
     readMessages(frame, { from: peer, to: this.#links.self.member }, (group, message) => {
@@ -294,11 +297,17 @@ export class Peers implements LinkOwner {
       if (link.state === 'up') this.#links.attempt(link, () => this.#answer(link, id, result));
     };
     if (link.callsIn > (link.callsOnly ? guestCallsInMax : callsInMax)) {
-      fail(answer, new QuorateError('too-many-calls', 'too many questions wait for an answer'));
+      fail(
+        answer,
+        new QuorateError('too-many-calls', 'too many concurrent requests from this peer'),
+      );
       return;
     }
     if (this.#isUnverified(link)) {
-      fail(answer, new QuorateError('unreachable', 'this member is still asking who is who'));
+      fail(
+        answer,
+        new QuorateError('unreachable', "this member is still verifying the peer's identity"),
+      );
       return;
     }
     const { peer: from, certifiedNames } = link;
@@ -315,7 +324,7 @@ export class Peers implements LinkOwner {
     const { meta, bulk } = encodeAnswer(id, result);
     link.outbox.frame('answer', meta, [bulk]);
     if (link.outbox.bytes <= queueBytesMax) return;
-    throw new QuorateError('send-buffer-full', 'the other side does not fetch its answers');
+    throw new QuorateError('send-buffer-full', 'the peer is not reading its responses');
   }
 
   #mayCall(link: Link, { payload }: Call, done: (result: CallResult) => void): boolean {
@@ -327,7 +336,7 @@ export class Peers implements LinkOwner {
     }
     const isFull = link.outbox.bytes > 0 && link.outbox.bytes + length > queueBytesMax;
     if (!isFull && this.#calls.size < callsMax) return true;
-    fail(done, new QuorateError('too-many-calls', 'too many questions wait to be answered'));
+    fail(done, new QuorateError('too-many-calls', 'too many peer requests are pending'));
     return false;
   }
 
@@ -378,7 +387,7 @@ export class Peers implements LinkOwner {
 }
 
 function tooLarge(bytes: number): QuorateError {
-  const message = `${bytes} bytes do not fit into a frame between members`;
+  const message = `a message of ${bytes} bytes exceeds the peer frame size limit`;
   return new QuorateError('message-too-large', message, { details: { bytes } });
 }
 

@@ -32,14 +32,14 @@ export class SnapshotChain {
   /** Takes the next piece, which begins `bytes`; an error changes nothing. `snapshot-damaged`. */
   take(bytes: Uint8Array): Piece | QuorateError {
     const piece = decodePiece(bytes);
-    if (piece === undefined) return this.#damaged('a piece is not whole');
-    if (this.complete) return this.#damaged('something follows the end');
-    if (piece.checksumBefore !== this.#checksum) return this.#damaged('a piece is out of place');
+    if (piece === undefined) return this.#damaged('a chunk is truncated or corrupt');
+    if (this.complete) return this.#damaged('unexpected data after the end marker');
+    if (piece.checksumBefore !== this.#checksum) return this.#damaged('a chunk is out of order');
     if ((piece.kind === 'header') !== (this.#pieces === 0))
-      return this.#damaged('pieces are mixed');
+      return this.#damaged('chunks are out of order');
     try {
       if (piece.kind === 'header') this.facts = decodeFacts(piece, this.#path);
-      if (piece.kind === 'end' && !this.#ends(piece)) return this.#damaged('pieces are missing');
+      if (piece.kind === 'end' && !this.#ends(piece)) return this.#damaged('chunks are missing');
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       return error.code === 'malformed-message' ? this.#damaged(error.message) : error;

@@ -45,7 +45,7 @@ export class SnapshotFileWriter {
 
   /** Appends bytes, which must not change any more. */
   append(bytes: Uint8Array): void {
-    assert(this.#finishing === undefined, 'something is written behind the end of a snapshot');
+    assert(this.#finishing === undefined, 'data was written after the end of a snapshot');
     if (this.failed !== undefined) return;
     this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;

@@ -129,14 +129,14 @@ function inspect(
       const header = chain.take(head);
       if (header instanceof QuorateError) return then(header);
       if (chain.facts?.group !== group || chain.facts.index !== index) {
-        return then(snapshotDamaged(path, 0, 'it is another snapshot by its header'));
+        return then(snapshotDamaged(path, 0, 'its header belongs to a different snapshot'));
       }
       const position = Math.max(0, sizeBytes - endBytes);
       disk.bytes({ type: 'read', path, position, lengthBytes: endBytes }, (tail) => {
         if (tail instanceof QuorateError) return then(tail);
         const end = decodePiece(tail);
         if (end?.kind !== 'end' || end.totalBytes !== endBytes) {
-          return then(snapshotDamaged(path, position, 'it has no end'));
+          return then(snapshotDamaged(path, position, 'the end marker is missing'));
         }
         then({ path, facts: chain.facts!, sizeBytes, stateBytes: decodeEnd(end).stateBytes });
       });

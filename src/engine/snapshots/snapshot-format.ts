@@ -155,7 +155,7 @@ export function decodeEnd(end: Piece): SnapshotTotals {
 }
 
 export function snapshotDamaged(path: string, offset: number, what: string): QuorateError {
-  return new QuorateError('snapshot-damaged', `${path} is damaged at byte ${offset}: ${what}`, {
+  return new QuorateError('snapshot-damaged', `${path} is corrupt at byte ${offset}: ${what}`, {
     details: { path, offset },
   });
 }

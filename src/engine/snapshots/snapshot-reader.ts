@@ -54,7 +54,7 @@ export class SnapshotReader {
    * or what the disk failed with.
    */
   next(then: (piece: ReadPiece | QuorateError) => void): void {
-    assert(!this.#reading && !this.ended, 'a snapshot is read where nothing is to be read');
+    assert(!this.#reading && !this.ended, 'the snapshot reader is busy or has ended');
     this.#reading = true;
     const offset = this.#offset;
     const lengthBytes = pieceHeadBytes + pieceBytesMax;
@@ -64,7 +64,7 @@ export class SnapshotReader {
       if (bytes instanceof QuorateError) return then(bytes);
       const piece = this.#chain === undefined ? decodePiece(bytes) : this.#chain.take(bytes);
       if (piece === undefined) {
-        return then(snapshotDamaged(this.#path, offset, 'a piece is not whole'));
+        return then(snapshotDamaged(this.#path, offset, 'a chunk is truncated or corrupt'));
       }
       if (piece instanceof QuorateError) return then(piece);
       this.#offset += piece.totalBytes;

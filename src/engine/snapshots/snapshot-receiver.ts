@@ -58,7 +58,11 @@ export class SnapshotReceiver {
   take(offset: number, piece: Uint8Array): QuorateError | null {
     if (offset < this.goodBytes) return null;
     if (offset > this.goodBytes) {
-      return snapshotDamaged(this.#path, this.goodBytes, `byte ${offset} came instead`);
+      return snapshotDamaged(
+        this.#path,
+        this.goodBytes,
+        `received a chunk for offset ${offset} instead`,
+      );
     }
     // A header of another snapshot is whole as well: looked at before it counts.
     if (offset === 0) {
@@ -94,6 +98,8 @@ export class SnapshotReceiver {
       group === expected.group &&
       index === expected.index &&
       term === expected.term;
-    return same ? null : snapshotDamaged(this.#path, 0, 'it is the header of another snapshot');
+    return same
+      ? null
+      : snapshotDamaged(this.#path, 0, 'its header belongs to a different snapshot');
   }
 }

@@ -120,6 +120,6 @@ const othersFaults: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 
 function restoreError(error: unknown): QuorateError {
   if (error instanceof QuorateError && othersFaults.has(error.code)) return error;
-  const message = 'the machine cannot take its snapshot back';
+  const message = 'the state machine failed to restore its snapshot';
   return new QuorateError('machine-failed', message, { cause: error });
 }

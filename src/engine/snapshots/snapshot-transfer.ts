@@ -218,7 +218,7 @@ export class SnapshotReceive {
 }
 
 function unknownTransfer(): QuorateError {
-  return new QuorateError('unknown-transfer', 'the transfer of a snapshot has to begin anew');
+  return new QuorateError('unknown-transfer', 'the snapshot transfer must restart');
 }
 
 function encodeKey({ group, term, index }: TransferKey): ByteWriter {

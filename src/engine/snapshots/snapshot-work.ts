@@ -107,7 +107,7 @@ export class SnapshotWork {
   #startSend(group: GroupId, message: InstallSnapshot, name: string): void {
     const { to: member, snapshot } = message;
     const context = this.#context;
-    context.say('info', { group, member, index: snapshot.index }, 'a snapshot is being sent');
+    context.say('info', { group, member, index: snapshot.index }, 'sending a snapshot');
     const send = new SnapshotSend({
       disk: this.#context.disk,
       group,
@@ -298,7 +298,7 @@ export class SnapshotWork {
     const { group, index } = writer.facts;
     if (error !== null) {
       this.#failing.add(group);
-      this.#context.say('warn', { group, index, err: error }, 'making a snapshot failed');
+      this.#context.say('warn', { group, index, err: error }, 'creating a snapshot failed');
       // No state of the member rests on this file, but nobody knows what the disk has kept.
       if (error.code === 'disk-sync-failed') this.#context.stop(error);
     } else if (current) {

@@ -35,7 +35,7 @@ export function rangeRequest(request: pb.RangeRequest): RangeRequest {
   const sortOrder = sortOrders[request.sortOrder];
   const sortTarget = sortTargets[request.sortTarget];
   if (sortOrder === undefined || sortTarget === undefined) {
-    throw new QuorateError('invalid-sort-option', 'there is no such order or target of sorting');
+    throw new QuorateError('invalid-sort-option', 'invalid sort order or sort target');
   }
   return {
     type: 'range',
@@ -76,7 +76,10 @@ function isSerializableRange({ request: { case: kind, value } }: pb.RequestOp): 
 
 export function txnRequest(request: pb.TxnRequest, depth = 0): TxnRequest {
   if (depth > depthMax) {
-    throw new QuorateError('too-many-operations', `transactions nest more than ${depthMax} deep`);
+    throw new QuorateError(
+      'too-many-operations',
+      `transactions are nested more than ${depthMax} levels deep`,
+    );
   }
   const operations = (list: readonly pb.RequestOp[]): TxnOperation[] =>
     list.map((operation) => operationOf(operation, depth));
@@ -112,14 +115,14 @@ const emptyOperation: DeleteRangeRequest = {
   rangeEnd: new Uint8Array(0),
   prevKv: false,
   get key(): Uint8Array {
-    throw new QuorateError('key-not-found', 'an operation of a transaction is empty');
+    throw new QuorateError('key-not-found', 'a transaction contains an empty operation');
   },
 };
 
 function compareOf({ key, rangeEnd, result, target, targetUnion }: pb.Compare): Compare {
   const found = compareResults[result];
   if (found === undefined) {
-    throw new QuorateError('malformed-message', `there is no comparison ${result}`);
+    throw new QuorateError('malformed-message', `unknown comparison operator ${result}`);
   }
   return { key, rangeEnd, result: found, operand: operandOf(target, targetUnion) };
 }
@@ -143,6 +146,6 @@ function operandOf(
     case 4:
       return { target: 'lease', lease: union.case === 'lease' ? union.value : 0n };
     default:
-      throw new QuorateError('malformed-message', `there is no target of comparison ${target}`);
+      throw new QuorateError('malformed-message', `unknown comparison target ${target}`);
   }
 }

@@ -89,7 +89,7 @@ export function decodeBase64(text: string): Uint8Array {
     throw new QuorateError('invalid-config', 'a key must be given in base64', { cause });
   }
   if (![16, 24, 32].includes(binary.length)) {
-    throw new QuorateError('invalid-config', 'a key must have 16, 24 or 32 bytes');
+    throw new QuorateError('invalid-config', 'an encryption key must be 16, 24 or 32 bytes');
   }
   return Uint8Array.from(binary, (character) => character.charCodeAt(0));
 }

@@ -65,7 +65,7 @@ test('any bytes are decoded or refused, whatever they announce', () => {
     { numRuns: 2_000 },
   );
   const huge = Uint8Array.of(12, 0xff, 0xff, 0xff, 0xff, 0x7f);
-  expect(() => decodeValue(huge)).toThrow('more items are announced');
+  expect(() => decodeValue(huge)).toThrow('element count exceeds');
   const deep = new Uint8Array((depthMax + 2) * 2).fill(1).map((_, at) => (at % 2 === 0 ? 12 : 1));
   expect(() => decodeValue(deep)).toThrow('nested deeper');
 });

@@ -175,7 +175,7 @@ function read(reader: ByteReader, depth: number): unknown {
     case kinds.object:
       return readObject(reader, depth);
     default:
-      throw new QuorateError('malformed-message', `unknown kind of value ${kind}`);
+      throw new QuorateError('malformed-message', `unknown value type ${kind}`);
   }
 }
 
@@ -183,7 +183,7 @@ function read(reader: ByteReader, depth: number): unknown {
 function readCount(reader: ByteReader, itemBytesMin: number): number {
   const count = reader.number();
   if (count * itemBytesMin > reader.remaining) {
-    throw new QuorateError('malformed-message', 'more items are announced than can follow');
+    throw new QuorateError('malformed-message', 'an element count exceeds the remaining data');
   }
   return count;
 }

@@ -57,7 +57,8 @@ export function readEntry(reader: ByteReader): Entry {
   const { collection, key } = readKey(reader);
   const stamp = readStamp(reader);
   const flag = reader.byte();
-  if (flag > 1) throw new QuorateError('malformed-message', `unknown flag ${flag} of an entry`);
+  if (flag > 1)
+    throw new QuorateError('malformed-message', `unknown flag ${flag} in a shared value entry`);
   // A copy: a view would keep the whole packet alive for as long as the value lives.
   return { collection, key, stamp, value: flag === 0 ? undefined : reader.bytes().slice() };
 }
@@ -79,7 +80,7 @@ export function readStamp(reader: ByteReader): Stamp {
   const wallMs = reader.number();
   const counter = reader.number();
   if (wallMs > wallMsMax || counter > counterMax) {
-    throw new QuorateError('malformed-message', 'a stamp is out of range');
+    throw new QuorateError('malformed-message', 'a timestamp is out of range');
   }
   return { wallMs, counter, writer: readText(reader, nameBytesMax, 'writer') };
 }

@@ -111,7 +111,7 @@ export function decodeMessage(bytes: Uint8Array): Signed {
   const reader = new ByteReader(bytes);
   const form = reader.byte();
   if (form !== formVersion) {
-    throw new QuorateError('malformed-message', `unknown form ${form} of a message`);
+    throw new QuorateError('malformed-message', `unknown shared value message format ${form}`);
   }
   const code = reader.byte();
   const from = reader.text();
@@ -150,7 +150,7 @@ function readBody(reader: ByteReader, code: number): ValuesMessage {
       return { type: 'exchange', round, entries, wanted: readList(reader, 2, readKey) };
     }
     default:
-      throw new QuorateError('malformed-message', `unknown type ${code} of a message`);
+      throw new QuorateError('malformed-message', `unknown shared value message type ${code}`);
   }
 }
 

@@ -103,7 +103,7 @@ export class ValuesReplica {
     const entry = { collection, key: name, stamp: this.#clock.next(), value };
     assert(
       previous === undefined || compareStamps(previous.stamp, entry.stamp) < 0,
-      'a write is newer than what it overwrites',
+      'a write must be newer than the entry it replaces',
     );
     this.store.put(entry);
     this.#broadcasts.add(entry);
@@ -231,7 +231,10 @@ export class ValuesReplica {
       const result = this.store.merge(entry, this.#clock.nowMs());
       if (result === 'full') this.counts.overLimit++;
       if (result !== 'applied') continue;
-      assert(previous === undefined || compareEntries(previous, entry) < 0, 'the greater wins');
+      assert(
+        previous === undefined || compareEntries(previous, entry) < 0,
+        'a merged entry must be newer than the entry it replaces',
+      );
       if (entries.length <= newsMax) this.#broadcasts.add(entry);
       this.#options.onChange(entry, previous);
     }

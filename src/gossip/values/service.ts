@@ -184,9 +184,9 @@ export class ValuesService {
   /** Says once for each doubling that something is refused, so that a log is not flooded. */
   #warn(counts: ReplicaCounts): void {
     const meanings = {
-      malformed: 'messages about shared values could not be read',
-      fromTheFuture: 'shared values refused: stamped too far ahead of this clock',
-      overLimit: 'shared values refused: the limits are reached',
+      malformed: 'could not decode shared value messages',
+      fromTheFuture: 'rejected shared values whose timestamps are too far ahead of the local clock',
+      overLimit: 'rejected shared values because the entry or byte limit is reached',
     } as const;
     for (const kind of ['malformed', 'fromTheFuture', 'overLimit'] as const) {
       if (counts[kind] === 0 || counts[kind] < this.#warned[kind] * 2) continue;

@@ -79,7 +79,7 @@ export class HybridClock {
       this.#lastWallMs++;
       this.#lastCounter = 0;
     }
-    assert(this.#lastWallMs <= wallMsMax, 'the hybrid clock ran past its last stamp');
+    assert(this.#lastWallMs <= wallMsMax, 'the hybrid clock overflowed');
     return { wallMs: this.#lastWallMs, counter: this.#lastCounter, writer: this.#writer };
   }
 

@@ -98,9 +98,13 @@ export class ValuesStore {
   put(entry: Entry): void {
     const stored = store(entry);
     if (!this.#fits(stored, 1)) {
-      throw new QuorateError('gossip-values-full', 'the shared values are at their limit', {
-        details: { entries: this.#entryCount, bytes: this.#byteCount },
-      });
+      throw new QuorateError(
+        'gossip-values-full',
+        'the shared values have reached their entry or byte limit',
+        {
+          details: { entries: this.#entryCount, bytes: this.#byteCount },
+        },
+      );
     }
     this.#replace(stored);
   }

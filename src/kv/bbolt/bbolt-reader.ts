@@ -96,20 +96,20 @@ export class BboltReader {
     if (flags === pageFlags.leaf) yield* leafElements(page);
     else if (flags === pageFlags.branch) {
       for (const child of branchChildren(page)) yield* this.#below(child, visited, depth + 1);
-    } else throw damaged(`page ${id} is of another kind`);
+    } else throw damaged(`page ${id} has an unexpected type`);
   }
 
   /** A page with what overflows from it, which has not been visited before. */
   #page(id: number, visited: Uint8Array): Page {
     const { pageBytes, pages } = this.#meta;
-    if (!(id >= 2 && id < pages)) throw damaged(`there is no page ${id}`);
+    if (!(id >= 2 && id < pages)) throw damaged(`page ${id} does not exist`);
     const bit = 1 << (id & 7);
-    if ((visited[id >>> 3]! & bit) !== 0) throw damaged(`page ${id} is there twice`);
+    if ((visited[id >>> 3]! & bit) !== 0) throw damaged(`page ${id} is referenced twice`);
     visited[id >>> 3]! |= bit;
     const head = viewOf(this.#source.read(id * pageBytes, pageHeaderBytes));
     const overflow = head.getUint32(12, true);
     const bytes = (overflow + 1) * pageBytes;
-    if (head.getBigUint64(0, true) !== BigInt(id)) throw damaged(`page ${id} is another one`);
+    if (head.getBigUint64(0, true) !== BigInt(id)) throw damaged(`page ${id} has a mismatched id`);
     if (id + overflow >= pages || bytes > wholePageBytesMax)
       throw damaged(`page ${id} is too long`);
     return pageOf(this.#source.read(id * pageBytes, bytes));
@@ -124,11 +124,11 @@ interface Page {
 }
 
 function pageOf(bytes: Uint8Array): Page {
-  if (bytes.length < pageHeaderBytes) throw damaged('a page has no head');
+  if (bytes.length < pageHeaderBytes) throw damaged('a page has no header');
   const view = viewOf(bytes);
   const count = view.getUint16(10, true);
   if (pageHeaderBytes + count * elementBytes > bytes.length) {
-    throw damaged('a page has more elements than room');
+    throw damaged("a page's element count exceeds its size");
   }
   return { bytes, view, flags: view.getUint16(8, true), count };
 }
@@ -136,7 +136,7 @@ function pageOf(bytes: Uint8Array): Page {
 /** A small bucket lies in its parent, as a leaf. */
 function* inlineEntries(bytes: Uint8Array): Generator<Element, void> {
   const page = pageOf(bytes);
-  if (page.flags !== pageFlags.leaf) throw damaged('a bucket within a page is no leaf');
+  if (page.flags !== pageFlags.leaf) throw damaged('an inline bucket is not a leaf page');
   let before: Uint8Array | undefined;
   for (const element of leafElements(page)) {
     if (before !== undefined && compareBytes(before, element.key) >= 0) {
@@ -154,7 +154,7 @@ function* leafElements({ bytes, view, count }: Page): Generator<Element, void> {
     const from = at + view.getUint32(at + 4, true);
     const middle = from + view.getUint32(at + 8, true);
     const to = middle + view.getUint32(at + 12, true);
-    if (to > bytes.length) throw damaged('an element lies beyond its page');
+    if (to > bytes.length) throw damaged('an element extends beyond its page');
     yield {
       key: bytes.subarray(from, middle),
       value: bytes.subarray(middle, to),
@@ -185,10 +185,10 @@ function findMeta(source: ByteSource): Meta {
     if (found.length > before && found.at(-1)!.pageBytes !== bytes) found.pop();
   }
   const [first, ...others] = found;
-  if (first === undefined) throw damaged('it is no bbolt file');
+  if (first === undefined) throw damaged('not a bbolt file');
   let newest = first;
   for (const meta of others) if (meta.transaction > newest.transaction) newest = meta;
-  if (newest.pages * newest.pageBytes > source.sizeBytes) throw damaged('it is cut off');
+  if (newest.pages * newest.pageBytes > source.sizeBytes) throw damaged('the file is truncated');
   return newest;
 }
 

@@ -127,7 +127,7 @@ export function* writeFile({ buckets, pages }: FileLayout): Generator<Uint8Array
       for (const { page, children } of level) {
         assert(
           page === next,
-          () => `page ${page} is written as ${next}: the contents have changed`,
+          () => `page ${page} was written as page ${next}: the data changed during the export`,
         );
         yield branchPage(next++, children);
       }
@@ -138,7 +138,7 @@ export function* writeFile({ buckets, pages }: FileLayout): Generator<Uint8Array
 /** The page of a bucket without one: no longer than what is on it. */
 function inlinePage(source: BucketSource): Uint8Array {
   const [leaf] = [...leaves(source)].filter((each) => each !== undefined);
-  assert(leaf !== undefined, 'a bucket has at least one leaf');
+  assert(leaf !== undefined, 'a bucket must have at least one leaf');
   return leafPage(0, leaf.elements).subarray(0, pageHeaderBytes + leaf.bytes);
 }
 

@@ -82,12 +82,11 @@ export function* importDatabase(
 /** The revision of a record's key, and whether it is a deletion. */
 export function readRevisionKey(key: Uint8Array): Revision & { readonly deleted: boolean } {
   const deleted = key.length === 18 && key[17] === 0x74;
-  if ((key.length !== 17 && !deleted) || key[8] !== 0x5f)
-    throw damaged('a revision has no such form');
+  if ((key.length !== 17 && !deleted) || key[8] !== 0x5f) throw damaged('malformed revision');
   const view = new DataView(key.buffer, key.byteOffset, key.length);
   const main = Number(view.getBigUint64(0));
   const sub = Number(view.getBigUint64(9));
-  if (!Number.isSafeInteger(main) || sub >= 2 ** 32) throw damaged('a revision is impossibly high');
+  if (!Number.isSafeInteger(main) || sub >= 2 ** 32) throw damaged('a revision is out of range');
   return { main, sub, deleted };
 }
 
@@ -103,9 +102,9 @@ function importRecord(target: StateImport, at: Uint8Array, value: Uint8Array): v
   const createRevision = numberOf(fields.get(2));
   const version = numberOf(fields.get(4));
   const fits = numberOf(fields.get(3)) === main && createRevision <= main && version > 0;
-  if (!fits) throw damaged(`the record of revision ${main} belongs to another one`);
+  if (!fits) throw damaged(`the record stored at revision ${main} has a different revision`);
   const lease = fields.get(6) ?? 0n;
-  if (typeof lease !== 'bigint') throw damaged('a lease is no number');
+  if (typeof lease !== 'bigint') throw damaged('a lease id is not a number');
   target.change({ main, sub }, key, bytesOf(fields.get(5)), {
     deleted: false,
     createRevision,
@@ -148,7 +147,7 @@ function readRules(
       revision = Number(new DataView(value.buffer, value.byteOffset).getBigUint64(0));
     }
   }
-  if (!Number.isSafeInteger(revision)) throw damaged('the revision of its rules is too high');
+  if (!Number.isSafeInteger(revision)) throw damaged('the auth revision is out of range');
   const users = Array.from(database.bucket('authUsers'), ({ value }) => readUser(value));
   const roles = Array.from(database.bucket('authRoles'), ({ value }) => readRole(value));
   if (enabled && !withoutAuth) {
@@ -157,7 +156,9 @@ function readRules(
       const names = foreign.map(({ name }) => name).join(', ');
       throw new QuorateError(
         'invalid-auth-management',
-        `access control is on, and the passwords of ${names} are hashed in a way, or at a cost, that is not checked here: restore with access control off, give new passwords, and turn it on`,
+        `authentication is enabled, but the passwords of ${names} use an unsupported hash ` +
+          'algorithm or cost: restore with --without-auth, set new passwords, then enable ' +
+          'authentication',
       );
     }
   }
@@ -199,14 +200,14 @@ function readRole(value: Uint8Array): AuthRole {
 function readPermission(value: Uint8Array): AuthPermission {
   const fields = fieldsOf(value);
   const type = (['read', 'write', 'read-write'] as const)[numberOf(fields.get(1))];
-  if (type === undefined) throw damaged('there is no such permission');
+  if (type === undefined) throw damaged('unknown permission type');
   return { type, key: bytesOf(fields.get(2)).slice(), rangeEnd: bytesOf(fields.get(3)).slice() };
 }
 
 /** A name is part of a key of the store. */
 function checkName(name: string): void {
   const { length } = new TextEncoder().encode(name);
-  if (length === 0 || length > 1024) throw damaged('a user or a role has an impossible name');
+  if (length === 0 || length > 1024) throw damaged('invalid user or role name');
 }
 
 function fieldsOf(bytes: Uint8Array): Map<number, ProtoValue> {
@@ -226,7 +227,7 @@ function* fieldsIn(bytes: Uint8Array): Generator<readonly [number, ProtoValue]> 
 
 function bytesOf(value: ProtoValue | undefined): Uint8Array {
   if (value === undefined) return new Uint8Array(0);
-  if (typeof value === 'bigint') throw damaged('a number stands where a text belongs');
+  if (typeof value === 'bigint') throw damaged('expected a string field, found a number');
   return value;
 }
 

@@ -40,7 +40,7 @@ export async function streamSnapshot(
     }
     if (signal?.aborted === true) {
       snapshot.close();
-      throw new QuorateError('request-canceled', 'the caller gave up');
+      throw new QuorateError('request-canceled', 'the request was aborted by the caller');
     }
     await pause();
   }

@@ -116,10 +116,11 @@ export class StoreRouter {
       if (code === 'malformed-message' && asksStatus && !member.engine.knows('store-commands')) {
         return encodeResponse({ mode: 'upgrading', nowMs: 0, requestBytesMax, migrating: false });
       }
-      // The leader's service may still be starting.
+      // The leader's service may still be starting. Release 0.2 words this as "no question".
+      const unknownRequest = /unknown leader request kind|no question/;
       if (
         code === 'unknown-group' ||
-        (code === 'malformed-message' && message.includes('no question'))
+        (code === 'malformed-message' && unknownRequest.test(message))
       )
         throw notLeader();
       if (leaderChanged.aborted) {

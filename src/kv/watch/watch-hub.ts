@@ -101,7 +101,7 @@ export class WatchHub implements StreamHost {
     const stream = new Stream(this, sink, options);
     if (this.#closed || this.#streams.size >= streamsMax) {
       const code = this.#closed ? 'server-stopped' : 'too-many-requests';
-      stream.end(new QuorateError(code, 'no more streams of watches are taken'));
+      stream.end(new QuorateError(code, 'this member is not accepting new watch streams'));
     } else if (this.#leaderless && stream.requireLeader) stream.end(noLeader());
     else this.#streams.add(stream);
     return stream;

@@ -186,16 +186,20 @@ export class Stream implements WatchStream {
 
   #refusal(request: WatchCreateRequest): QuorateError | undefined {
     const { startRevision, watchId } = request;
-    if (startRevision < 0) return new QuorateError('negative-watch-revision', 'a negative start');
+    if (startRevision < 0)
+      return new QuorateError('negative-watch-revision', 'the start revision must not be negative');
     if (watchId !== 0n && this.watches.has(watchId)) {
-      return new QuorateError('duplicate-watch-id', `watch ${watchId} exists`);
+      return new QuorateError('duplicate-watch-id', `watch ${watchId} already exists`);
     }
     if (this.watches.size >= watchesMax) {
-      return new QuorateError('too-many-watches', `a stream has at most ${watchesMax} watches`);
+      return new QuorateError(
+        'too-many-watches',
+        `a stream can have at most ${watchesMax} watches`,
+      );
     }
     const key = request.key.length === 0 ? Uint8Array.of(0) : request.key;
     if (keyInterval(key, request.rangeEnd) === undefined) {
-      return new QuorateError('empty-watch-range', 'a range that ends before it begins');
+      return new QuorateError('empty-watch-range', 'the range end must be greater than its start');
     }
     try {
       this.#host.check(this.caller, { key, rangeEnd: request.rangeEnd });

@@ -38,7 +38,7 @@ export class Watch {
   static from(id: bigint, request: WatchCreateRequest, currentRevision: number): Watch {
     const key = request.key.length === 0 ? Uint8Array.of(0) : request.key;
     const interval = keyInterval(key, request.rangeEnd);
-    assert(interval !== undefined, 'a watch of no keys');
+    assert(interval !== undefined, 'a watch must have a non-empty key range');
     const { startRevision } = request;
     const nextRevision = startRevision === 0 ? currentRevision + 1 : startRevision;
     return new Watch(id, { ...request, key }, { interval, nextRevision });

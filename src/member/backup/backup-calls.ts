@@ -62,14 +62,20 @@ export class BackupCalls {
     const { name, offset } = call;
     const session = this.#sessions.get(name);
     if (session === undefined) {
-      throw new QuorateError('unknown-transfer', 'the backup has ended, or has to begin anew');
+      throw new QuorateError(
+        'unknown-transfer',
+        'the backup stream has ended or expired: start a new backup',
+      );
     }
     session.usedMs = this.#ports.clock.monotonicMs();
     if (session.last?.offset === offset) return session.last.answer;
     const before = await session.last?.answer;
     const expected = (session.last?.offset ?? 0) + (before === undefined ? 0 : before.length - 1);
     if (offset !== expected) {
-      throw new QuorateError('malformed-message', `a backup goes on at ${expected}, not ${offset}`);
+      throw new QuorateError(
+        'malformed-message',
+        `expected backup offset ${expected}, got ${offset}`,
+      );
     }
     const answer = this.#fetch(session);
     session.last = { offset, answer };
@@ -84,7 +90,7 @@ export class BackupCalls {
       if (ended && this.#sessions.size >= sessionsMax) this.#sessions.delete(name);
     }
     if (this.#sessions.size >= sessionsMax) {
-      throw new QuorateError('over-quota', `${sessionsMax} backups are being taken already`);
+      throw new QuorateError('over-quota', `too many backups in progress (limit: ${sessionsMax})`);
     }
     const backup = this.#begin(asked);
     const name = hexOf(this.#ports.crypto.randomBytes(16));
@@ -148,5 +154,5 @@ function decodeCall(payload: Uint8Array): BackupCall {
   } catch {
     // As below.
   }
-  throw new QuorateError('malformed-message', 'no call for a backup');
+  throw new QuorateError('malformed-message', 'malformed backup request');
 }

@@ -59,7 +59,7 @@ export class BackupIterator {
   }
 
   /** Lets go of the state. */
-  end(why = new QuorateError('closing', 'the backup was ended')): void {
+  end(why = new QuorateError('closing', 'the backup was cancelled')): void {
     if (this.#ended !== undefined) return;
     this.#ended = why;
     this.#chunks.return?.();

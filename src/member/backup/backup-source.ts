@@ -31,7 +31,11 @@ export interface BackupInfo extends BackupHead {
 
 function chunksOf(source: BackupSource): AsyncIterable<Uint8Array> {
   if (typeof Object(source).read === 'function') return source.read();
-  throw wrongValue('the backup', source, 'what `backupFile()` makes, or has a `read()` like it');
+  throw wrongValue(
+    'the backup',
+    source,
+    'the result of `backupFile()`, or an object with a compatible `read()`',
+  );
 }
 
 /** The pieces of a backup. @throws QuorateError `backup-damaged`, `format-too-new` */

@@ -85,7 +85,7 @@ export class Backups {
       // A snapshot of the leader's has come in between: its state is waited for.
       if (engine.isInstalling(group)) continue;
       if (this.#walks.size >= walksMax) {
-        throw new QuorateError('over-quota', `${walksMax} backups are being taken already`);
+        throw new QuorateError('over-quota', `too many backups in progress (limit: ${walksMax})`);
       }
       const walk = new BackupIterator(name, replica);
       walk.usedMs = this.#host.nowMs();
@@ -164,7 +164,10 @@ export class Backups {
     if (this.#cancelWatch !== undefined) return;
     this.#cancelWatch = this.#host.after(idleMsMax / 4, () => {
       this.#cancelWatch = undefined;
-      const error = new QuorateError('timeout', 'nobody went on with the backup, so it was ended');
+      const error = new QuorateError(
+        'timeout',
+        'the backup timed out because it was not being read',
+      );
       for (const walk of this.#walks) {
         if (this.#host.nowMs() - walk.usedMs < idleMsMax) continue;
         walk.end(error);
@@ -231,7 +234,7 @@ export class Backup implements AsyncIterable<Uint8Array> {
 
   /** @throws QuorateError `group-deleted`, `closing`, `timeout` where it was not gone on with */
   [Symbol.asyncIterator](): AsyncIterator<Uint8Array, void> {
-    if (this.#begun) throw new QuorateError('closing', 'a backup can be taken once');
+    if (this.#begun) throw new QuorateError('closing', 'a backup stream can only be read once');
     this.#begun = true;
     const first = this.#first?.head;
     return this.#backups.stream({

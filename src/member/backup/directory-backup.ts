@@ -73,7 +73,8 @@ export async function* directoryBackup(
     const opened = await session.run<OpenedLog | 'new'>((then) =>
       openLog(session.requests, {}, then),
     );
-    if (opened === 'new') throw new QuorateError('not-a-member', 'the directory holds no member');
+    if (opened === 'new')
+      throw new QuorateError('not-a-member', 'the directory contains no member data');
     const { log, identity } = opened;
     const { clusterId, memberId, name: member } = identity;
     const found = await session.run<FoundSnapshots>((then) =>
@@ -100,7 +101,7 @@ function wanted(
 ): readonly GroupRecord[] {
   for (const name of names ?? []) {
     if (records.some((record) => record.name === name)) continue;
-    throw new QuorateError('unknown-group', `there is no group ${name}`);
+    throw new QuorateError('unknown-group', `group ${name} does not exist`);
   }
   return records.filter(({ name }) => names?.includes(name) ?? true);
 }

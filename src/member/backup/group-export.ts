@@ -61,7 +61,7 @@ export async function* exportFrom(
     if (piece.kind === 'group') {
       if (wanted !== undefined && piece.head.name !== wanted) continue;
       if (found !== undefined) {
-        throw new QuorateError('unknown-group', 'the backup has several groups: name one');
+        throw new QuorateError('unknown-group', 'the backup has several groups: specify one');
       }
       found = piece.head.name;
       lines = linesOf(piece.head);
@@ -79,6 +79,6 @@ export async function* exportFrom(
 function linesOf({ name: group, index, term, source, machine }: BackupGroupHead): ExportLines {
   if (source === 'machine' && machine?.kind === 'typed')
     return new ExportLines({ group, index, term });
-  const text = `the state of ${group} in the backup is not that of a running typed machine`;
+  const text = `cannot export ${group}: only typed machines backed up from a running member can be exported`;
   throw new QuorateError('wrong-machine', text);
 }

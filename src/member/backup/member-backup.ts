@@ -18,7 +18,7 @@ export function backupOf(
     const group = record === undefined ? undefined : of.groups.get(record.id);
     if (group !== undefined) return [group.taking(options)];
     if (options.groups !== undefined) {
-      throw new QuorateError('unknown-group', `group ${name} is not open here`);
+      throw new QuorateError('unknown-group', `group ${name} is not open on this member`);
     }
     missing.push(name);
     return [];

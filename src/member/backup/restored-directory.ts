@@ -131,7 +131,10 @@ export async function restoreMemberOn(
         else if ('content' in piece) await filling.take(piece.kind, piece.content);
       }
       for (const each of chosen.filter(({ isRewritten }) => isRewritten)) {
-        assert(bumper !== undefined, 'a revision bump without a bumper');
+        assert(
+          bumper !== undefined,
+          'a revision bump was requested without a function to apply it',
+        );
         const read = () => contentsOf(pieces(), each.info.name);
         await filling.rewrite(each, (scratch) =>
           bumper({ group: each.info, by: bumpRevision, markCompacted, scratch, read }),

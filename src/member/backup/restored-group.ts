@@ -70,7 +70,7 @@ export async function placeGroup(host: RestoreHost, restore: GroupRestore): Prom
   checkBump('bumpTerm', bumpTerm);
   const { engine } = host;
   if (engine.system.groupNamed(name) !== undefined) {
-    throw new QuorateError('group-exists', `there is a group ${name} already`);
+    throw new QuorateError('group-exists', `group ${name} already exists`);
   }
   const info = await inspectBackup(source, host.crypto.createSha256());
   const group = groupOf(info, restore.group);
@@ -98,7 +98,8 @@ export async function placeGroup(host: RestoreHost, restore: GroupRestore): Prom
 
 function checkMachine({ machine }: GroupRestore, group: BackupGroupInfo): void {
   if (group.source === 'directory') {
-    const text = 'the backup of a stopped member is restored into a directory, and then backed up';
+    const text =
+      'a backup of a stopped member can only be restored into a directory: do that, start the member, and back it up again';
     throw new QuorateError('wrong-machine', `${group.name}: ${text}`);
   }
   const facts = group.machine ?? customMachine;
@@ -106,7 +107,7 @@ function checkMachine({ machine }: GroupRestore, group: BackupGroupInfo): void {
   if (machine.check !== undefined) return machine.check(facts);
   const own = machine.facts?.() ?? customMachine;
   if (own.kind === facts.kind) return;
-  const text = `the state is of a machine of kind ${facts.kind}, this one is of kind ${own.kind}`;
+  const text = `the backup is of a machine of kind ${facts.kind}, but this machine is of kind ${own.kind}`;
   throw new QuorateError('wrong-machine', text);
 }
 

@@ -19,7 +19,7 @@ export async function foundRestoredMember(
 ): Promise<void> {
   const own = state.members.find((member) => member.name === name);
   if (own === undefined)
-    throw new QuorateError('invalid-config', `${name} is not among the founders`);
+    throw new QuorateError('invalid-config', `${name} is not one of the initial members`);
   const session = new DiskSession(disk);
   const { requests } = session;
   try {

@@ -34,11 +34,15 @@ export function advertisedAddress(about: Advertising): string {
   const [chosen, ...others] = own;
   const address = addressText({ host: chosen?.host ?? '127.0.0.1', port });
   const facts = { address, others: others.map((each) => each.host) };
-  if (chosen === undefined) logger.warn(facts, 'this machine has no network: no other reaches it');
+  if (chosen === undefined)
+    logger.warn(
+      facts,
+      'no external network address was found, so other hosts cannot reach this member',
+    );
   else if (others.length > 0) {
     logger.warn(
       facts,
-      'the other members are told one of several addresses: "advertise" says which',
+      'this host has several addresses and one was picked automatically: set "advertise" to choose',
     );
   }
   return address;

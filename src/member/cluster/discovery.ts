@@ -95,7 +95,10 @@ export class DeadMemberWatch {
   #report(member: MemberInfo, goneMs: number): 'keep' | 'remove' {
     const { logger, policy } = this.#init;
     const { id, name } = member;
-    logger.warn({ id, name, goneMs: Math.round(goneMs) }, 'a member has been gone for long');
+    logger.warn(
+      { id, name, goneMs: Math.round(goneMs) },
+      'a member has been unreachable for a long time',
+    );
     return policy.decide?.(member, goneMs) ?? 'keep';
   }
 

@@ -72,6 +72,6 @@ async function rewrite(driver: DiskDriver, options: LogOptions): Promise<LostMaj
 }
 
 function noMember(): QuorateError {
-  const message = 'the directory holds no member that has ever taken part in a cluster';
+  const message = 'the directory contains no data of a member that has joined a cluster';
   return new QuorateError('not-a-member', message);
 }

@@ -67,17 +67,17 @@ export class OperatorCalls {
     const rest = payload.subarray(1);
     if (payload[0] === operatorQuestions.cluster) return this.#answerCluster(decoded(rest));
     if (payload[0] !== operatorQuestions.application) {
-      throw new QuorateError('malformed-message', 'there is no such question to a member');
+      throw new QuorateError('malformed-message', 'unknown member request kind');
     }
     if (this.application !== undefined) return this.application(rest);
-    const text = 'this member keeps no keys: only one that was opened with openStore does';
+    const text = 'this member has no key-value store: it was not opened with openStore';
     throw new QuorateError('unknown-command', text);
   }
 
   async #answerCluster(question: ClusterQuestion): Promise<Uint8Array> {
     if (question.type !== 'status') {
       if (!this.#mayChange) {
-        const text = 'the members of a server are changed through the address of its clients';
+        const text = "change a server's membership through its client URL (--endpoints)";
         throw new QuorateError('access-denied', text);
       }
       await this.#change(question);
@@ -95,7 +95,7 @@ export class OperatorCalls {
       case 'remove':
         return this.#member.removeMember(question.member);
       default:
-        throw new QuorateError('malformed-message', 'there is no such question');
+        throw new QuorateError('malformed-message', 'unknown operator request');
     }
   }
 
@@ -132,6 +132,6 @@ function decoded(bytes: Uint8Array): ClusterQuestion {
   try {
     return JSON.parse(new TextDecoder().decode(bytes)) as ClusterQuestion;
   } catch (cause) {
-    throw new QuorateError('malformed-message', 'no question about the cluster', { cause });
+    throw new QuorateError('malformed-message', 'malformed operator request', { cause });
   }
 }

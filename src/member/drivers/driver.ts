@@ -166,11 +166,14 @@ export class Driver {
     this.stop();
     const reason = reasonsByName.get(error instanceof QuorateError ? error.code : '');
     if (error instanceof QuorateError && reason !== undefined) {
-      this.#init.logger.error({ err: error }, `the member stops: ${reason}`);
+      this.#init.logger.error({ err: error }, `stopping the member: ${reason}`);
       this.#init.handle({ type: 'closed', error });
       return;
     }
-    this.#init.logger.error({ err: error }, 'the member stops: an invariant does not hold');
+    this.#init.logger.error(
+      { err: error },
+      'stopping the member: an internal invariant was violated',
+    );
     const message = error instanceof AssertionError ? error.message : String(error);
     const failed = new QuorateError('member-failed', message, { cause: error });
     this.#init.handle({ type: 'closed', error: failed });
@@ -179,13 +182,13 @@ export class Driver {
 
 /** Errors on which a machine ends that are no bug, and why. */
 const reasonsByName: ReadonlyMap<string, string> = new Map([
-  ['machine-too-old', 'it has the wrong program'],
-  ['machine-too-new', 'it has the wrong program'],
-  ['wrong-machine', 'it has the wrong program'],
-  ['version-mismatch', 'it has the wrong program'],
-  ['store-damaged', 'a store is damaged, and is repaired at the next start'],
+  ['machine-too-old', 'its state machine code does not match the replicated state'],
+  ['machine-too-new', 'its state machine code does not match the replicated state'],
+  ['wrong-machine', 'its state machine code does not match the replicated state'],
+  ['version-mismatch', 'its state machine code does not match the replicated state'],
+  ['store-damaged', 'a store is corrupt and will be repaired at the next start'],
   ['disk-failed', 'the disk has failed'],
-  ['machine-failed', 'a machine of the application has failed'],
+  ['machine-failed', 'an application state machine failed'],
 ]);
 
 /** A wall clock's reading as commands carry it: one before 1970 is wrong in any case. */

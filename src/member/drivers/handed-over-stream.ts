@@ -43,7 +43,7 @@ export class HandedOverStream implements Stream {
   }
 
   subscribe(events: StreamEvents): void {
-    assert(this.#events === undefined, 'a stream has one subscriber');
+    assert(this.#events === undefined, 'the stream already has a subscriber');
     this.#events = events;
     this.#clock.after(0, () => this.#catchUp());
   }

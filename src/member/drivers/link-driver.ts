@@ -44,9 +44,9 @@ export function linkSecurityProblems({
   readonly tls?: LinkTls | undefined;
 }): string[] {
   const problems: string[] = [];
-  if (secret === '') problems.push('the secret is empty, and would protect nothing');
+  if (secret === '') problems.push('`secret` must not be empty');
   if (tls !== undefined && tls?.credentials === undefined) {
-    problems.push('`tls` has no `credentials`, and would protect nothing');
+    problems.push('`tls` requires `credentials`');
   }
   return problems;
 }
@@ -147,7 +147,7 @@ export class LinkDriver {
             'rejected connection on peer endpoint',
           );
         },
-        failed: (error) => logger.error({ code: error.code, err: error }, 'a listener failed'),
+        failed: (error) => logger.error({ code: error.code, err: error }, 'a peer listener failed'),
       },
       (listener) => {
         if (!(listener instanceof QuorateError)) this.#listeners.add(listener);

@@ -62,7 +62,7 @@ export class GroupStores {
   async open(group: string): Promise<OrderedStore> {
     await this.#sweeping.catch(() => {});
     if (this.#open.has(group)) {
-      throw new QuorateError('group-open', `group ${group} is open in this member already`);
+      throw new QuorateError('group-open', `group ${group} is already open on this member`);
     }
     const store = await this.#openStore(group);
     this.#open.set(group, store);

@@ -275,7 +275,7 @@ export class Group<State extends Machine = Machine> {
 
   /** Asks the leader, outside the log: its {@link onLeaderCall} handler answers. */
   callLeader(payload: Uint8Array, options: RequestOptions = {}): Promise<Uint8Array> {
-    checkBytes('a question', payload);
+    checkBytes('a query', payload);
     return this.#callLeader(
       payload,
       readOptions(options, requestOptionNames),
@@ -389,7 +389,10 @@ export class Group<State extends Machine = Machine> {
   /** For the member: another one asks this group's leader. */
   async answerLeaderCall(payload: Uint8Array): Promise<Uint8Array> {
     if (this.#leaderHandler === undefined) {
-      throw new QuorateError('unknown-group', `nobody answers calls to ${this.name} here`);
+      throw new QuorateError(
+        'unknown-group',
+        `group ${this.name} has no handler for leader calls on this member`,
+      );
     }
     return this.#leaderHandler(payload);
   }

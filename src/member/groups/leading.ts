@@ -85,7 +85,9 @@ class LeadingJob<Value> {
     const host = this.#host;
     const { reject } = this.#settle;
     const onAbort = (): void => {
-      const error = new QuorateError('aborted', 'the job was given up', { cause: signal?.reason });
+      const error = new QuorateError('aborted', 'the leader job was aborted', {
+        cause: signal?.reason,
+      });
       this.#stop(error);
       this.#end(() => reject(error));
     };
@@ -168,14 +170,14 @@ class LeadingJob<Value> {
   #end(settle: () => void): void {
     if (this.#over) return;
     this.#over = true;
-    this.#stop(new QuorateError('closing', 'the job has ended'));
+    this.#stop(new QuorateError('closing', 'the leader job has ended'));
     this.#stopListening();
     settle();
   }
 }
 
 function lost(term: number): QuorateError {
-  return new QuorateError('leadership-lost', `this member leads no longer in term ${term}`);
+  return new QuorateError('leadership-lost', `this member is no longer the leader of term ${term}`);
 }
 
 /** Calls `expired` once when no quorum has said for too long that this member leads. */

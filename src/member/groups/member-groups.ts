@@ -143,7 +143,7 @@ export function checkMachine(stated: unknown): void {
   const { apply, snapshot, restore } = Object(stated) as Partial<Machine>;
   const isMachine = [apply, snapshot, restore].every((each) => typeof each === 'function');
   if (isMachine || stated instanceof MachineDefinition) return;
-  throw wrongValue("a group's machine", stated, 'what `machine()` makes, or a `Machine`');
+  throw wrongValue("a group's machine", stated, 'the result of `machine()`, or a `Machine`');
 }
 
 /** @throws QuorateError `invalid-name` */
@@ -151,6 +151,6 @@ export function checkGroupName(name: string): void {
   const bytes = new TextEncoder().encode(name).length;
   const isWhole = new TextDecoder().decode(new TextEncoder().encode(name)) === name;
   if (bytes >= 1 && bytes <= nameBytesMax && isWhole && !/\p{Cc}/u.test(name)) return;
-  const text = `a group's name has 1 to ${nameBytesMax} bytes of UTF-8, and no control characters`;
+  const text = `a group name must be 1 to ${nameBytesMax} bytes of UTF-8, without control characters`;
   throw new QuorateError('invalid-name', text, { details: { bytes } });
 }

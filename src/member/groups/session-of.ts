@@ -23,16 +23,23 @@ export function sessionOf({
     : mark.client;
   if (typeof client !== 'string') throw wrongValue("a session's client", client, 'text');
   if (session !== undefined && idempotencyKey !== undefined) {
-    throw new QuorateError('invalid-config', 'a session and an idempotency key at once');
+    throw new QuorateError(
+      'invalid-config',
+      '`session` and `idempotencyKey` cannot be used together',
+    );
   }
   if (client.length === 0 || client.length > clientCharactersMax) {
-    const text = `a session's client has 1 to ${clientCharactersMax} characters`;
+    const text = `a session's client id or an idempotency key must have 1 to ${clientCharactersMax} characters`;
     throw new QuorateError('invalid-config', text, { details: { characters: client.length } });
   }
   if (!Number.isSafeInteger(sequence) || sequence < 1) {
-    throw new QuorateError('invalid-config', 'a session counts its commands from 1', {
-      details: { sequence },
-    });
+    throw new QuorateError(
+      'invalid-config',
+      "a session's sequence number must be a positive integer",
+      {
+        details: { sequence },
+      },
+    );
   }
   return client === mark.client ? mark : { ...mark, client };
 }

@@ -100,11 +100,12 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     ) as QueryCalls<Definition, QueryOptions>;
     for (const { command, reads, instead } of outsideReads(definition)) {
       const facts = { group: init.name, command, reads };
-      const text = `a command reads what differs between replicas: use \`${instead}\` of its context`;
+      const text = `a command reads a nondeterministic value: use \`${instead}\` from its context instead`;
       init.host.logger.warn(facts, text);
     }
     for (const command of asyncCommands(definition)) {
-      const text = 'a command is `async`, and every call of it is refused: commands cannot wait';
+      const text =
+        'a command is `async`, so every call to it will fail: commands must be synchronous';
       init.host.logger.warn({ group: init.name, command }, text);
     }
     const raising = new VersionRaising(this, init.host);

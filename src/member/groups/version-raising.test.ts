@@ -67,7 +67,7 @@ test('what fails is told, and tried again until it succeeds, more and more rarel
   for (let n = 0; n < 5; n++) await goOn();
   expect(proposed).toEqual(['announce', 'announce', 'announce', 'announce']);
   expect(warnings).toHaveLength(3);
-  expect(warnings[0]).toMatch(/could not be told which version .* tried again/);
+  expect(warnings[0]).toMatch(/could not announce which machine version .* retrying/);
   // After the last it looks whether the leader gets to the next version.
   expect(delays).toEqual([1000, 2000, 4000, 1000]);
   expect(timers).toEqual([]);

@@ -108,7 +108,7 @@ export class VersionRaising {
     const { machine, name: group } = this.#group;
     const { activeVersion: version, outdatedUpTo } = machine;
     if (this.#outdatedUpTo > 0 && outdatedUpTo === 0) {
-      const text = `version ${version} of the machine is active, and this member needs none before it`;
+      const text = `version ${version} of the machine is active, and this member no longer needs earlier versions`;
       this.#host.logger.info({ group, version }, text);
     }
     this.#outdatedUpTo = outdatedUpTo;
@@ -136,7 +136,7 @@ export class VersionRaising {
       if (this.#ended) return;
       const facts = { err, group: this.#group.name, version, againMs: this.#retryMs };
       if (!isClosing(err)) {
-        this.#host.logger.warn(facts, `${failures[type]}: it is tried again`);
+        this.#host.logger.warn(facts, `${failures[type]}; retrying`);
       }
       this.#busy.set(type, this.#host.after(this.#retryMs, again));
       this.#retryMs = Math.min(2 * this.#retryMs, retryMsMax);
@@ -179,6 +179,6 @@ function isClosing(error: unknown): boolean {
 
 const failures = {
   command: '',
-  announce: 'the others could not be told which version of the machine this member can run',
-  activate: 'the next version of the machine could not become active',
+  announce: 'could not announce which machine version this member supports',
+  activate: 'could not activate the next machine version',
 } as const;

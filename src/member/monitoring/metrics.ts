@@ -101,7 +101,7 @@ const outcomes: Reading = {
 };
 
 const metrics: readonly Metric[] = [
-  gauge('member_info', 'Always 1; says who this is.', identity),
+  gauge('member_info', 'Always 1; the labels identify this member.', identity),
   gauge(
     'group_is_leader',
     'Whether this member leads the group.',
@@ -114,53 +114,57 @@ const metrics: readonly Metric[] = [
   ),
   gauge(
     'group_quarantined',
-    'Whether the state on this member differs from the others, so that it answers nothing.',
+    'Whether this replica is quarantined because its state diverged from the others.',
     perGroup(({ isQuarantined }) => (isQuarantined ? 1 : 0)),
   ),
   gauge(
     'group_term',
-    'The term.',
+    'Current Raft term.',
     perGroup(({ status }) => status.term),
   ),
   gauge(
     'group_first_index',
-    'The first entry in the log.',
+    'Index of the first log entry.',
     perGroup(({ status }) => status.firstIndex),
   ),
   gauge(
     'group_last_index',
-    'The last entry in the log.',
+    'Index of the last log entry.',
     perGroup(({ status }) => status.lastIndex),
   ),
   gauge(
     'group_commit_index',
-    'The last entry known to be committed.',
+    'Index of the last entry known to be committed.',
     perGroup(({ status }) => status.commit),
   ),
   gauge(
     'group_applied_index',
-    'The last entry applied.',
+    'Index of the last applied entry.',
     perGroup(({ status }) => status.applied),
   ),
   gauge(
     'group_pending_proposals',
-    'Proposals of this member on their way.',
+    'Proposals in flight from this member.',
     perGroup(({ pendingProposals }) => pendingProposals),
   ),
   counter(
     'group_leader_changes_total',
-    'How often the known leader changed.',
+    'Number of leader changes seen.',
     perGroup(({ leaderChanges }) => leaderChanges),
   ),
-  gauge('group_follower_lag_entries', 'Entries that a member lacks; on the leader.', followerLag),
+  gauge(
+    'group_follower_lag_entries',
+    'Replication lag in entries, reported by the leader.',
+    followerLag,
+  ),
   gauge(
     'peer_connected',
-    'Whether there is a link to the peer.',
+    'Whether the peer is connected.',
     perPeer(({ connected }) => (connected ? 1 : 0)),
   ),
   gauge(
     'peer_queue_bytes',
-    'What waits to be sent to the peer.',
+    'Bytes queued for the peer.',
     perPeer(({ queueBytes }) => queueBytes),
   ),
   counter(
@@ -175,49 +179,45 @@ const metrics: readonly Metric[] = [
   ),
   counter(
     'log_batches_total',
-    'Batches written and synced.',
+    'Log batches written and synced.',
     single(({ log }) => log.batches),
   ),
   counter(
     'log_entries_total',
-    'Entries written.',
+    'Log entries written.',
     single(({ log }) => log.entries),
   ),
   counter(
     'log_bytes_total',
-    'Bytes of batches written.',
+    'Bytes written to the log.',
     single(({ log }) => log.bytes),
   ),
   counter(
     'log_vote_writes_total',
-    'Writes of the votes.',
+    'Writes to the vote file.',
     single(({ log }) => log.voteWrites),
   ),
   gauge(
     'log_segments',
-    'Segments in use.',
+    'Log segments in use.',
     single(({ log }) => log.segments),
   ),
   gauge(
     'log_waiting_bytes',
-    'What waits for the next batch.',
+    'Bytes queued for the next log batch.',
     single(({ log }) => log.waitingBytes),
   ),
   gauge(
     'log_cache_bytes',
-    'Entries held in memory.',
+    'Size of the log entry cache.',
     single(({ log }) => log.cacheBytes),
   ),
   gauge(
     'requests_pending',
-    'Requests that wait for an answer.',
+    'Requests in flight.',
     single(({ pendingRequests }) => pendingRequests),
   ),
-  counter(
-    'requests_total',
-    'Requests that ended: answered, or by the code of what they failed with.',
-    outcomes,
-  ),
+  counter('requests_total', 'Finished requests, by outcome or error code.', outcomes),
   counter(
     'requests_slow_total',
     'Requests that took longer than slowRequestMs.',
@@ -254,7 +254,7 @@ export function memberRegistry(
 }
 
 const secondsName = 'quorate_request_seconds';
-const secondsHelp = 'How long requests took.';
+const secondsHelp = 'Request duration in seconds.';
 
 /**
  * How long requests took. prom-client's own histogram wants to observe each value; here the buckets

@@ -26,7 +26,7 @@ export class NodeCrypto implements Crypto {
   randomBytes(size: number): Uint8Array {
     assert(
       Number.isInteger(size) && size >= 0 && size <= randomBytesMax,
-      () => `${size} random bytes`,
+      () => `cannot generate ${size} random bytes`,
     );
     return plainBytes(crypto.randomBytes(size));
   }
@@ -92,7 +92,10 @@ export class NodeCrypto implements Crypto {
 
 function cipherFor({ key, nonce }: AesGcmInput): crypto.CipherGCMTypes {
   const name = ciphers[key.length];
-  assert(name !== undefined, () => `an AES key has 16, 24 or 32 bytes, not ${key.length}`);
-  assert(nonce.length === aesGcmNonceBytes, () => `a nonce has 12 bytes, not ${nonce.length}`);
+  assert(name !== undefined, () => `an AES key must have 16, 24 or 32 bytes, not ${key.length}`);
+  assert(
+    nonce.length === aesGcmNonceBytes,
+    () => `a nonce must have 12 bytes, not ${nonce.length}`,
+  );
   return name;
 }

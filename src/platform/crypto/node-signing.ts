@@ -23,7 +23,7 @@ export class NodeSigning implements Signing {
   signer(input: SignerInput): Signer {
     const { algorithm, publicKey, privateKey } = input;
     if (!signatureAlgorithms.includes(algorithm)) {
-      throw new QuorateError('invalid-config', `there is no sign-method "${algorithm}"`);
+      throw new QuorateError('invalid-config', `unknown sign-method "${algorithm}"`);
     }
     if (algorithm.startsWith('HS')) return secretSigner(algorithm, privateKey ?? publicKey ?? '');
     try {
@@ -33,7 +33,7 @@ export class NodeSigning implements Signing {
       const theirs = crypto.createPublicKey(publicKey ?? privateKey ?? '');
       for (const key of [own, theirs]) {
         if (key === undefined || keyTypes[family]!.includes(key.asymmetricKeyType ?? '')) continue;
-        throw new Error(`a key of type ${key.asymmetricKeyType} does not sign by ${algorithm}`);
+        throw new Error(`a key of type ${key.asymmetricKeyType} cannot sign with ${algorithm}`);
       }
       const padding =
         family === 'PS'
@@ -56,14 +56,19 @@ export class NodeSigning implements Signing {
       };
     } catch (error) {
       const reason = isError(error) ? error.message : String(error);
-      throw new QuorateError('invalid-config', `keys of tokens: ${reason}`, { cause: error });
+      throw new QuorateError('invalid-config', `invalid token signing keys: ${reason}`, {
+        cause: error,
+      });
     }
   }
 }
 
 function secretSigner(algorithm: string, secret: string): Signer {
   if (secret.length < 16) {
-    throw new QuorateError('invalid-config', 'a secret for tokens has at least 16 characters');
+    throw new QuorateError(
+      'invalid-config',
+      'a token signing secret must have at least 16 characters',
+    );
   }
   const sign = (bytes: Uint8Array): Uint8Array =>
     plainBytes(

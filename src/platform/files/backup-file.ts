@@ -30,7 +30,7 @@ export async function writeWhole(file: string, bytes: AsyncIterable<Uint8Array>)
       throw error;
     },
   );
-  if (exists) throw new QuorateError('file-exists', `there is a file ${file} already`);
+  if (exists) throw new QuorateError('file-exists', `the file ${file} already exists`);
   const open = await settled<DiskFile>((then) => disk.open(partial, 'create', then));
   let position = 0;
   let isOpen = true;

@@ -74,7 +74,7 @@ describe('the lock of a directory', () => {
     const disk = new NodeDisk(root);
     const lock = await ask<DirectoryLock>(world, (answer) => disk.lock('', answer));
     const refused = await outcome<DirectoryLock>(world, (end) => disk.lock('', end));
-    expect(String(refused)).toContain(`another process works in ${root}`);
+    expect(String(refused)).toContain(`the directory ${root} is locked by another process`);
     await act(world, (done) => lock.release(done));
     const copy = `${root}-copy`;
     onTestFinished(() => fs.rmSync(copy, { recursive: true, force: true }));

@@ -48,9 +48,13 @@ export async function lockDirectory(
   profile: SystemProfile,
 ): Promise<DirectoryLock> {
   const { exclusiveOpenFlags } = profile;
-  const locked = new QuorateError('directory-locked', `another process works in ${at}`, {
-    details: { path: path || at },
-  });
+  const locked = new QuorateError(
+    'directory-locked',
+    `the directory ${at} is locked by another process`,
+    {
+      details: { path: path || at },
+    },
+  );
   if (exclusiveOpenFlags === null) return lockBySocket({ path, at, locked });
   return lockByOpen({ path, at, locked }, exclusiveOpenFlags);
 }

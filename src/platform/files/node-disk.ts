@@ -62,7 +62,7 @@ export class NodeDisk implements Disk {
         ? { kind: 'directory', sizeBytes: 0 }
         : { kind: 'file', sizeBytes: facts.size };
     };
-    settle(answer, this.#run(path, 'looking at', look));
+    settle(answer, this.#run(path, 'reading metadata of', look));
   }
 
   open(path: string, mode: OpenMode, answer: Answer<DiskFile>): void {
@@ -145,7 +145,7 @@ export class NodeDisk implements Disk {
         totalBytes: facts.blocks * facts.bsize,
       };
     };
-    settle(answer, this.#run('', 'looking at', look));
+    settle(answer, this.#run('', 'reading metadata of', look));
   }
 
   lock(path: string, answer: Answer<DirectoryLock>): void {
@@ -185,7 +185,7 @@ export class NodeDisk implements Disk {
         if (bytesWritten !== content.length) {
           throw new QuorateError(
             'short-write',
-            `writing ${path}: ${bytesWritten} of ${content.length} bytes were written`,
+            `writing ${path}: only ${bytesWritten} of ${content.length} bytes were written`,
             { details: { path, wanted: content.length, written: bytesWritten } },
           );
         }
@@ -209,7 +209,7 @@ export class NodeDisk implements Disk {
     ]);
     if (replaced !== undefined && from !== to) {
       if (source.isDirectory() || replaced.isDirectory()) {
-        throw new QuorateError('file-exists', `renaming ${from}: there is already ${to}`, {
+        throw new QuorateError('file-exists', `renaming ${from}: ${to} already exists`, {
           details: { path: from, to },
         });
       }
@@ -240,9 +240,13 @@ export class NodeDisk implements Disk {
 }
 
 function tooLarge(path: string, size: number, bytesMax: number): QuorateError {
-  return new QuorateError('file-too-large', `reading ${path}: ${size} bytes, at most ${bytesMax}`, {
-    details: { path, size, bytesMax },
-  });
+  return new QuorateError(
+    'file-too-large',
+    `reading ${path}: ${size} bytes exceed the limit of ${bytesMax}`,
+    {
+      details: { path, size, bytesMax },
+    },
+  );
 }
 
 async function synced(place: Place, sync: Promise<void>): Promise<void> {

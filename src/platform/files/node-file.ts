@@ -111,13 +111,13 @@ export class NodeFile implements DiskFile {
     this.#begin();
     fs.fstat(this.#descriptor, (error, facts) => {
       this.#pending--;
-      answer(error === null ? facts.size : this.#failed('looking at', error));
+      answer(error === null ? facts.size : this.#failed('reading metadata of', error));
     });
   }
 
   close(done: Done): void {
     assert(!this.#closed, () => `${this.path} is closed`);
-    assert(this.#pending === 0, () => `${this.path} is closed while operations are under way`);
+    assert(this.#pending === 0, () => `${this.path} was closed with operations in flight`);
     this.#closed = true;
     const durable = this.#durableDescriptor ?? -1;
     const closeFirst = (error: NodeJS.ErrnoException | null | undefined): void => {
@@ -179,7 +179,7 @@ export class NodeFile implements DiskFile {
     assert(!this.#closed, () => `${this.path} is closed`);
     assert(
       Number.isSafeInteger(position) && position >= 0 && position <= fileBytesMax,
-      () => `${position} is no position in a file`,
+      () => `invalid file position ${position}`,
     );
   }
 
@@ -190,7 +190,7 @@ export class NodeFile implements DiskFile {
   #short(wanted: number, written: number): QuorateError {
     return new QuorateError(
       'short-write',
-      `writing ${this.path}: ${written} of ${wanted} bytes were written`,
+      `writing ${this.path}: only ${written} of ${wanted} bytes were written`,
       { details: { path: this.path, wanted, written } },
     );
   }

@@ -32,7 +32,7 @@ export class SnapshotFile {
       } catch (error) {
         throw diskError(error, { doing: 'reading', path: this.path });
       }
-      if (taken === 0) throw new QuorateError('snapshot-damaged', `${this.path} ends early`);
+      if (taken === 0) throw new QuorateError('snapshot-damaged', `${this.path} is truncated`);
       filled += taken;
     }
     return buffer;
@@ -55,7 +55,7 @@ export async function makeDirectoryWhole<T>(
 ): Promise<T> {
   const wanted = path.resolve(directory);
   if (fs.existsSync(wanted)) {
-    throw new QuorateError('file-exists', `there is a directory ${directory} already`);
+    throw new QuorateError('file-exists', `the directory ${directory} already exists`);
   }
   let partial: string | undefined;
   try {

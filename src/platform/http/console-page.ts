@@ -22,7 +22,7 @@ export function readConsolePage(): Promise<ReadonlyMap<string, PageFile>> {
   files ??= read().catch((cause: unknown) => {
     files = undefined;
     const text =
-      "the console's page is not beside this program; bundles must leave quorate outside";
+      "the web console's assets were not found: mark quorate as external in your bundler";
     throw new QuorateError('file-not-found', text, { cause });
   });
   return files;

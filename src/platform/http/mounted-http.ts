@@ -24,7 +24,7 @@ interface FrameworkRequest extends IncomingMessage {
  */
 export function mountedExchange(request: unknown, response: unknown): HttpExchange {
   const isHttp = request instanceof http.IncomingMessage && response instanceof http.ServerResponse;
-  if (!isHttp) throw new TypeError('a request and a response of node:http are needed');
+  if (!isHttp) throw new TypeError('expected a node:http request and response');
   const given = request as FrameworkRequest;
   return new Http1Exchange(withBody(given), response, {
     ...peerOf(given.socket),
@@ -38,8 +38,7 @@ function withBody(given: FrameworkRequest): IncomingMessage {
   const { method, headers, socket, url, body } = given;
   if (!given.readableEnded || method !== 'POST') return given;
   if (body === undefined) {
-    const text =
-      'the body of a request was read already: mount the console before parsers of bodies';
+    const text = 'the request body was already consumed: mount the console before any body parser';
     throw new QuorateError('invalid-config', text);
   }
   const again = Readable.from([Buffer.from(JSON.stringify(body))]);

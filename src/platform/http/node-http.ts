@@ -146,7 +146,11 @@ class Connections {
 
   #waitForFirstBytes(socket: net.Socket): void {
     const timer = setTimeout(() => {
-      this.#refuse(socket, 'handshake-timeout', 'no protocol was spoken in time');
+      this.#refuse(
+        socket,
+        'handshake-timeout',
+        'timed out waiting for the client to send a request',
+      );
     }, this.#limits.handshakeTimeoutMs);
     let first: Buffer = Buffer.alloc(0);
     const ended = (): void => void socket.destroy();

@@ -224,7 +224,7 @@ export class Http1Exchange implements HttpExchange {
   }
 
   subscribe(events: ExchangeEvents): void {
-    assert(this.#events === undefined, 'an exchange has one subscriber');
+    assert(this.#events === undefined, 'the HTTP exchange already has a subscriber');
     this.#events = events;
     this.#message.on('data', (bytes: Buffer) => events.received(plainBytes(bytes)));
     this.#message.on('end', () => events.ended());

@@ -27,7 +27,7 @@ const windowBytes = 4 * 1024 * 1024;
 const keepAliveTimeoutMsDefault = 20_000;
 
 /** What a member does, for instance: its port is not the one for etcd's clients. */
-const closedAtOnce = 'closed at once, as by a server that does not speak HTTP/2';
+const closedAtOnce = 'the connection closed immediately; the server may not support HTTP/2';
 
 /** See {@link Http.connect}. */
 export function connectHttp2(
@@ -46,7 +46,7 @@ export function connectHttp2(
   };
   const timer = setTimeout(() => {
     session?.destroy();
-    settle(new QuorateError('connection-timeout', `${doing}: no answer in ${timeoutMs} ms`));
+    settle(new QuorateError('connection-timeout', `${doing}: no response within ${timeoutMs} ms`));
   }, timeoutMs);
   let session: http2.ClientHttp2Session | undefined;
   try {
@@ -109,7 +109,9 @@ class ClientConnection implements HttpConnection {
       // It may take a while from its end to `close`, and a ping would throw.
       if (session.destroyed) return;
       const limit = setTimeout(() => {
-        session.destroy(new QuorateError('connection-timeout', 'the server answers no ping'));
+        session.destroy(
+          new QuorateError('connection-timeout', 'the server did not respond to a keepalive ping'),
+        );
       }, keepAliveTimeoutMs);
       if (!session.ping(() => clearTimeout(limit))) clearTimeout(limit);
     }, keepAliveIntervalMs);
@@ -137,7 +139,7 @@ class ClientConnection implements HttpConnection {
 
   destroy(): void {
     // Without a reason, calls under way would seem to have ended in order.
-    this.#session.destroy(new QuorateError('connection-reset', 'the connection was given up'));
+    this.#session.destroy(new QuorateError('connection-reset', 'the connection was aborted'));
   }
 }
 
@@ -172,10 +174,14 @@ class ClientCall implements HttpCall {
       if (failure === undefined && rstCode === reasons.none) return events.closed(null);
       const refused = rstCode === reasons.refused;
       events.closed(
-        new QuorateError('connection-reset', failure?.message ?? `reset with code ${rstCode}`, {
-          cause: failure,
-          details: { rstCode, refused },
-        }),
+        new QuorateError(
+          'connection-reset',
+          failure?.message ?? `the HTTP/2 stream was reset with code ${rstCode}`,
+          {
+            cause: failure,
+            details: { rstCode, refused },
+          },
+        ),
       );
     });
     this.write = (bytes) => {

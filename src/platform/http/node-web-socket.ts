@@ -98,7 +98,7 @@ export class WebSocketExchange implements HttpExchange {
   }
 
   subscribe(events: ExchangeEvents): void {
-    assert(this.#events === undefined, 'an exchange has one subscriber');
+    assert(this.#events === undefined, 'the HTTP exchange already has a subscriber');
     this.#events = events;
     const socket = this.#socket;
     this.#webSocket.on('message', (bytes: Buffer) => {

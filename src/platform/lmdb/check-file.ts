@@ -55,6 +55,6 @@ function checkTree(
   { flags, pages }: TreeHeader,
   right: { readonly flags: number; readonly lastPage: number },
 ): void {
-  if ((flags & knownFlags) !== right.flags) throw file.damaged('a tree is of another kind');
-  if (pages > right.lastPage) throw file.damaged('a tree has more pages than there are');
+  if ((flags & knownFlags) !== right.flags) throw file.damaged('a B-tree has an unexpected type');
+  if (pages > right.lastPage) throw file.damaged('a B-tree has more pages than the file');
 }

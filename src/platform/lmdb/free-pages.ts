@@ -49,7 +49,7 @@ export class FreePages implements TreeKind {
   }
 
   #damaged(): Error {
-    return this.#pages.file.damaged('its list of free pages makes no sense');
+    return this.#pages.file.damaged('its free page list is invalid');
   }
 }
 

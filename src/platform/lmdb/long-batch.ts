@@ -61,7 +61,7 @@ async function spread(
     file.database.resetReadTxn();
     const piece = file.reader.get(pieceKey(number));
     if (piece === undefined) {
-      throw new QuorateError('store-damaged', 'a part of what was written last is missing');
+      throw new QuorateError('store-damaged', 'part of the last write is missing');
     }
     for (const record of recordsOf(piece)) {
       records.push(record);

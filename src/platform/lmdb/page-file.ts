@@ -61,14 +61,14 @@ export class PageFile {
   }
 
   damaged(what: string): QuorateError {
-    return new QuorateError('store-damaged', `the store ${this.#name} is not whole: ${what}`);
+    return new QuorateError('store-damaged', `the store ${this.#name} is corrupt: ${what}`);
   }
 
   /** Fills `into` from `position` on. */
   read(into: Uint8Array, position: number): void {
     for (let done = 0; done < into.length; ) {
       const count = fs.readSync(this.#descriptor, into, done, into.length - done, position + done);
-      if (count === 0) throw this.damaged(`it was cut at ${this.sizeBytes} bytes`);
+      if (count === 0) throw this.damaged(`it is truncated at ${this.sizeBytes} bytes`);
       done += count;
     }
   }
@@ -79,14 +79,15 @@ export class PageFile {
     const first = this.#headerAt(0);
     const pageBytes = first.getUint32(0x30, true);
     if (pageBytes < 512 || pageBytes > 65_536 || (pageBytes & (pageBytes - 1)) !== 0) {
-      throw this.damaged(`its pages have ${pageBytes} B`);
+      throw this.damaged(`invalid page size of ${pageBytes} bytes`);
     }
     const second = this.#headerAt(pageBytes);
     const transactions = [first, second].map((header) => this.#number(header, 0x98));
     this.#checkPair(first, second, transactions);
     const header = transactions[0]! > transactions[1]! ? first : second;
     const lastPage = this.#number(header, 0x90);
-    if (lastPage < 1 || lastPage * pageBytes >= 2 ** 48) throw this.damaged('its end is nowhere');
+    if (lastPage < 1 || lastPage * pageBytes >= 2 ** 48)
+      throw this.damaged('its last page number is invalid');
     return {
       pageBytes,
       lastPage,
@@ -101,13 +102,14 @@ export class PageFile {
     const version = first.getUint32(0x1c, true);
     if (version !== second.getUint32(0x1c, true)) throw this.damaged('its headers differ');
     if (version !== formatVersion) {
-      const message = `the store ${this.#name} has version ${version} of LMDB's format`;
+      const message = `the store ${this.#name} has the unsupported LMDB format version ${version}`;
       throw new QuorateError('format-too-new', message);
     }
     const [even, odd] = transactions as [number, number];
     const began = even === 0 && odd <= 1;
-    if (!began && Math.abs(even - odd) !== 1) throw this.damaged('its headers do not fit together');
-    if (!began && (even % 2 !== 0 || odd % 2 !== 1)) throw this.damaged('its headers are mixed up');
+    if (!began && Math.abs(even - odd) !== 1) throw this.damaged('its headers are inconsistent');
+    if (!began && (even % 2 !== 0 || odd % 2 !== 1))
+      throw this.damaged('its headers are out of order');
     // The size of a page, and the flags that the file was made with.
     for (const at of [0x30, 0x34]) {
       if (first.getUint16(at, true) !== second.getUint16(at, true)) {
@@ -137,7 +139,7 @@ export class PageFile {
 
   #number(header: DataView, at: number): number {
     const number = header.getBigUint64(at, true);
-    if (number > Number.MAX_SAFE_INTEGER) throw this.damaged('its header tells impossible numbers');
+    if (number > Number.MAX_SAFE_INTEGER) throw this.damaged('its header has out-of-range values');
     return Number(number);
   }
 }

@@ -37,7 +37,7 @@ export interface FoundValue {
 /** Notes that pages are in use. @throws QuorateError `store-damaged` if they were met before, or cannot be */
 export function meet({ file, lastPage, met }: Pages, first: number, count = 1): void {
   if (first < 2 || count < 1 || first + count - 1 > lastPage) {
-    throw file.damaged(`something is said to be on page ${first}`);
+    throw file.damaged(`invalid reference to page ${first}`);
   }
   for (let number = first; number < first + count; number++) {
     if (met[number] !== 0) throw file.damaged(`page ${number} is in use twice`);
@@ -159,6 +159,6 @@ export class Page {
   }
 
   #wrong(number: number): Error {
-    return this.#pages.file.damaged(`page ${number} is damaged`);
+    return this.#pages.file.damaged(`page ${number} is corrupt`);
   }
 }

@@ -100,7 +100,7 @@ export function decodePieces(bytes: Uint8Array): number {
 /** @throws QuorateError `format-too-new` */
 export function decodeForm(bytes: Uint8Array): RecordForm {
   if (bytes[0] !== formVersion && bytes[0] !== piecesVersion) {
-    throw new QuorateError('format-too-new', `the store's records have form ${bytes[0]}`);
+    throw new QuorateError('format-too-new', `unsupported store record format ${bytes[0]}`);
   }
   return bytes[1] === 1 ? 'all' : { before: bytes.slice(bytes[0] === formVersion ? 2 : 6) };
 }

@@ -98,7 +98,7 @@ export class RecordReader {
     if (end >= from && recordSum(span, this.#view, from, end) === this.#view.getUint32(end, true)) {
       return new Uint8Array(buffer, from, end - from);
     }
-    const message = `the store ${this.#source.name} is damaged: a record does not match its checksum`;
+    const message = `the store ${this.#source.name} is corrupt: a record does not match its checksum`;
     this.#source.damage = new QuorateError('store-damaged', message);
     throw this.#source.damage;
   }

@@ -87,7 +87,7 @@ export class StoreCopy {
       }
       await writer.keepForm();
       const { entryCount } = database.getStats() as { readonly entryCount: number };
-      assert(entryCount === count + 1, 'a copy lacks records');
+      assert(entryCount === count + 1, 'the store copy is missing records');
     } finally {
       await database.close();
     }

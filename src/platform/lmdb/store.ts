@@ -257,7 +257,7 @@ class LmdbStore implements OrderedStore {
       try {
         if (this.#writing === 0) scrubbing.step();
       } catch (error) {
-        const failure = storeError(error, `looking through the store ${this.#name}`);
+        const failure = storeError(error, `verifying the store ${this.#name}`);
         if (lastingCodes.has(failure.code)) {
           this.#file.source.damage ??= failure;
           return;

@@ -18,7 +18,7 @@ import { socketError, systemCode } from '../system-errors.ts';
 export class NodePackets implements Packets {
   bind(address: Address, events: PacketEvents, answer: Answer<PacketSocket>): void {
     const family = net.isIP(address.host);
-    assert(family !== 0, () => `packets are bound to an IP address, not ${address.host}`);
+    assert(family !== 0, () => `a UDP socket must be bound to an IP address, not ${address.host}`);
     const socket = dgram.createSocket({
       type: family === 4 ? 'udp4' : 'udp6',
       // Addresses are never names here, so there is nothing to look up, and no turn to wait.
@@ -88,7 +88,10 @@ class NodePacketSocket implements PacketSocket {
   }
 
   send(bytes: Uint8Array, to: Address, done?: Done): void {
-    assert(net.isIP(to.host) !== 0, () => `packets are sent to an IP address, not ${to.host}`);
+    assert(
+      net.isIP(to.host) !== 0,
+      () => `UDP packets must be sent to an IP address, not ${to.host}`,
+    );
     if (this.#closed) {
       if (done !== undefined) process.nextTick(done, null);
       return;
@@ -96,7 +99,7 @@ class NodePacketSocket implements PacketSocket {
     if (bytes.length > packetBytesMax) {
       const error = new QuorateError(
         'packet-too-large',
-        `a packet of ${bytes.length} bytes: the most is ${packetBytesMax}`,
+        `a packet of ${bytes.length} bytes exceeds the limit of ${packetBytesMax}`,
         { details: { bytes: bytes.length, bytesMax: packetBytesMax } },
       );
       if (done !== undefined) process.nextTick(done, error);

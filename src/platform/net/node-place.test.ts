@@ -58,7 +58,7 @@ test('other files stay as they are, and a directory that is not there is named',
   expect(readFileSync(path, 'utf8')).toBe('mine');
   expect(await listen(join(folder, 'none', 'socket'))).toMatchObject({
     code: 'file-not-found',
-    message: expect.stringContaining('no such directory'),
+    message: expect.stringContaining('directory does not exist'),
   });
   expect(await listen(join(path, 'socket'))).toBeInstanceOf(QuorateError);
 });

@@ -34,17 +34,17 @@ export async function makeWay(path: string): Promise<void> {
   const refusal = (code: 'address-in-use' | 'file-not-found' | 'invalid-config', why: string) =>
     new QuorateError(code, `listening on ${path}: ${why}`, { details: { path } });
   if (process.platform === 'win32') {
-    throw refusal('invalid-config', 'on Windows there are no sockets in the file system');
+    throw refusal('invalid-config', 'Unix domain sockets are not supported on Windows');
   }
   const found = fs.lstatSync(path, { throwIfNoEntry: false });
   if (found === undefined) {
     // The system would speak of permissions.
     if (!fs.existsSync(dirname(path)))
-      throw refusal('file-not-found', 'there is no such directory');
+      throw refusal('file-not-found', 'the directory does not exist');
     return;
   }
-  if (!found.isSocket()) throw refusal('address-in-use', 'there is a file that is no socket');
-  if (await isServed(path)) throw refusal('address-in-use', 'somebody listens there');
+  if (!found.isSocket()) throw refusal('address-in-use', 'the path exists and is not a socket');
+  if (await isServed(path)) throw refusal('address-in-use', 'the socket is already in use');
   fs.rmSync(path, { force: true });
 }
 

@@ -41,7 +41,8 @@ export class NodeStream implements Stream {
     assert(
       this.#highWaterBytes >= highWaterBytesDefault &&
         this.#highWaterBytes <= this.#bufferedBytesMax,
-      () => `${this.#highWaterBytes} bytes are no high water below ${this.#bufferedBytesMax}`,
+      () =>
+        `invalid high-water mark of ${this.#highWaterBytes} bytes for a buffer limit of ${this.#bufferedBytesMax}`,
     );
     this.local = { host: socket.localAddress ?? '', port: socket.localPort ?? 0 };
     this.remote = remoteOf(socket);
@@ -59,7 +60,7 @@ export class NodeStream implements Stream {
   }
 
   subscribe(events: StreamEvents): void {
-    assert(this.#events === undefined, 'a stream has one subscriber');
+    assert(this.#events === undefined, 'the stream already has a subscriber');
     this.#events = events;
     const socket = this.#socket;
     socket.on('data', (bytes: Buffer) => events.received(plainBytes(bytes)));
@@ -89,7 +90,7 @@ export class NodeStream implements Stream {
     if (waiting > this.#bufferedBytesMax) {
       this.#error ??= new QuorateError(
         'send-buffer-full',
-        `${waiting} bytes wait for a reader that is too slow`,
+        `the peer is reading too slowly: ${waiting} bytes are buffered`,
         { details: { bufferedBytesMax: this.#bufferedBytesMax } },
       );
       this.#over = true;

@@ -41,7 +41,10 @@ export class NodeStreams implements Streams {
 
   connect(options: ConnectOptions, answer: Answer<Stream>): Cancel {
     const { address, timeoutMs } = options;
-    assert(timeoutMs >= 1 && timeoutMs <= timerDelayMsMax, () => `${timeoutMs} ms is no timeout`);
+    assert(
+      timeoutMs >= 1 && timeoutMs <= timerDelayMsMax,
+      () => `invalid timeout: ${timeoutMs} ms`,
+    );
     const doing = `connecting to ${placeText(address)}`;
     let socket: net.Socket;
     try {
@@ -64,7 +67,7 @@ export class NodeStreams implements Streams {
       answer(error);
     };
     const timer = setTimeout(() => {
-      fail(new QuorateError('connection-timeout', `${doing}: no answer in ${timeoutMs} ms`));
+      fail(new QuorateError('connection-timeout', `${doing}: no response within ${timeoutMs} ms`));
     }, timeoutMs);
     // The listener stays, so that an error of a socket that was given up does not go astray.
     socket.on('error', (error) => {
@@ -75,7 +78,12 @@ export class NodeStreams implements Streams {
       );
     });
     socket.on('close', () => {
-      fail(new QuorateError('connection-reset', `${doing}: closed before it was open`));
+      fail(
+        new QuorateError(
+          'connection-reset',
+          `${doing}: the connection closed before it was established`,
+        ),
+      );
     });
     socket.once(options.tls === undefined ? 'connect' : 'secureConnect', () => {
       if (settle()) answer(new NodeStream(socket, options));
@@ -135,7 +143,7 @@ export function listenForSockets(
   server.on('drop', (dropped) => {
     const error = new QuorateError(
       'too-many-connections',
-      `there are already ${server.maxConnections} connections`,
+      `the limit of ${server.maxConnections} connections is reached`,
       { details: { connectionsMax: server.maxConnections } },
     );
     events.refused?.(error, {
@@ -180,7 +188,7 @@ class NodeListener implements Listener {
     this.#secure = secure;
     this.#clientCertificate = clientCertificate;
     const bound = server.address();
-    assert(bound !== null, 'a listener has an address');
+    assert(bound !== null, 'the listener has no address');
     this.address =
       typeof bound === 'string'
         ? { host: 'localhost', port: 0, path: bound }
@@ -224,7 +232,10 @@ class FirstByte {
 
   take(socket: net.Socket): void {
     const timer = setTimeout(() => {
-      const error = new QuorateError('handshake-timeout', 'nothing was said in time');
+      const error = new QuorateError(
+        'handshake-timeout',
+        'timed out waiting for the client to send data',
+      );
       this.#events.refused?.(error, remoteOf(socket));
       socket.destroy();
     }, this.#waitMs);
@@ -270,7 +281,7 @@ function tlsServer(options: ListenOptions, events: SocketEvents): Server {
     socket.destroy();
     const slow = systemCode(error) === 'ERR_TLS_HANDSHAKE_TIMEOUT';
     const refused = slow
-      ? new QuorateError('handshake-timeout', `a TLS handshake took too long`, { cause: error })
+      ? new QuorateError('handshake-timeout', 'the TLS handshake timed out', { cause: error })
       : tlsError(error, 'accepting');
     events.refused?.(refused, remote);
   });

@@ -28,7 +28,7 @@ export function runCommand({ program, args, env, signal }: ChildCommand): Promis
     child.once('error', (cause: NodeJS.ErrnoException) => {
       signal.removeEventListener('abort', end);
       const code = cause.code === 'EACCES' ? 'permission-denied' : 'file-not-found';
-      reject(new QuorateError(code, `${program} cannot be run: ${cause.message}`, { cause }));
+      reject(new QuorateError(code, `cannot run ${program}: ${cause.message}`, { cause }));
     });
     child.once('exit', (code, endedBy) => {
       signal.removeEventListener('abort', end);

@@ -23,10 +23,10 @@ export async function notifyServiceManager(
 ): Promise<void> {
   if (socketPath === '') return;
   if (process.platform !== 'linux' || !/^[/@]/.test(socketPath)) {
-    throw new QuorateError('unreachable', `there is no way to ${socketPath} here`);
+    throw new QuorateError('unreachable', `cannot connect to ${socketPath} on this platform`);
   }
   const { default: koffi } = await import('koffi').catch((cause: unknown) => {
-    const message = 'the optional package koffi is not installed, which this takes';
+    const message = 'this requires the optional package koffi, which is not installed';
     throw new QuorateError('unreachable', message, { cause });
   });
   const system = koffi.load(null);
@@ -41,7 +41,10 @@ export async function notifyServiceManager(
   const errorNumber = koffi.errno();
   close(file);
   if (sent === bytes.length) return;
-  throw new QuorateError('unreachable', `${socketPath} took no message: error ${errorNumber}`);
+  throw new QuorateError(
+    'unreachable',
+    `sending to ${socketPath} failed with errno ${errorNumber}`,
+  );
 }
 
 /** `struct sockaddr_un`: a path ends with a zero; a name without a file begins with one. */

@@ -96,7 +96,7 @@ async function certified(
     }
     return { certificatePath, keyPath };
   } catch (error) {
-    throw diskError(error, { doing: 'making certificates in', path: directory });
+    throw diskError(error, { doing: 'creating certificates in', path: directory });
   }
 }
 

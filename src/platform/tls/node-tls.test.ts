@@ -262,8 +262,8 @@ describe('TLS on Node', () => {
 
   test.each<[string, Partial<ListenerTls>]>([
     ['needs a certificate', { credentials: { authorities } }],
-    ['no authority is named', { credentials: { ...identity('server'), authorities: [] } }],
-    ['no certificate can be read', { credentials: { ...identity('server'), authorities: ['\n'] } }],
+    ['no trusted CA', { credentials: { ...identity('server'), authorities: [] } }],
+    ['no readable certificate', { credentials: { ...identity('server'), authorities: ['\n'] } }],
   ])('does not listen with what protects nothing: %s', async (why, wanted) => {
     await listen();
     const options = {

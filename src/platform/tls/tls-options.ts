@@ -20,7 +20,7 @@ export function contextOptions(credentials: Credentials): SecureContextOptions {
   const { certificate, key, authorities, revocationLists, protocol = {} } = credentials;
   checkEnforceable(credentials);
   if (authorities?.every(isCertificate) === false) {
-    throw new Error('no certificate can be read from the authorities');
+    throw new Error('the trusted CA list contains no readable certificate');
   }
   return {
     ...protocolOptions(protocol),
@@ -42,11 +42,9 @@ export function listenerOptions(
 ): SecureContextOptions {
   const { certificate = '', key = '', authorities = [] } = credentials;
   if (certificate === '' || key === '')
-    throw new Error('a listener needs a certificate and its key');
+    throw new Error('a TLS listener needs a certificate and its key');
   if (clientCertificate === 'required' && authorities.length === 0) {
-    throw new Error(
-      'certificates are required, and no authority is named that they must come from',
-    );
+    throw new Error('client certificates are required, but no trusted CA is configured');
   }
   return contextOptions(credentials);
 }

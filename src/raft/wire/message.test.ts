@@ -91,7 +91,9 @@ describe.each(Object.entries(golden))('%s', (_, [message, wire]) => {
     for (let length = 0; length < whole.length; length++) {
       expect(() => decodeMessage(whole.subarray(0, length))).toThrow(QuorateError);
     }
-    expect(() => decodeMessage(Uint8Array.from([...whole, 0]))).toThrow(/1 bytes follow/);
+    expect(() => decodeMessage(Uint8Array.from([...whole, 0]))).toThrow(
+      /1 unexpected trailing bytes/,
+    );
   });
 
   it('is refused, or another message, with any byte changed', () => {

@@ -25,7 +25,7 @@ export function writeSnapshotHead(writer: ByteWriter, head: SnapshotHead): void 
 export function readSnapshotHead(reader: ByteReader): SnapshotHead {
   const version = reader.byte();
   if (version !== VERSION) {
-    throw new QuorateError('malformed-message', `snapshot version ${version} is not known`);
+    throw new QuorateError('malformed-message', `unsupported snapshot version ${version}`);
   }
   const term = reader.number();
   const index = reader.number();

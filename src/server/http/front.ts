@@ -25,14 +25,14 @@ export function refusalOf({ request }: HttpExchange, rules: FrontRules): string 
   const { headers, authority, path } = request;
   const origin = single(headers.origin);
   if (origin !== undefined && !isKnownOrigin(origin, authority, rules)) {
-    return `requests of pages of ${origin} are not answered`;
+    return `cross-origin requests from ${origin} are not allowed`;
   }
   if (origin === undefined && single(headers['sec-fetch-site']) === 'cross-site') {
-    return "requests of other sites' pages are not answered";
+    return 'cross-site requests are not allowed';
   }
   const isForPages = origin !== undefined || /^\/ui(?:[/?]|$)/.test(path);
   if (isForPages && !speaksGrpc(request) && !isKnownAuthority(authority, rules)) {
-    return `"${authority}" is no name of this server`;
+    return `the host name "${authority}" is not allowed for this server`;
   }
   return undefined;
 }

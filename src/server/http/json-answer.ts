@@ -173,7 +173,7 @@ function writer(field: DescField): Write {
     default:
       assert(
         scalar === ScalarType.BOOL || scalar === ScalarType.INT32 || scalar === ScalarType.UINT32,
-        () => `nobody writes fields as ${field.name} yet`,
+        () => `the JSON encoder does not support the type of field ${field.name}`,
       );
       return (out, value) => out.ascii(String(value));
   }

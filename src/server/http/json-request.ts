@@ -29,7 +29,8 @@ function readJson(text: string): JsonValue {
     const value = Number(digits);
     return Number.isInteger(value) && !Number.isSafeInteger(value) ? digits : value;
   };
-  if (depthOf(text) > depthMax) throw new Error(`nested more than ${depthMax} deep`);
+  if (depthOf(text) > depthMax)
+    throw new Error(`the JSON is nested more than ${depthMax} levels deep`);
   return parse(text, undefined, { parseNumber: numberOf }) as JsonValue;
 }
 

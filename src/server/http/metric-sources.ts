@@ -26,9 +26,9 @@ export class DiskTimes implements DiskWatch {
       'etcd_disk_backend_commit_duration_seconds',
     ] as const;
     return [
-      ...headLines(log, 'histogram', 'Seconds until a batch of the log was durable.'),
+      ...headLines(log, 'histogram', 'Time to write and sync a log batch, in seconds.'),
       ...this.#log.lines(log),
-      ...headLines(store, 'histogram', 'Seconds until changes of the store were durable.'),
+      ...headLines(store, 'histogram', 'Time to commit store changes to disk, in seconds.'),
       ...this.#store.lines(store),
     ];
   }
@@ -63,10 +63,10 @@ export class PeerLinks {
     this.#lookedMs += 1_000 * passedSeconds;
     const { received, sent, failures, roundTrips } = peerNames;
     const lines = {
-      received: headLines(received, 'counter', 'Bytes that came from a member.'),
-      sent: headLines(sent, 'counter', 'Bytes that went to a member.'),
-      failures: headLines(failures, 'counter', 'Seconds in which a member was not reached.'),
-      roundTrips: headLines(roundTrips, 'histogram', 'Seconds to a member and back.'),
+      received: headLines(received, 'counter', 'Bytes received from a peer.'),
+      sent: headLines(sent, 'counter', 'Bytes sent to a peer.'),
+      failures: headLines(failures, 'counter', 'Seconds during which a peer was unreachable.'),
+      roundTrips: headLines(roundTrips, 'histogram', 'Round-trip time to a peer in seconds.'),
     };
     for (const peer of this.#peers()) {
       const seen = this.#seen.get(peer.id) ?? {

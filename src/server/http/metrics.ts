@@ -23,37 +23,61 @@ const gauges: readonly (readonly [string, string, (figures: KvFigures) => number
     (f) => Number(f.isLearner),
   ],
   // Gauges in etcd too, despite their names: both are places in the log.
-  ['etcd_server_proposals_committed_total', 'The last committed.', (f) => f.proposalsCommitted],
-  ['etcd_server_proposals_applied_total', 'The last applied.', (f) => f.proposalsApplied],
+  [
+    'etcd_server_proposals_committed_total',
+    'Index of the last committed entry.',
+    (f) => f.proposalsCommitted,
+  ],
+  [
+    'etcd_server_proposals_applied_total',
+    'Index of the last applied entry.',
+    (f) => f.proposalsApplied,
+  ],
   ['etcd_server_proposals_pending', 'Pending proposals to commit.', (f) => f.proposalsPending],
   [
     'etcd_server_quota_backend_bytes',
-    'The quota of the store; -1: none.',
+    'Storage quota in bytes; -1 if unlimited.',
     (f) => toldQuota(f.dbSizeQuotaBytes),
   ],
-  ['etcd_mvcc_db_total_size_in_bytes', 'Size of the store.', (f) => f.dbSizeBytes],
+  ['etcd_mvcc_db_total_size_in_bytes', 'Size of the store in bytes.', (f) => f.dbSizeBytes],
   // The same as etcd called it before 3.4, which older dashboards ask for.
-  ['etcd_debugging_mvcc_db_total_size_in_bytes', 'Size of the store.', (f) => f.dbSizeBytes],
-  ['etcd_mvcc_db_total_size_in_use_in_bytes', 'Size in use.', (f) => f.dbSizeInUseBytes],
+  [
+    'etcd_debugging_mvcc_db_total_size_in_bytes',
+    'Size of the store in bytes.',
+    (f) => f.dbSizeBytes,
+  ],
+  [
+    'etcd_mvcc_db_total_size_in_use_in_bytes',
+    'Bytes of the store in use.',
+    (f) => f.dbSizeInUseBytes,
+  ],
   ['etcd_debugging_mvcc_keys_total', 'Total number of keys.', (f) => f.keys],
   ['etcd_debugging_mvcc_current_revision', 'The current revision.', (f) => f.currentRevision],
-  ['etcd_debugging_mvcc_compact_revision', 'The last compaction.', (f) => f.compactRevision],
-  ['etcd_debugging_mvcc_watch_stream_total', 'Streams of watches.', (f) => f.watchStreams],
+  [
+    'etcd_debugging_mvcc_compact_revision',
+    'Revision of the last compaction.',
+    (f) => f.compactRevision,
+  ],
+  ['etcd_debugging_mvcc_watch_stream_total', 'Open watch streams.', (f) => f.watchStreams],
   ['etcd_debugging_mvcc_watcher_total', 'Watches.', (f) => f.watches],
   ['etcd_debugging_mvcc_slow_watcher_total', 'Watches that lag behind.', (f) => f.slowWatches],
-  ['etcd_debugging_mvcc_pending_events_total', 'Events to be sent.', (f) => f.pendingEvents],
-  ['quorate_leases', 'Leases that are alive.', (f) => f.leases],
+  [
+    'etcd_debugging_mvcc_pending_events_total',
+    'Watch events waiting to be sent.',
+    (f) => f.pendingEvents,
+  ],
+  ['quorate_leases', 'Active leases.', (f) => f.leases],
 ];
 
 const counters: readonly (readonly [string, string, (figures: KvFigures) => number])[] = [
-  ['etcd_server_leader_changes_seen_total', 'Changes of leader seen.', (f) => f.leaderChanges],
-  ['etcd_server_proposals_failed_total', 'Proposals not committed.', (f) => f.proposalsFailed],
+  ['etcd_server_leader_changes_seen_total', 'Leader changes seen.', (f) => f.leaderChanges],
+  ['etcd_server_proposals_failed_total', 'Failed proposals.', (f) => f.proposalsFailed],
   ['etcd_mvcc_put_total', 'Puts seen by this member.', (f) => f.puts],
   ['etcd_mvcc_delete_total', 'Deletions seen by this member.', (f) => f.deletions],
   ['etcd_debugging_lease_granted_total', 'Leases granted.', (f) => f.leasesGranted],
   ['etcd_debugging_lease_revoked_total', 'Leases revoked.', (f) => f.leasesRevoked],
   ['etcd_debugging_server_lease_expired_total', 'Leases expired.', (f) => f.leasesExpired],
-  ['etcd_debugging_mvcc_events_total', 'Events sent.', (f) => f.eventsSent],
+  ['etcd_debugging_mvcc_events_total', 'Watch events sent.', (f) => f.eventsSent],
 ];
 
 const processGauges: readonly (readonly [
@@ -62,7 +86,11 @@ const processGauges: readonly (readonly [
   (figures: ProcessFigures) => number | undefined,
 ])[] = [
   ['process_resident_memory_bytes', 'Resident memory size in bytes.', (f) => f.residentBytes],
-  ['process_start_time_seconds', 'Start of the process since 1970.', (f) => f.startedSeconds],
+  [
+    'process_start_time_seconds',
+    'Process start time in seconds since the Unix epoch.',
+    (f) => f.startedSeconds,
+  ],
   ['process_open_fds', 'Number of open file descriptors.', (f) => f.openFiles],
   ['process_max_fds', 'Maximum number of open file descriptors.', (f) => f.openFilesMax],
 ];
@@ -102,19 +130,19 @@ export class ServerMetrics {
     }
     new Gauge({
       name: 'etcd_server_version',
-      help: 'Which version is running. 1 for the version in the label.',
+      help: 'Always 1; the label holds the server version.',
       labelNames: ['server_version'],
       registers,
     }).set({ server_version: etcdVersion }, 1);
     new Gauge({
       name: 'etcd_cluster_version',
-      help: 'Which version the cluster has. 1 for the version in the label.',
+      help: 'Always 1; the label holds the cluster version.',
       labelNames: ['cluster_version'],
       registers,
     }).set({ cluster_version: clusterVersion.replace(/\.0$/, '') }, 1);
     new Gauge({
       name: 'etcd_server_id',
-      help: 'Which member this is. 1 for the id in the label, in hexadecimal.',
+      help: 'Always 1; the label holds the member id in hexadecimal.',
       labelNames: ['server_id'],
       registers,
       collect() {
@@ -150,9 +178,9 @@ export class ServerMetrics {
       'etcd_network_client_grpc_sent_bytes_total',
     ] as const;
     return [
-      ...headLines(received, 'counter', 'Bytes received from clients of gRPC.'),
+      ...headLines(received, 'counter', 'Bytes received from gRPC clients.'),
       `${received} ${receivedBytes}`,
-      ...headLines(sent, 'counter', 'Bytes sent to clients of gRPC.'),
+      ...headLines(sent, 'counter', 'Bytes sent to gRPC clients.'),
       `${sent} ${sentBytes}`,
     ];
   }

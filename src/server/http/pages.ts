@@ -152,7 +152,7 @@ async function answerChecks(
     only === undefined ? !excluded.includes(name) : name === only,
   );
   if (only !== undefined && chosen.length === 0) {
-    return answerText(exchange, 404, { text: `there is no check "${only}"\n` });
+    return answerText(exchange, 404, { text: `unknown health check "${only}"\n` });
   }
   const lines: string[] = [];
   let failed = false;

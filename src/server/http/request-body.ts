@@ -24,18 +24,20 @@ export class RequestBody {
     this.#bytesMax = init.bytesMax;
     this.#room = init.room;
     this.#refuse = init.refuse;
-    this.#holder = { onEvicted: () => init.refuse('too many bytes of unfinished requests') };
+    this.#holder = {
+      onEvicted: () => init.refuse("incomplete requests exceed the server's memory limit"),
+    };
   }
 
   /** Accounts for bytes that the transport buffers before it delivers them. */
   reserve(length: number): void {
-    if (length > this.#bytesMax) this.#refuse('the body of the request is too large');
+    if (length > this.#bytesMax) this.#refuse('the request body is too large');
     else this.#room.hold(this.#holder, length);
   }
 
   add(bytes: Uint8Array): void {
     const length = this.#length + bytes.length;
-    if (length > this.#bytesMax) return this.#refuse('the body of the request is too large');
+    if (length > this.#bytesMax) return this.#refuse('the request body is too large');
     if (length > this.#bytes.length) {
       const larger = new Uint8Array(Math.max(length, 2 * this.#bytes.length));
       larger.set(this.#bytes.subarray(0, this.#length));
@@ -53,7 +55,7 @@ export class RequestBody {
     try {
       return new TextDecoder('utf8', { fatal: true }).decode(whole);
     } catch {
-      throw new QuorateError('malformed-message', 'the body is no UTF-8');
+      throw new QuorateError('malformed-message', 'the request body is not valid UTF-8');
     }
   }
 

@@ -52,9 +52,9 @@ export class RpcCounts {
       'grpc_server_handled_total',
       'grpc_server_handling_seconds',
     ] as const;
-    const begun = headLines(started, 'counter', 'Calls that have begun.');
-    const ended = headLines(handled, 'counter', 'Calls that have ended, however that was.');
-    const took = headLines(seconds, 'histogram', 'Seconds that unary calls took.');
+    const begun = headLines(started, 'counter', 'RPCs started.');
+    const ended = headLines(handled, 'counter', 'RPCs completed, successfully or not.');
+    const took = headLines(seconds, 'histogram', 'Duration of unary RPCs in seconds.');
     for (const [path, { labels, type, codes, durations }] of this.#methods) {
       let count = callsByPath.get(path) ?? 0;
       for (const [code, calls] of codes) {

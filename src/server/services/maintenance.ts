@@ -34,7 +34,7 @@ function memberHandlers(
       const options = await optionsOf(host, call);
       const wanted = alarmActions[action];
       if (wanted === undefined || alarm >= alarmTypes.length) {
-        throw new QuorateError('malformed-message', 'there is no such alarm or action');
+        throw new QuorateError('malformed-message', 'unknown alarm type or action');
       }
       const request = { action: wanted, memberId, alarm: alarmTypes[alarm] };
       const alarms = await kv.alarm(request, options);
@@ -77,7 +77,7 @@ function memberHandlers(
       const options = await optionsOf(host, call);
       const wanted = downgradeActions[action];
       if (wanted === undefined) {
-        throw new QuorateError('malformed-message', 'there is no such action');
+        throw new QuorateError('malformed-message', 'unknown downgrade action');
       }
       const current = await kv.downgrade({ action: wanted, version }, options);
       return create(pb.DowngradeResponseSchema, {

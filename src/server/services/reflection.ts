@@ -78,7 +78,7 @@ function answerOf(
     case 'fileContainingSymbol':
       return filesAnswer(fileOf(registry, asked.value));
     default:
-      return refusal('not-found', 'there are no extensions here');
+      return refusal('not-found', 'protobuf extensions are not supported');
   }
 }
 
@@ -101,7 +101,7 @@ function allFiles(services: ServiceRegistry): DescFile[] {
 
 /** A file with all that it imports. */
 function filesAnswer(file: DescFile | undefined): Answer {
-  if (file === undefined) return refusal('not-found', 'there is no such file or symbol');
+  if (file === undefined) return refusal('not-found', 'proto file or symbol not found');
   const found = new Set<DescFile>([file]);
   for (const each of found) for (const inner of each.dependencies) found.add(inner);
   const fileDescriptorProto = [...found].map(({ proto }) =>

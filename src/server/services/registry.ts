@@ -44,11 +44,14 @@ export class ServiceRegistry {
   }
 
   add<Service extends DescService>(service: Service, handlers: Handlers<Service>): this {
-    assert(!this.#services.includes(service), () => `${service.typeName} is served already`);
+    assert(!this.#services.includes(service), () => `${service.typeName} is already registered`);
     this.#services.push(service);
     for (const description of service.methods) {
       const handler = (handlers as Readonly<Record<string, unknown>>)[description.localName];
-      assert(typeof handler === 'function', () => `nobody serves ${description.name}`);
+      assert(
+        typeof handler === 'function',
+        () => `no handler is registered for ${description.name}`,
+      );
       const kind = description.methodKind === 'unary' ? 'unary' : 'stream';
       const served = { kind, description, handler } as ServedMethod;
       this.#methods.set(`/${service.typeName}/${description.name}`, served);

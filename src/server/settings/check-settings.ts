@@ -73,12 +73,14 @@ export function readSettingsObject(
   settings = readOptions(settings, settingNames);
   const missing = needed[use].find((name) => settings[name] === undefined);
   if (missing !== undefined) {
-    throw invalid(`there is no \`${missing}\`: \`readServerSettings\` gives all settings`);
+    throw invalid(
+      `the setting \`${missing}\` is missing: create the settings with \`readServerSettings\``,
+    );
   }
   for (const name of use === 'server' ? endpointLists : []) {
     const wrong = settings[name].find((each) => Object(each).address === undefined);
     if (wrong === undefined) continue;
-    throw wrongValue(`\`${name}\``, wrong, 'an endpoint, as `readServerSettings` makes of URLs');
+    throw wrongValue(`\`${name}\``, wrong, 'an endpoint as returned by `readServerSettings`');
   }
   return settings;
 }

@@ -22,7 +22,7 @@ export function clusterSettings(flags: Flags, name: string, isThere: boolean): C
   const advertisePeerUrls = flags.list('initial-advertise-peer-urls');
   const initialClusterState = flags.text('initial-cluster-state').toLowerCase();
   if (initialClusterState !== 'new' && initialClusterState !== 'existing') {
-    throw invalid(`initial-cluster-state is new or existing, not "${initialClusterState}"`);
+    throw invalid(`initial-cluster-state must be new or existing, not "${initialClusterState}"`);
   }
   const given = flags.list('initial-cluster');
   const texts = given.length > 0 ? given : advertisePeerUrls.map((url) => `${name}=${url}`);
@@ -76,7 +76,7 @@ function checkBeginning(name: string, settings: ClusterSettings): void {
   if (settings.initialClusterState === 'existing' && !others) {
     throw invalid(
       'cannot fetch cluster info from peer urls: initial-cluster-state is existing, and ' +
-        'initial-cluster names none of the members that are there',
+        'initial-cluster lists no other member',
     );
   }
 }

@@ -37,8 +37,10 @@ export async function fileTexts(
     if (value !== null) texts.set(flag, textFor(flag, value, what));
   };
   if (typeof read === 'string' && variableLine.test(read)) {
-    const places = 'EnvironmentFile= of a unit, env_file: of a compose file';
-    throw invalid(`${path} has variables, which belong into the environment: ${places}`);
+    const places = 'EnvironmentFile= in a systemd unit, or env_file: in a Compose file';
+    throw invalid(
+      `${path} contains environment variables, not a configuration: load it with ${places}`,
+    );
   }
   for (const [given, value] of Object.entries(sectionOf(read, path))) {
     const name = given.toLowerCase();
@@ -62,13 +64,13 @@ export async function fileTexts(
 
 /** Why an unknown setting about TLS does no harm. Throws `invalid-config` if it may. */
 function withoutEffect(name: string, settings: Record<string, unknown>, what: string): string {
-  if (ofPeers.test(name)) return `${what} belongs into peer-transport-security`;
-  if (settings[name] === null || settings[name] === '') return `${what} is no setting`;
+  if (ofPeers.test(name)) return `${what} belongs under peer-transport-security`;
+  if (settings[name] === null || settings[name] === '') return `${what} is not a known setting`;
   // As etcd once called it, and as old files still have it beside its new name.
   if (name === 'ca-file' && settings[name] === settings['trusted-ca-file']) {
     return `${what} is the same as trusted-ca-file`;
   }
-  throw invalid(`${what} is no setting`);
+  throw invalid(`${what} is not a known setting`);
 }
 
 /** Many call the settings for peers there as on the command line. */
@@ -95,7 +97,7 @@ async function parsed(content: string, path: string, warnings: string[]): Promis
   const document: Document = parseDocument(lines, options);
   for (const { code, message } of document.errors) {
     if (code !== 'MULTIPLE_DOCS') throw invalid(`${path}: ${message.split(':\n')[0]}`);
-    warnings.push(`${path}: of its documents only the first counts`);
+    warnings.push(`${path}: only the first YAML document is used`);
   }
   visit(document, {
     Scalar(_key, scalar: Scalar) {
@@ -110,13 +112,13 @@ function sectionOf(value: unknown, what: string): Record<string, unknown> {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) {
     return value as Record<string, unknown>;
   }
-  throw invalid(`${what} is no set of settings`);
+  throw invalid(`${what} must be a mapping of settings`);
 }
 
 function textFor(flag: FlagName, value: unknown, what: string): string {
   if (Array.isArray(value)) return value.map((each) => textFor(flag, each, what)).join(',');
   if (typeof value !== 'string') {
-    throw invalid(`${what} has a value of a kind that it cannot have`);
+    throw invalid(`${what} has a value of the wrong type`);
   }
   const { kind } = flagTable[flag];
   if (kind === 'whole') return wholeText(value);

@@ -24,23 +24,23 @@ const flag = (kind: FlagKind, standard = ''): Flag => ({ kind, standard });
 const ignored = (kind: FlagKind, without: string): Flag => ({ kind, standard: '', without });
 const refused = (kind: FlagKind, why: string): Flag => ({ kind, standard: '', refused: why });
 
-const ownLog = "Quorate's log has its own files and sizes";
+const ownLog = 'Quorate manages its own log files and their sizes';
 /** etcd's own words, which its users know. */
 const late = 'is deprecated in 3.6 and will be decommissioned in 3.8';
-const noV2 = 'there is no v2 API';
+const noV2 = 'the v2 API is not supported';
 const ownStore = "Quorate's store has its own settings";
-const ownReads = 'Quorate does it always, or in its own way';
-const ownLogger = "the log is zap's lines of JSON, on standard error";
-const noTraces = 'there are metrics, and no traces';
-const noDiscovery = 'there are no discovery services: initial-cluster names the members';
-const steadily = 'space is reclaimed all the time, a little at once';
-const noProxy = 'there is no v2 proxy';
-const ownPace = 'connections between members have their own pace';
+const ownReads = 'Quorate handles this automatically';
+const ownLogger = 'logs are always written to stderr as zap-style JSON';
+const noTraces = 'tracing is not supported';
+const noDiscovery = 'discovery services are not supported: list the members in initial-cluster';
+const steadily = 'space is reclaimed continuously in the background';
+const noProxy = 'the v2 proxy is not supported';
+const ownPace = 'peer connections use their own timeouts';
 
 export const flagTable = {
   name: flag('text', 'default'),
   'data-dir': flag('text'),
-  'wal-dir': ignored('text', 'the log lies in the data directory'),
+  'wal-dir': ignored('text', 'the write-ahead log is always stored in the data directory'),
   'config-file': flag('text'),
   'listen-client-urls': flag('list', 'http://localhost:2379'),
   'listen-client-http-urls': flag('list'),
@@ -65,7 +65,7 @@ export const flagTable = {
   'auto-compaction-mode': flag('text', 'periodic'),
   'auto-compaction-retention': flag('text', '0'),
   'strict-reconfig-check': flag('switch', 'true'),
-  'pre-vote': ignored('switch', 'there is no voting without asking first'),
+  'pre-vote': ignored('switch', 'pre-vote is always enabled'),
   'force-new-cluster': flag('switch', 'false'),
   'auth-token': flag('text', 'simple'),
   'auth-token-ttl': flag('whole', '300'),
@@ -75,7 +75,7 @@ export const flagTable = {
   'grpc-keepalive-timeout': flag('duration', '20s'),
   'watch-progress-notify-interval': flag('duration', '10m'),
   'listen-metrics-urls': flag('list'),
-  metrics: ignored('text', 'there is one set of metrics'),
+  metrics: ignored('text', 'the set of metrics is fixed'),
   'cert-file': flag('text'),
   'key-file': flag('text'),
   'trusted-ca-file': flag('text'),
@@ -95,7 +95,10 @@ export const flagTable = {
   'peer-cert-allowed-hostname': flag('list'),
   'peer-client-cert-file': flag('text'),
   'peer-client-key-file': flag('text'),
-  'peer-skip-client-san-verification': ignored('switch', 'names of who listens are verified'),
+  'peer-skip-client-san-verification': ignored(
+    'switch',
+    'the names in server certificates are always verified',
+  ),
   'self-signed-cert-validity': flag('whole', '1'),
   'tls-min-version': flag('text', 'TLS1.2'),
   'tls-max-version': flag('text'),
@@ -117,13 +120,16 @@ export const flagTable = {
   ),
   'enable-grpc-gateway': flag('switch', 'true'),
   ui: flag('text', 'read'),
-  'enable-pprof': ignored('switch', "Node's own inspector does that"),
-  'socket-reuse-port': ignored('switch', 'sockets are not shared'),
-  'socket-reuse-address': ignored('switch', 'sockets are not shared'),
+  'enable-pprof': ignored('switch', 'use the Node.js inspector for profiling'),
+  'socket-reuse-port': ignored('switch', 'socket reuse options are not supported'),
+  'socket-reuse-address': ignored('switch', 'socket reuse options are not supported'),
   'backend-batch-interval': ignored('duration', ownStore),
   'backend-batch-limit': ignored('whole', ownStore),
   'backend-bbolt-freelist-type': ignored('text', ownStore),
-  'unsafe-no-fsync': ignored('switch', 'nothing is acknowledged that is not on disk'),
+  'unsafe-no-fsync': ignored(
+    'switch',
+    'writes are always synced to disk before they are acknowledged',
+  ),
   'experimental-initial-corrupt-check': ignored('switch', ownReads),
   'experimental-compact-hash-check-enabled': ignored('switch', ownReads),
   'experimental-enable-lease-checkpoint': ignored('switch', ownReads),
@@ -135,9 +141,9 @@ export const flagTable = {
   'compaction-batch-limit': ignored('whole', steadily),
   'compaction-sleep-interval': ignored('duration', steadily),
   'bootstrap-defrag-threshold-megabytes': ignored('whole', `Skipping defragmentation: ${steadily}`),
-  'downgrade-check-time': ignored('duration', 'there is one version of the cluster'),
+  'downgrade-check-time': ignored('duration', 'the cluster version is fixed'),
   'memory-mlock': ignored('switch', ownStore),
-  'feature-gates': ignored('list', "none of etcd's features has a gate here"),
+  'feature-gates': ignored('list', "etcd's feature gates do not apply to Quorate"),
   'raft-read-timeout': ignored('duration', ownPace),
   'raft-write-timeout': ignored('duration', ownPace),
   'warning-apply-duration': ignored('duration', ownReads),
@@ -157,9 +163,9 @@ export const flagTable = {
   'proxy-write-timeout': ignored('whole', noProxy),
   'proxy-read-timeout': ignored('whole', noProxy),
   'enable-v2v3': ignored('text', noV2),
-  debug: ignored('switch', '--log-level says what is logged'),
-  'log-package-levels': ignored('text', '--log-level says what is logged'),
-  'set-member-localaddr': ignored('switch', 'the system chooses where connections leave from'),
+  debug: ignored('switch', 'use --log-level instead'),
+  'log-package-levels': ignored('text', 'use --log-level instead'),
+  'set-member-localaddr': ignored('switch', 'the operating system chooses the source address'),
   discovery: refused('text', noDiscovery),
   'discovery-proxy': refused('text', noDiscovery),
   'discovery-srv': refused('text', noDiscovery),

@@ -75,7 +75,7 @@ export class Flags {
     const { least = 0, most = Number.MAX_SAFE_INTEGER } = range;
     if (value === undefined || value < least || value > most) {
       throw invalid(
-        `invalid value "${text}" for flag -${name}: a whole number in ${least} … ${most}`,
+        `invalid value "${text}" for flag -${name}: expected an integer in ${least} … ${most}`,
       );
     }
     return value;

@@ -39,7 +39,9 @@ export async function givenFlags({ args, env, readFile }: FlagSources): Promise<
   const path = fromArgs.get('config-file') ?? fromEnv.get('config-file')?.text;
   if (path !== undefined && path !== '') {
     if (fromArgs.size + fromEnv.size > 1) {
-      warnings.push('a configuration file is given: other flags and the environment do not count');
+      warnings.push(
+        'using a configuration file: other flags and environment variables are ignored',
+      );
     }
     return { texts: await fileTexts(await readFile(path), path, warnings), warnings };
   }
@@ -84,7 +86,7 @@ function argumentTexts(args: readonly string[]): Map<FlagName, string> {
 
 function notFlag(word: string): string {
   const why = /^[\u2010-\u2015\u2212]/.test(word)
-    ? ': its dash is no hyphen, but a longer one'
+    ? ': it starts with a typographic dash instead of a hyphen'
     : '';
   return `"${word}" is not a valid flag${why}`;
 }

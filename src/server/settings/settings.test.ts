@@ -87,7 +87,7 @@ client-transport-security:
     expect(await read([...files, '--client-cert-auth'])).toMatchObject({
       clientTls: { clientCertificateRequired: true, certificateNamesUser: true },
     });
-    expect(settings.warnings[0]).toContain('do not count');
+    expect(settings.warnings[0]).toContain('are ignored');
     const json = '{"name":"d","enable-grpc-gateway":false}';
     expect(await read([], { ETCD_CONFIG_FILE: 'f' }, { f: json })).toMatchObject({
       name: 'd',
@@ -184,10 +184,12 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     expect(await begin(...wrong, '--data-dir=/there')).toMatchObject({
       initialCluster: [{ name: 'b' }],
     });
-    await expect(begin(...wrong, '--data-dir=/new')).rejects.toThrow('is no URL');
+    await expect(begin(...wrong, '--data-dir=/new')).rejects.toThrow('is not a valid URL');
     const discovered = ['--name=a', '--discovery-srv=example.org'];
     expect(await begin(...discovered, '--data-dir=/there')).toMatchObject({ name: 'a' });
-    await expect(begin(...discovered, '--data-dir=/new')).rejects.toThrow('no discovery services');
+    await expect(begin(...discovered, '--data-dir=/new')).rejects.toThrow(
+      'discovery services are not supported',
+    );
   });
 
   test('a name may stand for the address of a member', async () => {
@@ -206,8 +208,8 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     expect(await told('--listen-client-urls=http://0.0.0.0:2479')).toEqual([
       ['http://localhost:2479'],
       [
-        'listen-client-urls is given without advertise-client-urls: clients that ask for the members ' +
-          'are told http://localhost:2479',
+        'listen-client-urls is given without advertise-client-urls: the member list ' +
+          'will advertise http://localhost:2479',
       ],
     ]);
     const both = ['--listen-client-urls=http://0.0.0.0:2479', `--advertise-client-urls=${url}`];
@@ -230,9 +232,9 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
   });
 
   test.each([
-    [['\u2013name'], 'its dash is no hyphen'],
+    [['\u2013name'], 'typographic dash'],
     [['--listen-client-urls="http://localhost:2379"'], 'quotation marks'],
-    [['--proxy=on'], 'there is no v2 proxy'],
+    [['--proxy=on'], 'the v2 proxy is not supported'],
     [['--max-txn-ops=1e3'], 'invalid value "1e3"'],
     [['--unknown'], 'flag provided but not defined: -unknown'],
     [['--name'], 'flag needs an argument: -name'],
@@ -246,26 +248,29 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     [['--listen-client-urls=localhost:2379'], 'listen-client-urls'],
     [['--listen-client-urls=https://localhost:2379'], 'https needs'],
     [['--listen-client-urls=unixs:///s'], 'unixs needs cert-file'],
-    [['--listen-client-urls=unix://'], 'must lead to a file'],
-    [['--listen-client-urls=unix:///run/'], 'must lead to a file'],
-    [['--listen-client-urls=unix:///%'], 'is no URL'],
-    [[`--listen-metrics-urls=unix:///${'ä'.repeat(52)}`], '103 bytes, and this one has 105'],
+    [['--listen-client-urls=unix://'], 'must contain a socket path'],
+    [['--listen-client-urls=unix:///run/'], 'must contain a socket path'],
+    [['--listen-client-urls=unix:///%'], 'is not a valid URL'],
+    [[`--listen-metrics-urls=unix:///${'ä'.repeat(52)}`], '103 bytes, but this one has 105'],
     [['--listen-peer-urls=unix:///s'], 'URL scheme must be http or https'],
     [['--cert-file=x'], 'must both be present'],
-    [['--grpc-keepalive-interval=5'], 'is no duration'],
+    [['--grpc-keepalive-interval=5'], 'is not a valid duration'],
     [['--initial-cluster-state=old'], 'initial-cluster-state'],
-    [['--initial-cluster-state=existing'], 'names none of the members that are there'],
+    [['--initial-cluster-state=existing'], 'lists no other member'],
     [
       ['--initial-cluster=default=http://localhost:2380,b=http://LOCALHOST:2380'],
       'initial-cluster has duplicate url: b=http://LOCALHOST:2380',
     ],
     [['--listen-metrics-urls=https://localhost:1'], 'must be provided for metrics secure url'],
-    [['--discovery-endpoints=http://localhost:1'], 'there are no discovery services'],
+    [['--discovery-endpoints=http://localhost:1'], 'discovery services are not supported'],
     [['--v2-deprecation=not-yet'], 'invalid value "not-yet" for flag -v2-deprecation'],
     [['--tls-min-version=TLS1.1'], 'unexpected TLS version'],
     [['--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2'], 'is greater than max version'],
     [['--cert-file=c', '--key-file=k', '--client-cert-allowed-hostname=h'], 'need trusted-ca-file'],
-    [['--peer-cert-file=c', '--peer-key-file=k', '--peer-client-cert-file=d'], 'when they dial'],
+    [
+      ['--peer-cert-file=c', '--peer-key-file=k', '--peer-client-cert-file=d'],
+      'outgoing connections use',
+    ],
     [
       ['--experimental-warning-unary-request-duration=1s', '--warning-unary-request-duration=1s'],
       'cannot set --experimental-warning-unary-request-duration and --warning-unary-request',
@@ -326,8 +331,8 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
 
   test('flags that have no meaning here are taken, and it is said', async () => {
     expect((await read(['--enable-v2', '--snapshot-count=5'])).warnings).toEqual([
-      '--enable-v2 has no effect: there is no v2 API',
-      "--snapshot-count has no effect: Quorate's log has its own files and sizes",
+      '--enable-v2 has no effect: the v2 API is not supported',
+      '--snapshot-count has no effect: Quorate manages its own log files and their sizes',
     ]);
   });
 });

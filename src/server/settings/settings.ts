@@ -104,7 +104,7 @@ export async function readSettings(sources: SettingsSources): Promise<ServerSett
   checkDeprecation(flags.text('v2-deprecation'));
   const warnings = [...given.warnings, ...featureGateWarnings(flags)];
   const listenPeer = parseUrls(flags.list('listen-peer-urls'), 'listen-peer-urls');
-  if (listenPeer.length === 0) throw invalid('listen-peer-urls: at least one is needed');
+  if (listenPeer.length === 0) throw invalid('listen-peer-urls: at least one URL is required');
   const heartbeatIntervalMs = flags.whole('heartbeat-interval', { least: 1 });
   const electionTimeoutMs = flags.whole('election-timeout', { least: 1, most: 50_000 });
   if (5 * heartbeatIntervalMs > electionTimeoutMs) {
@@ -185,17 +185,19 @@ const anyAddress = /^(https?:\/\/)(?:0\.0\.0\.0|\[::\])(:|$)/;
 function doubts(flags: Flags): string[] {
   const doubts: string[] = [];
   if (flags.switch('peer-auto-tls')) {
-    const text = 'members prove who they are by initial-cluster-token alone: keep it secret';
+    const text = 'peers are authenticated only by initial-cluster-token: keep it secret';
     doubts.push(`peer-auto-tls: ${text}`);
   }
   const isTold = flags.isGiven('advertise-client-urls');
   if (!isTold && flags.list('listen-client-urls').some((url) => anyAddress.test(url))) {
-    const text = `clients that ask for the members are told ${advertisedUrls(flags).join()}`;
+    const text = `the member list will advertise ${advertisedUrls(flags).join()}`;
     doubts.push(`listen-client-urls is given without advertise-client-urls: ${text}`);
   }
   const requestBytes = flags.whole('max-request-bytes');
   if (requestBytes > 32 * 2 ** 20) {
-    doubts.push(`max-request-bytes: requests of more than ${requestBytesCeiling} are refused`);
+    doubts.push(
+      `max-request-bytes: requests larger than ${requestBytesCeiling} bytes are always rejected`,
+    );
   }
   return doubts;
 }
@@ -209,7 +211,7 @@ function checkTogether(settings: ServerSettings): void {
   const hasClientTls = settings.clientTls !== undefined || settings.clientAutoTls;
   const hasPeerTls = settings.peerTls !== undefined || settings.peerAutoTls;
   if (name === '') throw invalid('a member needs a name');
-  if (listenClient.length === 0) throw invalid('listen-client-urls: at least one is needed');
+  if (listenClient.length === 0) throw invalid('listen-client-urls: at least one URL is required');
   for (const { secure, url } of [...listenClient, ...settings.listenClientHttp]) {
     const scheme = url.split(':', 1)[0];
     if (secure && !hasClientTls) throw invalid(`${scheme} needs cert-file and key-file`);
@@ -226,11 +228,12 @@ function autoCompaction(flags: Flags): ServerSettings['autoCompaction'] {
   const mode = flags.text('auto-compaction-mode');
   const retention = flags.text('auto-compaction-retention');
   if (mode !== 'periodic' && mode !== 'revision') {
-    throw invalid(`auto-compaction-mode is periodic or revision, not "${mode}"`);
+    throw invalid(`auto-compaction-mode must be periodic or revision, not "${mode}"`);
   }
   if (retention === '' || retention === '0') return undefined;
   if (mode === 'revision') {
-    if (!/^\d{1,15}$/.test(retention)) throw invalid('auto-compaction-retention is no revision');
+    if (!/^\d{1,15}$/.test(retention))
+      throw invalid('auto-compaction-retention must be a number of revisions');
     return { mode, retention: Number(retention) };
   }
   // A number without unit is hours.
@@ -248,12 +251,12 @@ function checkDeprecation(text: string): void {
 
 function storeKind(text: string): ServerSettings['store'] {
   if (text === 'memory' || text === 'disk') return text;
-  throw invalid(`store is memory or disk, not "${text}"`);
+  throw invalid(`store must be memory or disk, not "${text}"`);
 }
 
 function uiKind(text: string): 'read' | 'write' | 'off' {
   if (text === 'read' || text === 'write' || text === 'off') return text;
-  throw invalid(`ui is read, write or off, not "${text}"`);
+  throw invalid(`ui must be read, write or off, not "${text}"`);
 }
 
 function logLevel(text: string): ServerSettings['logLevel'] {
@@ -273,6 +276,6 @@ function logLevel(text: string): ServerSettings['logLevel'] {
     case 'fatal':
       return 'error';
     default:
-      throw invalid(`log-level: there is no level "${text}"`);
+      throw invalid(`log-level: unknown level "${text}"`);
   }
 }

@@ -52,7 +52,7 @@ export function peerTls(flags: Flags, ineffective: OnIneffective): TlsFiles | un
     const [own, dialing] = [`peer-${side}-file`, `peer-client-${side}-file`] as const;
     if (flags.text(dialing) !== '' && flags.text(dialing) !== flags.text(own)) {
       throw invalid(
-        `--${dialing}: members show the certificate of --peer-cert-file when they dial`,
+        `--${dialing}: a separate peer client certificate is not supported; outgoing connections use --peer-cert-file`,
       );
     }
   }
@@ -66,7 +66,7 @@ export function peerTls(flags: Flags, ineffective: OnIneffective): TlsFiles | un
     hostNames: 'peer-cert-allowed-hostname',
   });
   if (files === undefined || files.authorityPath !== undefined) return files;
-  ineffective('peer-cert-file needs peer-trusted-ca-file: members ask each other for certificates');
+  ineffective('peer-cert-file needs peer-trusted-ca-file: peers use mutual TLS');
   return undefined;
 }
 

@@ -59,7 +59,7 @@ export class ConfigurationChecker {
       }
       before.changes = before.changes.filter((index) => index > log.applied);
       if (before.changes.length > 1) {
-        const message = `${this.#where}: changes ${before.changes.join(' and ')} are under way in term ${term}`;
+        const message = `${this.#where}: configuration changes ${before.changes.join(' and ')} are in flight together in term ${term}`;
         this.#findings.report('one-change', message);
       }
     } else if (
@@ -69,7 +69,7 @@ export class ConfigurationChecker {
     ) {
       const [open] = changesOf(log, log.applied, log.committed);
       if (open !== undefined) {
-        const message = `${this.#where}: stands for election, and has not applied change ${open}`;
+        const message = `${this.#where}: started an election before applying configuration change ${open}`;
         this.#findings.report('unapplied-change', message);
       }
     }
@@ -92,18 +92,23 @@ export class ConfigurationChecker {
 /** Why the second configuration may not follow the first, if so. */
 export function breaks(from: ConfigurationState, to: ConfigurationState): string | undefined {
   if (to.learners.some((id) => to.voters.includes(id) || to.votersOutgoing.includes(id))) {
-    return 'a learner votes';
+    return 'a learner is also a voter';
   }
   const wasJoint = from.votersOutgoing.length > 0;
   const isJoint = to.votersOutgoing.length > 0;
   if (!wasJoint && isJoint) {
-    return same(from.voters, to.votersOutgoing) ? undefined : 'who voted has no say any more';
+    return same(from.voters, to.votersOutgoing)
+      ? undefined
+      : 'the outgoing voters differ from the previous voters';
   }
-  if (wasJoint && isJoint) return sameState(from, to) ? undefined : 'both are joint';
-  if (wasJoint) return same(from.voters, to.voters) ? undefined : 'others than were to come vote';
+  if (wasJoint && isJoint) return sameState(from, to) ? undefined : 'both configurations are joint';
+  if (wasJoint)
+    return same(from.voters, to.voters)
+      ? undefined
+      : 'the voters differ from the incoming voters of the joint configuration';
   // A group that begins has nobody to intersect with.
   const moved = from.voters.length === 0 ? 0 : apart(from.voters, to.voters);
-  return moved <= 1 ? undefined : `${moved} voters moved at once`;
+  return moved <= 1 ? undefined : `${moved} voters changed at once`;
 }
 
 /** Whether a majority of each set that decides has something. */

@@ -161,19 +161,20 @@ export class ConsensusChecker {
     if (commit < before.commit) {
       this.#wrong('commit', `${where()}: commit index ${before.commit} became ${commit}`);
     }
-    if (applied > commit) this.#wrong('commit', `${where()}: applied ${applied} of ${commit}`);
+    if (applied > commit)
+      this.#wrong('commit', `${where()}: applied index ${applied} exceeds commit index ${commit}`);
     if (role === 'leader') {
       const leads = before.role === 'leader' && before.term === term;
       if (!leads) this.#elected(life, replica, lastIndex);
       else if (lastIndex < before.lastIndex) {
-        const message = `${where()}: as leader of term ${term} it cut its log to ${lastIndex}`;
+        const message = `${where()}: as leader of term ${term} it truncated its log to ${lastIndex}`;
         this.#wrong('leader-append-only', message);
       }
       if (leads && commit > before.commit) this.#commits(life, replica, before.configuration);
     } else if (term === before.term && lastIndex < before.lastIndex) {
       const promises = this.#promises.get(life.name)?.get(replica.id);
       if (promises?.ackedTerm === term && lastIndex < promises.ackedIndex) {
-        const message = `${where()}: acknowledged entry ${promises.ackedIndex} in term ${term}, and cut its log to ${lastIndex}`;
+        const message = `${where()}: acknowledged entry ${promises.ackedIndex} in term ${term}, then truncated its log to ${lastIndex}`;
         this.#wrong('acknowledged-cut', message);
       }
     }
@@ -194,15 +195,18 @@ export class ConsensusChecker {
     const { term, vote } = replica.raft.core;
     const where = `${life.name}, group ${replica.id}, process ${life.number}`;
     if (term < promises.term) {
-      this.#wrong('durable-term', `${where}: back in term ${term}, told others ${promises.term}`);
+      this.#wrong(
+        'durable-term',
+        `${where}: restarted in term ${term} after sending messages in term ${promises.term}`,
+      );
     }
     const voted = promises.votes.get(term);
     if (voted !== undefined && voted !== vote) {
-      const message = `${where}: voted for ${voted} in term ${term}, back with vote ${vote}`;
+      const message = `${where}: voted for ${voted} in term ${term}, but restarted with vote ${vote}`;
       this.#wrong('durable-vote', message);
     }
     if (term === promises.ackedTerm && lastIndex < promises.ackedIndex) {
-      const message = `${where}: acknowledged entry ${promises.ackedIndex} in term ${term}, back with ${lastIndex}`;
+      const message = `${where}: acknowledged entry ${promises.ackedIndex} in term ${term}, but restarted with last index ${lastIndex}`;
       this.#wrong('durable-log', message);
     }
   }
@@ -314,7 +318,7 @@ export class ConsensusChecker {
       const where = `${name}, group ${group}, term ${term}`;
       if (known !== to) this.#wrong('one-vote', `${where}: voted for ${known} and for ${to}`);
       if (term < promises.term) {
-        this.#wrong('one-vote', `${where}: a vote, after an answer in term ${promises.term}`);
+        this.#wrong('one-vote', `${where}: voted after responding in term ${promises.term}`);
       }
       promises.term = Math.max(promises.term, term);
     } else if (message.type === 'append-reply' && !message.rejected) {
@@ -331,7 +335,7 @@ export class ConsensusChecker {
     const { acknowledged, leading } = this.#facts(group);
     if (leading !== undefined && !this.forgiven.has(name) && partAt(core, leading, message)) {
       const where = `${name}, group ${group}, term ${term}`;
-      this.#wrong('log-matching', `${where}: entry ${index} is not what its leader has there`);
+      this.#wrong('log-matching', `${where}: entry ${index} differs from the leader's`);
     }
     let told = acknowledged.get(from);
     if (told === undefined) {

@@ -57,7 +57,7 @@ describe('the ledger of what is durable', () => {
     });
     await world.settleUntil(() => over, { limitMs: 10_000 });
     expect(told).toEqual([expect.any(String), expect.any(String), undefined]);
-    expect(ledger.tooEarly(3, vote(5, 4))).toMatch('votes for 4');
+    expect(ledger.tooEarly(3, vote(5, 4))).toMatch('voted for 4');
     expect(ledger.tooEarly(3, vote(6, 2))).toMatch('term 6');
     // A vote that was given in a term before leaves late, and is kept no more.
     expect(ledger.tooEarly(3, vote(4, 1))).toBe(undefined);
@@ -79,7 +79,9 @@ describe('the ledger of what is durable', () => {
     });
     await world.settleUntil(() => over, { limitMs: 10_000 });
     expect(ledger.tooEarly(3, acknowledged(5, 2))).toBe(undefined);
-    expect(ledger.tooEarly(3, acknowledged(5, 3))).toMatch('acknowledges entry 3, durable is 2');
+    expect(ledger.tooEarly(3, acknowledged(5, 3))).toMatch(
+      'acknowledged entry 3, but the durable log ends at 2',
+    );
     expect(ledger.tooEarly(3, acknowledged(4, 3))).toBe(undefined);
   });
 });

@@ -52,13 +52,13 @@ export class DurableLedger {
     if (message.type === 'append-reply' && !message.rejected && message.index > lastIndex) {
       // A later leader has replaced it since, and it was never committed.
       if (lastTerm > message.term) return undefined;
-      return `acknowledges entry ${message.index}, durable is ${lastIndex}`;
+      return `acknowledged entry ${message.index}, but the durable log ends at ${lastIndex}`;
     }
     if (message.type !== 'vote-reply' || !message.granted) return undefined;
     // A vote of a later term may have been kept since.
     const kept = term > message.term || (term === message.term && vote === message.to);
     if (kept) return undefined;
-    return `votes for ${message.to} in term ${message.term}, durable is ${vote} in term ${term}`;
+    return `voted for ${message.to} in term ${message.term}, but the durable vote is for ${vote} in term ${term}`;
   }
 
   /** The same disk, with what becomes durable read along. */

@@ -47,8 +47,8 @@ export class OrderChecker {
     const sound = kind === 'propose' ? index > floor : index >= floor;
     if (!sound) {
       const text = told(asked, nowMs);
-      const earlier = before === undefined ? 'nobody knows whom' : told(before.asked, before.atMs);
-      const message = `stale: ${text} stands at entry ${index}; before it was asked, entry ${floor} had been answered (${earlier})`;
+      const earlier = before === undefined ? 'an unknown client' : told(before.asked, before.atMs);
+      const message = `stale: ${text} saw entry ${index}, but entry ${floor} was acknowledged before it started (${earlier})`;
       this.#findings.report('not-linearizable', message);
     }
     if (index > (before?.index ?? 0)) this.#answered.set(group, { index, asked, atMs: nowMs });
@@ -61,5 +61,5 @@ export class OrderChecker {
 }
 
 function told({ kind, who, atMs }: Asked, answeredMs: number): string {
-  return `${kind} of ${who}, asked at ${atMs.toFixed(1)} ms, answered at ${answeredMs.toFixed(1)} ms`;
+  return `${kind} by ${who}, started at ${atMs.toFixed(1)} ms, completed at ${answeredMs.toFixed(1)} ms`;
 }

@@ -90,9 +90,14 @@ describe('a read', () => {
   });
 
   it.each([
-    ['at less', 8, by(3, 4), /9 was committed/],
-    ['of a leader that was confirmed before', 9, () => {}, /no majority has confirmed/],
-    ['of a leader that was confirmed in another term', 9, by(3, 3), /no majority has confirmed/],
+    ['at less', 8, by(3, 4), /9 was already committed/],
+    ['of a leader that was confirmed before', 9, () => {}, /no majority has since confirmed/],
+    [
+      'of a leader that was confirmed in another term',
+      9,
+      by(3, 3),
+      /no majority has since confirmed/,
+    ],
   ])('%s is not', (_, index, confirmedBy, message) => {
     expect(found(index, confirmedBy)).toEqual([expect.stringMatching(message)]);
   });

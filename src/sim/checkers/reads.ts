@@ -86,10 +86,11 @@ export function watchReads(
     confirmed(batch, index, applied);
   };
   const whyWrong = (asked: Asked, index: number): string | undefined => {
-    if (index < asked.committed) return `and ${asked.committed} was committed when it asked`;
+    if (index < asked.committed)
+      return `but ${asked.committed} was already committed when the read started`;
     const leads = core.role === 'leader' && core.term === asked.ledTerm;
     // A lease takes the place of a round.
     if (!leads || core.lease.inUse || confirmations.suffice(core, asked.moment)) return undefined;
-    return `and no majority has confirmed since that it leads term ${core.term}`;
+    return `but no majority has since confirmed its leadership in term ${core.term}`;
   };
 }

@@ -143,8 +143,9 @@ export class StateChecker {
         ? `afterwards the state of ${known.by} has hash ${known.hash}, of ${name} ${hash}`
         : `${known.by} answered ${cut(known.answer)}, ${name} ${cut(answer)}`;
     const message =
-      `replicas of group ${group} part at entry ${context.index} (${shownBytes(known.command)}): ` +
-      `${what}. Where both applied the same entries before, the machine is not deterministic`;
+      `replicas of group ${group} diverge at entry ${context.index} ` +
+      `(${shownBytes(known.command)}): ${what}. If both applied the same entries before, the ` +
+      'machine is not deterministic';
     this.#findings.report('states-differ', message);
   }
 
@@ -159,10 +160,10 @@ export class StateChecker {
       const what =
         again === answer
           ? `the state had hash ${hash} then, and ${hashAgain} now`
-          : `${by} answered ${cut(answer)} then, and it is ${cut(again)} now`;
+          : `${by} returned ${cut(answer)} then, and ${cut(again)} now`;
       const message =
-        `played again, entry ${index} (${shownBytes(command)}) differs: ${what}. The machine rests on ` +
-        'something that is neither its state nor its command';
+        `on replay, entry ${index} (${shownBytes(command)}) differs: ${what}. The machine ` +
+        'depends on something other than its state and the command';
       this.#findings.report('replay-differs', message);
       return;
     }

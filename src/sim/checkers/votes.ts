@@ -19,7 +19,7 @@ export function watchVotes(findings: Findings, { id, raft }: Replica, name: stri
     if (term !== input.term || vote !== input.from || vote === before) return result;
     const where = `${name}, group ${id}, term ${term}`;
     if (before !== NOBODY) {
-      findings.report('one-vote', `${where}: votes for ${vote}, after it has for ${before}`);
+      findings.report('one-vote', `${where}: voted for ${vote} after voting for ${before}`);
     }
     if (!log.isUpToDate({ term: input.lastTerm, index: input.lastIndex })) {
       const last = log.last();

@@ -154,7 +154,7 @@ class RegisterClients {
     if (verdict.linearizable) return findings;
     const { part, stuck, before } = verdict;
     const lines = before.map((each) => `  ${JSON.stringify(each)}`);
-    const message = `no order explains ${JSON.stringify(stuck)} of register ${part}, after\n${lines.join('\n')}`;
+    const message = `no linearization explains ${JSON.stringify(stuck)} of register ${part}, after\n${lines.join('\n')}`;
     return [...findings, { rule: 'not-linearizable', message }];
   }
 }

@@ -76,7 +76,7 @@ export class SessionChanges {
     this.answeredAgain++;
     if (before.version !== register.version || before.value !== register.value) {
       const [first, second] = [JSON.stringify(before), JSON.stringify(register)];
-      this.wrong.push(`change ${id} was answered with ${first}, and when repeated with ${second}`);
+      this.wrong.push(`change ${id} returned ${first}, but its retry returned ${second}`);
     }
     return false;
   }
@@ -103,7 +103,7 @@ export class SessionChanges {
       if (count !== 1) return `change ${id} took effect ${count} times`;
     }
     for (const id of this.#answered.keys()) {
-      if (!counts.has(id)) return `change ${id} was answered, and took no effect`;
+      if (!counts.has(id)) return `change ${id} was acknowledged but never applied`;
     }
     return undefined;
   }

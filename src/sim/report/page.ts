@@ -87,13 +87,13 @@ svg text{font:12px system-ui,sans-serif}
 ${found.join('\n')}
 <p>Seed ${plan.seed}, ${plan.members} members, ${plan.faults.length} faults planned,
 ${result.events} events in ${(result.virtualMs / 1000).toFixed(1)} virtual seconds,
-${result.operations.done} operations answered. Repeat it with:</p>
+${result.operations.done} operations completed. Repeat it with:</p>
 <pre>${escaped(replay)}</pre>
 <svg width="${width}" height="${height}" role="img" aria-label="What happened when, member by member">
 ${grid.join('')}${leads.join('')}${dots.join('')}${ticks.join('')}</svg>
 <h2>The last commands</h2>
 <pre>${escaped(commands.join('\n'))}</pre>
-<h2>In the end</h2>
+<h2>Final state</h2>
 <pre>${escaped(standing.join('\n'))}</pre>
 <h2>What happened</h2>
 <table>${rows.join('\n')}</table>

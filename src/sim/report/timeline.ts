@@ -10,9 +10,9 @@ export function timeline({ story, standing, findings }: RunResult): string {
   const events = story.slice(-linesMax);
   const left = story.length - events.length;
   const lines = [
-    ...(left > 0 ? [`  (${left} events before)`] : []),
+    ...(left > 0 ? [`  (${left} earlier events)`] : []),
     ...events.map((event) => `  ${lineOf(event)}`),
-    ...(standing.length > 0 ? ['', 'In the end:', ...standing.map((line) => `  ${line}`)] : []),
+    ...(standing.length > 0 ? ['', 'Final state:', ...standing.map((line) => `  ${line}`)] : []),
   ];
   const others = findings.slice(1).map(({ rule, message }) => `  ${rule}: ${message}`);
   if (others.length > 0) lines.push('', 'Also found:', ...others);

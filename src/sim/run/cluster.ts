@@ -327,7 +327,10 @@ export class SimCluster<Service> {
     } catch (error) {
       if (!this.#isCurrent(name, life)) return;
       if (!(error instanceof QuorateError)) {
-        this.findings.report('unnamed-error', `${name} failed without a name: ${String(error)}`);
+        this.findings.report(
+          'unnamed-error',
+          `${name} failed without an error code: ${String(error)}`,
+        );
         return;
       }
       this.#ended(name, life, error);
@@ -345,13 +348,13 @@ export class SimCluster<Service> {
       this.story.tell('end', name, `${name} has closed`);
       return;
     }
-    this.story.tell('end', name, `${name} has ended: ${error.message} (${error.code})`);
+    this.story.tell('end', name, `${name} has stopped: ${error.message} (${error.code})`);
     if (error.code === 'machine-too-old' && this.#upgradeLate(name)) return;
     const excused = this.excuses.get(name)?.has(error.code) ?? false;
     if (excused || error.code === 'closing') return;
     this.findings.report(
       'member-ended',
-      `${name} has ended, though nothing was done to it that explains this: ${error.message} (${error.code})`,
+      `${name} stopped, and no injected fault explains it: ${error.message} (${error.code})`,
     );
   }
 

@@ -7,7 +7,7 @@ export function describeMembers(cluster: SimCluster<unknown>): string[] {
     const life = cluster.running(name);
     if (life === undefined) {
       const why = cluster.node(name).running ? (cluster.life(name)?.ended ?? 'opening') : 'is down';
-      return `${name}: does not take part: ${why}`;
+      return `${name}: not participating: ${why}`;
     }
     const { engine } = life;
     const groups = [0, ...engine.system.state.groups.map(({ id }) => id)].map((id) => {
@@ -21,6 +21,6 @@ export function describeMembers(cluster: SimCluster<unknown>): string[] {
       );
     });
     const waiting = life.taps?.waiting.length ?? 0;
-    return `${name} (id ${engine.self}): ${groups.join('; ')}; ${waiting} requests wait`;
+    return `${name} (id ${engine.self}): ${groups.join('; ')}; ${waiting} requests pending`;
   });
 }

@@ -34,7 +34,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     if (!cluster.node(name).running) return false;
     const count = 1 + below(dice[0], crashCallsMax);
     const power = powerOf(dice[1]);
-    ground.tell(`${name} is to crash at call ${count}, power ${power}`, name);
+    ground.tell(`${name} will crash at call ${count}, power ${power}`, name);
     cluster.node(name).crashAtCall(count, { power });
     startLater(ground, name, forMs);
     return true;
@@ -61,7 +61,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
   pause(ground, name, { forMs }) {
     const node = ground.cluster.node(name);
     if (!node.running) return false;
-    ground.tell(`${name} stands still for ${forMs} ms`, name);
+    ground.tell(`${name} is paused for ${forMs} ms`, name);
     node.pause();
     ground.later(forMs, 'resume', () => node.resume());
     return true;
@@ -73,7 +73,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     const extra = below(dice[0], Math.max(1, Math.floor(cluster.present.length / 2)));
     const side = [name, ...others.slice(0, extra)];
     const rest = others.slice(extra);
-    ground.tell(`the network parts: ${side.join(' ')} | ${rest.join(' ')}`, name);
+    ground.tell(`the network is partitioned: ${side.join(' ')} | ${rest.join(' ')}`, name);
     cluster.world.network.partition(side, rest);
     healLater(ground, forMs);
     return true;
@@ -82,7 +82,10 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     const { network } = ground.cluster.world;
     const others = ground.cluster.present.filter((each) => each !== name);
     const deaf = dice[0] < 0.5;
-    ground.tell(deaf ? `${name} hears nobody` : `nobody hears ${name}`, name);
+    ground.tell(
+      deaf ? `inbound traffic to ${name} is dropped` : `outbound traffic from ${name} is dropped`,
+      name,
+    );
     if (deaf) network.partition(others, [name], { oneWay: true });
     else network.partition([name], others, { oneWay: true });
     healLater(ground, forMs);
@@ -101,7 +104,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
   },
   clog(ground, name, { dice, forMs }) {
     const other = otherThan(ground, name, dice[0]);
-    ground.tell(`${name} to ${other} is held up`, name);
+    ground.tell(`traffic from ${name} to ${other} is delayed`, name);
     ground.cluster.world.network.clog(name, other);
     healLater(ground, forMs);
     return true;
@@ -110,7 +113,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     // One side believes in connections that the other has forgotten.
     const other = otherThan(ground, name, dice[0]);
     const { network } = ground.cluster.world;
-    ground.tell(`connections of ${name} and ${other} break, ${other} does not hear of it`, name);
+    ground.tell(`connections between ${name} and ${other} break without ${other} noticing`, name);
     network.cut(name, other);
     network.reset(name, other);
     healLater(ground, 1 + 200 * dice[1]);
@@ -118,7 +121,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
   },
   'bad-network'(ground, _, { dice, forMs }) {
     const { network } = ground.cluster.world;
-    ground.tell('the network is bad: late, lost, doubled, flipped');
+    ground.tell('the network delays, drops, duplicates and corrupts packets');
     network.setFaults({
       delayMs: [0.05, 1 + 30 * dice[0]],
       slowChance: 0.05,
@@ -154,7 +157,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
   'broken-disk'(ground, name, { dice, forMs }) {
     const { cluster } = ground;
     const { volume } = cluster.node(name);
-    ground.tell(`the disk of ${name} fails now and then`, name);
+    ground.tell(`the disk of ${name} fails intermittently`, name);
     cluster.excuseDisk(name);
     const chance = 0.03 * dice[0];
     volume.faults = {
@@ -198,7 +201,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     cluster.checkers.consensus.forgiven.add(name);
     cluster.crash(name, 'kept');
     const bit = below(dice[1], 8 * sound);
-    ground.tell(`a bit of ${path} of ${name} rots, at byte ${Math.floor(bit / 8)}`, name);
+    ground.tell(`a bit flips in ${path} on ${name}, at byte ${Math.floor(bit / 8)}`, name);
     volume.flipBit(path, bit);
     ground.later(forMs / 4, `start ${name}`, () => cluster.restart(name));
     // Recovered or refused: either way it is replaced, for what it holds is not to be trusted.
@@ -209,7 +212,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     const { cluster, repairs } = ground;
     const { volume } = cluster.node(name);
     if (!mayLose(ground) || !cluster.node(name).running) return false;
-    ground.tell(`writes of ${name} go astray`, name);
+    ground.tell(`disk writes of ${name} are misdirected`, name);
     repairs.damaged = name;
     cluster.excuse(name, [...damageCodes, 'member-failed', 'machine-failed']);
     cluster.excuseDisk(name);
@@ -262,13 +265,13 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
   remove(ground, name) {
     const { cluster, repairs } = ground;
     if (!mayLose(ground) || cluster.present.length <= 3) return false;
-    ground.tell(`${name} is to be removed`, name);
+    ground.tell(`${name} will be removed`, name);
     repairs.remove(name);
     return true;
   },
   replace(ground, name) {
     if (!mayLose(ground)) return false;
-    ground.tell(`${name} is to be replaced`, name);
+    ground.tell(`${name} will be replaced`, name);
     ground.repairs.replace(name);
     return true;
   },
@@ -312,7 +315,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     const { cluster } = ground;
     const life = cluster.running(name);
     if (life === undefined) return false;
-    ground.tell(`${name} asks for leadership to move`, name);
+    ground.tell(`${name} requests a leadership transfer`, name);
     const { member, engine } = life;
     for (const { id } of engine.system.state.groups) {
       const group = engine.replica(id);
@@ -340,7 +343,7 @@ function closeAndRestart(ground: FaultGround, name: string, downMs: number): voi
   const { cluster } = ground;
   const life = cluster.running(name);
   if (life === undefined || cluster.gone.has(name)) return;
-  ground.tell(`${name} closes in good order`, name);
+  ground.tell(`${name} shuts down gracefully`, name);
   life.member.close().then(
     () => startLater(ground, name, downMs),
     () => {},

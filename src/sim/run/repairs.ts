@@ -132,7 +132,11 @@ export class Repairs {
   #letGoAgain(): void {
     for (const { name } of this.#helper()?.engine.system.state.members ?? []) {
       if (!this.#cluster.gone.has(name) || this.#leaving.has(name)) continue;
-      this.#cluster.story.tell('membership', name, `${name} is known again, and goes again`);
+      this.#cluster.story.tell(
+        'membership',
+        name,
+        `${name} reappeared in the member list and is removed again`,
+      );
       this.#leaving.add(name);
       this.#ask(name);
     }

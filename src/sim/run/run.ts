@@ -123,18 +123,20 @@ async function finish<Service>(
   const ending = faults.planned ? `faults end${rest}: ` : '';
   cluster.story.tell('phase', undefined, `${ending}everything must finish`);
   if (faults.planned) faults.heal(dead);
-  await demand(cluster, 'a majority is well, but not all of it takes part', () =>
+  await demand(cluster, 'a majority is healthy, but not all of its members are participating', () =>
     alive().every((name) => cluster.running(name) !== undefined),
   );
   // Changes of members go on until they are done: nothing may stop them now.
-  await demand(cluster, 'a change of members does not end', () => faults.repairs.settledBut(dead));
+  await demand(cluster, 'a membership change did not finish', () =>
+    faults.repairs.settledBut(dead),
+  );
   await cluster.pass(healthyMs);
   cluster.clientsActive = false;
-  await demand(cluster, 'requests wait for ever', () => cluster.settled(alive()));
-  await demand(cluster, 'replicas do not come together', () => together(cluster, alive()));
+  await demand(cluster, 'requests did not complete', () => cluster.settled(alive()));
+  await demand(cluster, 'replicas did not converge', () => together(cluster, alive()));
   // Of those that are dead nobody knows what they can do.
   if (awaits === undefined || dead.size > 0) return;
-  await demand(cluster, 'members do not come to where they shall be', () =>
+  await demand(cluster, 'members did not reach the expected state', () =>
     awaits(alive().flatMap((name) => cluster.running(name)?.service ?? [])),
   );
 }
@@ -151,7 +153,7 @@ async function demand<Service>(
   } catch (error) {
     if (!(error instanceof SimulationError) || !error.message.startsWith('not in time'))
       throw error;
-    const late = `${otherwise}, though all was well for ${finishMsMax / 1000} s`;
+    const late = `${otherwise}, even after ${finishMsMax / 1000} s without faults`;
     cluster.findings.report('liveness', late);
   }
 }

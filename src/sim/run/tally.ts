@@ -86,10 +86,12 @@ export class Tally {
     const seconds = Math.max(0.001, realMs / 1000);
     return [
       `seeds      ${this.seeds}`,
-      `events     ${this.events}, ${Math.round(this.events / seconds)} a second and process`,
-      `time       ${(this.virtualMs / 1000).toFixed(0)} virtual seconds in ${seconds.toFixed(0)} s of processes, ${(this.virtualMs / 1000 / seconds).toFixed(1)} a second`,
-      `operations ${operations.done} answered, ${operations.failed} refused, ${operations.unknown} of unknown outcome`,
-      `checked    ${this.checked} answers and entries`,
+      `events     ${this.events}, ${Math.round(this.events / seconds)} per second per process`,
+      `time       ${(this.virtualMs / 1000).toFixed(0)} virtual seconds in ` +
+        `${seconds.toFixed(0)} s of process time, ` +
+        `${(this.virtualMs / 1000 / seconds).toFixed(1)} per second`,
+      `operations ${operations.done} completed, ${operations.failed} rejected, ${operations.unknown} of unknown outcome`,
+      `checked    ${this.checked} responses and entries`,
       `faults     ${kinds.map(([kind, count]) => `${kind} ${count}`).join(', ')}`,
       `slowest    ${slowest === undefined ? 'none' : `seed ${slowest.seed}, ${(slowest.realMs / 1000).toFixed(1)} s for ${(slowest.virtualMs / 1000).toFixed(0)} virtual seconds`}`,
       `${this.seeds - this.failures} passed, ${this.failures} failed`,

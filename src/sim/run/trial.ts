@@ -110,7 +110,7 @@ function report(
   const size = `${plan.members} members, clients on each: ${plan.clientsPerMember}, ${plan.faultyMs} ms`;
   const cause =
     kinds.length === 0
-      ? `It fails without any fault (${size}): network, disks and crashes have no part in it.`
+      ? `It fails without any fault (${size}): network, disks and crashes are not the cause.`
       : `Shortest schedule found (${kinds.length} of ${first.faults.length} faults, ${size}): ${kinds.join(', ')}`;
   const breaking = rule === 'check' ? firstBreaking(applied, words) : undefined;
   const commands = lastCommands(applied, words, breaking);

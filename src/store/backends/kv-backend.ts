@@ -217,6 +217,6 @@ export function watchKv(
 
 /** For a watch that asked for what was compacted away. */
 export function historyGone(compactRevision: number): QuorateError {
-  const text = `changes before revision ${compactRevision} are gone: read the present state, and go on from there`;
+  const text = `changes before revision ${compactRevision} were compacted: read the current state, and resume from its revision`;
   return new QuorateError('compacted', text, { details: { compactRevision } });
 }

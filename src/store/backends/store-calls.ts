@@ -71,7 +71,7 @@ export function answerStores(
         return toBinary(pb.WatchResponseSchema, response);
       }
     }
-    throw new QuorateError('malformed-message', `there is no question ${payload[0]} to a store`);
+    throw new QuorateError('malformed-message', `unknown store request kind ${payload[0]}`);
   };
 }
 

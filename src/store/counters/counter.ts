@@ -44,5 +44,5 @@ export class Counter {
 
 function checkInteger(value: number): void {
   if (!Number.isSafeInteger(value))
-    throw new QuorateError('out-of-range', `a counter takes safe integers, not ${value}`);
+    throw new QuorateError('out-of-range', `a counter value must be a safe integer, not ${value}`);
 }

@@ -84,5 +84,8 @@ export function changesOf(
 /** @throws QuorateError `out-of-range` */
 export function checkRevision(revision: number | undefined): void {
   if (revision === undefined || (Number.isSafeInteger(revision) && revision >= 0)) return;
-  throw new QuorateError('out-of-range', `a revision is an integer from 0, not ${revision}`);
+  throw new QuorateError(
+    'out-of-range',
+    `a revision must be a non-negative integer, not ${revision}`,
+  );
 }

@@ -29,9 +29,9 @@ export const text: Format<string> = {
     if (typeof value === 'string' && isWellFormed(value)) return encoder.encode(value);
     const given =
       typeof value === 'string'
-        ? 'text with half of a character was given'
-        : `${typeof value} was given: keyspace(prefix, json()) takes other values`;
-    throw new QuorateError('unsupported-value', `text was expected, and ${given}`);
+        ? 'one with a lone surrogate'
+        : `${typeof value}: use keyspace(prefix, json()) to store other types`;
+    throw new QuorateError('unsupported-value', `expected a string, got ${given}`);
   },
   decode: strictText,
 };
@@ -41,7 +41,7 @@ export const bytes: Format<Uint8Array> = {
   encode(value) {
     if (value instanceof Uint8Array) return value;
     const given = typeof value;
-    throw new QuorateError('unsupported-value', `bytes were expected, and ${given} was given`);
+    throw new QuorateError('unsupported-value', `expected a Uint8Array, got ${given}`);
   },
   // A response shares one buffer with its neighbours.
   decode: (value) => new Uint8Array(value),
@@ -67,7 +67,7 @@ export function formatOf<Value, Given>(like: FormatLike<Value, Given>): Format<V
   const isObject = (typeof like === 'object' || typeof like === 'function') && like !== null;
   if (!isObject || !('~standard' in like || ('encode' in like && 'decode' in like))) {
     const given = isObject ? `{ ${Object.keys(like).join(', ')} }` : String(like);
-    const text = `a format is json(), text, bytes or a schema, and not ${given}`;
+    const text = `the format must be json(), text, bytes or a schema, not ${given}`;
     throw new QuorateError('invalid-config', text);
   }
   if (!('~standard' in like)) return like;
@@ -121,7 +121,7 @@ export async function decoded<Value>(
     return await format.decode(value);
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message : String(cause);
-    const message = `the value of "${key}" is not what was expected: ${reason}`;
+    const message = `the value of "${key}" is invalid: ${reason}`;
     const details = { key, ...facts, ...(cause instanceof QuorateError ? cause.details : {}) };
     throw new QuorateError('invalid-input', message, { cause, details });
   }

@@ -91,7 +91,7 @@ export class Ranges {
   range({ key, prefix, from, to }: KeyRange): ByteRange {
     const kinds = [key, prefix, from ?? to].filter((given) => given !== undefined);
     if (kinds.length > 1) {
-      throw new QuorateError('invalid-config', 'give either key, or prefix, or from and to');
+      throw new QuorateError('invalid-config', 'specify only one of key, prefix, or from/to');
     }
     if (key !== undefined) {
       const first = this.key(key);

@@ -100,7 +100,7 @@ export class Setting<Value, Given = Value> {
     try {
       await this.#format.encode(initial as Given);
     } catch (error) {
-      const text = 'the initial value of a setting is none that could be set';
+      const text = "the setting's `initial` value is invalid";
       this.#core.client.backend.logger.warn({ err: error, key: this.#key }, text);
     }
   }
@@ -166,14 +166,17 @@ export class Setting<Value, Given = Value> {
     try {
       listener(this.#value);
     } catch (error) {
-      this.#core.client.backend.logger.error({ err: error }, 'a listener to a setting has failed');
+      this.#core.client.backend.logger.error(
+        { err: error },
+        "a setting's change listener threw an error",
+      );
     }
   }
 
   #complain(error: unknown): void {
     const { logger } = this.#core.client.backend;
     const key = this.#key;
-    const text = 'a setting keeps its value: what was stored cannot be used';
+    const text = 'ignoring an invalid stored value; the setting keeps its previous value';
     logger.warn({ err: error, key, code: error instanceof QuorateError ? error.code : '' }, text);
   }
 }
