@@ -253,6 +253,7 @@ export const errorCodes = {
     retryable: false,
     meaning: 'The queue has no item with this id, or no longer retains it.',
   },
+  'job-not-scheduled': { retryable: false, meaning: 'No running instance schedules this job.' },
   'item-failed': { retryable: false, meaning: 'The item failed on its last attempt.' },
   'item-cancelled': { retryable: false, meaning: 'The item was cancelled.' },
   'reserved-key': {

@@ -174,6 +174,7 @@ export const errorRemedies: Readonly<
     'Subscribe again from `details.oldestOffset - 1`, or raise the retention of the topic.',
   'step-limit': 'Store large data under a key, and continue long processes in a new item.',
   'item-not-found': 'Check the id, or raise `keepCompleted`.',
+  'job-not-scheduled': 'Check the name, and start an instance that calls `schedule()` for it.',
   'item-failed': 'Fix the cause and call `retry(id)`.',
   'item-cancelled': 'Stop working on it, or push a new item.',
   'reserved-key': 'Choose another key.',

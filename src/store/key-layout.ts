@@ -12,6 +12,7 @@
  * | `quorate/limit/NAME` | the points that are used, and when the window ends |
  * | `quorate/schedule/NAME` | how far the job is; `quorate/schedule-lead/NAME/…` as for locks |
  * | `quorate/schedule-run/NAME/TIME` | what became of the run for that time; the last 100 |
+ * | `quorate/schedule-request/NAME` | empty; exists while a manual run waits to start |
  * | `quorate/queue/NAME/waiting/DUE-ID` | a line of JSON about the item, then the item |
  * | `quorate/queue/NAME/failed/DUE-ID` | the same, of those that were given up |
  * | `quorate/queue/NAME/worker/…` | the id of the item that one worker is at |
@@ -46,6 +47,7 @@ export type NamedKind =
   | 'setting'
   | 'schedule'
   | 'schedule-lead'
+  | 'schedule-request'
   | 'schedule-run'
   | 'counter'
   | 'limit'

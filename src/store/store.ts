@@ -26,7 +26,14 @@ import { Queue } from './queues/queue.ts';
 import { Core } from './runtime/core.ts';
 import { type CallOptions, callOptionNames } from './runtime/options.ts';
 import { replacePredecessor } from './runtime/predecessor.ts';
-import { deleteJob, type Job, jobsOf } from './schedules/jobs.ts';
+import {
+  deleteJob,
+  type Job,
+  jobsOf,
+  type RunRecord,
+  requestRun,
+  runsOf,
+} from './schedules/jobs.ts';
 import type { ScheduledRun, ScheduleOptions } from './schedules/options.ts';
 import { Schedule } from './schedules/schedule.ts';
 import { Topic, type TopicOptions } from './topics/topic.ts';
@@ -323,6 +330,21 @@ export class Store extends Keyspace<string> {
   /** The jobs of the whole fleet: what runs, what ran last and how that ended, and what is next. */
   jobs(options: CallOptions = {}): Promise<readonly Job[]> {
     return jobsOf(this.#core, options);
+  }
+
+  /** The last 100 finished runs of a job, newest first. */
+  scheduleHistory(name: string, options: CallOptions = {}): Promise<readonly RunRecord[]> {
+    return runsOf(this.#core, name, options);
+  }
+
+  /**
+   * Requests an extra run of a job, and resolves once the request is stored. The run starts when the
+   * job is idle, and requests made before then share it. Scheduled times are not affected.
+   *
+   * @throws QuorateError `job-not-scheduled` if no instance schedules the job
+   */
+  runSchedule(name: string, options: CallOptions = {}): Promise<void> {
+    return requestRun(this.#core, name, options);
   }
 
   /**

@@ -212,3 +212,51 @@ it('deletes a job once it is no longer scheduled', async () => {
   await store.deleteSchedule('job');
   expect(await store.jobs()).toMatchObject([{ name: 'job2' }]);
 });
+
+it('keeps a manual run and a pending request through a crash, and skips no scheduled time', async () => {
+  const { store } = setUp();
+  const first = store.another();
+  first.schedule('job', hourly, never);
+  await store.advance(100);
+  for (let request = 0; request < 3; request++) {
+    await store.runSchedule('job');
+    await store.advance(100);
+  }
+  const work = vi.fn();
+  store.schedule('job', hourly, work);
+  await Promise.all([first.crash(), store.advance(15_000)]);
+  // The last two requests share a run.
+  expect(work).toHaveBeenCalledTimes(3);
+  expect(await store.scheduleHistory('job')).toMatchObject([
+    { manual: true, attempts: 1 },
+    { time: '2027-06-01T12:00:00.000Z' },
+    { manual: true, attempts: 2 },
+  ]);
+});
+
+it('retains the last 100 runs, even if they have the same time', async () => {
+  const { store } = setUp();
+  const work = vi.fn();
+  store.schedule('job', hourly, work);
+  await store.advance(100);
+  for (let run = 0; run < 103; run++) {
+    await store.runSchedule('job');
+    await store.advance(0);
+  }
+  expect(work).toHaveBeenCalledTimes(103);
+  expect(await store.scheduleHistory('job')).toHaveLength(100);
+});
+
+it('deletes a pending request with its job', async () => {
+  const { store } = setUp();
+  const first = store.another();
+  first.schedule('job', hourly, never);
+  await store.advance(2_000);
+  await store.runSchedule('job');
+  await Promise.all([first.crash(), store.advance(15_000)]);
+  await store.deleteSchedule('job');
+  const work = vi.fn();
+  store.schedule('job', hourly, work);
+  await store.advance(2_000);
+  expect(work).not.toHaveBeenCalled();
+});

@@ -354,6 +354,16 @@ export function storeSuite(backend: string, open: () => Promise<Fleet>): void {
       expect(() => a.schedule('bad', 'never', () => {})).toThrow('never');
     });
 
+    it('runs a job on request, and keeps its history', async () => {
+      const schedule = a.schedule('on request', '0 0 29 2 *', () => {});
+      while (!(await b.jobs()).some(({ name }) => name === 'on request')) await fleet.pass(20);
+      await b.runSchedule('on request');
+      while ((await b.scheduleHistory('on request')).length === 0) await fleet.pass(20);
+      await schedule.stop();
+      expect(await b.scheduleHistory('on request')).toMatchObject([{ manual: true, attempts: 1 }]);
+      await expect(b.runSchedule('unknown')).rejects.toMatchObject({ code: 'job-not-scheduled' });
+    });
+
     it('knows the members', async () => {
       const members = await a.members();
       expect(members.filter(({ leader }) => leader)).toHaveLength(1);

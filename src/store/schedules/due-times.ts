@@ -1,4 +1,5 @@
 /** Waits for a job's next time by the wall clock, applies the `missed` rule, and warns of a wrong clock. */
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import type { Core } from '../runtime/core.ts';
 import type { JobDefinition } from './options.ts';
 
@@ -18,14 +19,18 @@ export class DueTimes {
     this.#wallOffsetMs = core.clock.wallMs() - core.clock.monotonicMs();
   }
 
-  /** Resolves to the time to run once it is due. Rejects when the signal fires. */
-  async waitForNext(after: string, signal: AbortSignal): Promise<string> {
+  /** Resolves to the next time once it is due, or to undefined if `wake` fires. Rejects if `signal` does. */
+  async waitForNext(
+    after: string,
+    { signal, wake }: { readonly signal: AbortSignal; readonly wake: AbortSignal },
+  ): Promise<string | undefined> {
     const { client, logger } = this.#core;
     const afterMs = Date.parse(after);
     const nextMs = this.#job.times.next(afterMs) ?? Infinity;
     let warned = false;
     for (;;) {
       signal.throwIfAborted();
+      if (wake.aborted) return undefined;
       const nowMs = this.#readClock();
       if (!warned && afterMs - nowMs > skewMsMax) {
         warned = true;
@@ -36,7 +41,10 @@ export class DueTimes {
       }
       const dueMs = this.#skipMissed(nextMs, nowMs);
       if (dueMs <= nowMs) return new Date(dueMs).toISOString();
-      await client.rest(Math.min(dueMs - nowMs, recheckMs), signal);
+      const either = new CancelController();
+      const unlisten = whenFired([signal, wake], (reason) => either.fire(reason));
+      await client.rest(Math.min(dueMs - nowMs, recheckMs), either);
+      unlisten();
     }
   }
 

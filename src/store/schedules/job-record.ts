@@ -13,9 +13,7 @@ import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
 import { isRejection } from '../runtime/failures.ts';
 import { fenceOf } from '../runtime/options.ts';
-import { type JobState, parseJob, type RunRecord } from './jobs.ts';
-
-const runsKept = 100;
+import { type JobState, parseJob, type RunRecord, runsKept } from './jobs.ts';
 
 export class JobRecord {
   readonly #core: Core;
@@ -42,12 +40,12 @@ export class JobRecord {
   }
 
   /** Waits while the store is full: new runs must not use up the space reserved for completions. */
-  async save(state: JobState): Promise<void> {
+  async save(state: JobState, deletes: readonly string[] = []): Promise<void> {
     const { client, executor } = this.#core;
     const key = fromText(this.#key);
     const value = jsonBytes(state);
     const args = {
-      changes: { puts: [key] },
+      changes: { puts: [key], deletes: deletes.map(fromText) },
       holding: fenceOf(this.#held),
       unchanged: [{ key, revision: this.#revision }],
     };
@@ -61,6 +59,12 @@ export class JobRecord {
       const reply = await executor.run(write, args, {}, [value]);
       this.#revision = reply.value ? reply.revision : await this.#revisionOf(value);
     });
+  }
+
+  /** Replaces a "run now" request with its run in one write, and returns that write's revision. */
+  async acceptRequest(state: JobState): Promise<number> {
+    await this.save(state, [namedKey('schedule-request', this.#name)]);
+    return this.#revision;
   }
 
   /** Stores the state of a run that a shutdown interrupted, unless the run has completed meanwhile. */
@@ -77,11 +81,14 @@ export class JobRecord {
     last: RunRecord,
     writes?: EncodedWrites,
   ): Promise<JobState> {
-    const state = { cron, timeZone, after: last.time > after ? last.time : after, last };
+    const advances = !last.manual && last.time > after;
+    const state = { cron, timeZone, after: advances ? last.time : after, last };
+    // A manual run can have the same time as another run.
+    const suffix = last.manual ? `-${String(this.#revision).padStart(16, '0')}` : '';
     const value = jsonBytes(state);
     const puts = [
       [this.#key, value],
-      [this.#runsPrefix + last.time, jsonBytes(last)],
+      [this.#runsPrefix + last.time + suffix, jsonBytes(last)],
     ] as const;
     const revision = await commitCompletion(this.#core, this.#held, {
       puts,

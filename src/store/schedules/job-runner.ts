@@ -8,6 +8,7 @@ import { DueTimes } from './due-times.ts';
 import { JobRecord } from './job-record.ts';
 import type { JobState, RunRecord } from './jobs.ts';
 import type { JobDefinition } from './options.ts';
+import { RunRequests } from './run-requests.ts';
 
 type Attempt = NonNullable<JobState['running']>;
 
@@ -32,11 +33,24 @@ export class JobRunner {
   async run(): Promise<never> {
     const dueTimes = new DueTimes(this.#core, this.#job);
     let state = await this.#load();
-    for (;;) {
-      const time =
-        state.running?.time ?? (await dueTimes.waitForNext(state.after, this.#held.signal));
-      state = await this.#runTime(state, time);
-      await this.#record.trimHistory();
+    const { signal } = this.#held;
+    const requests = new RunRequests(this.#core, this.#job.name);
+    try {
+      for (;;) {
+        const time =
+          state.running?.time ??
+          (await dueTimes.waitForNext(state.after, { signal, wake: requests.pending }));
+        if (time === undefined) {
+          const by = this.#core.instance;
+          state = { ...state, running: { time: this.#now(), by, attempt: 0, manual: true } };
+          requests.accepted(await this.#record.acceptRequest(state));
+        } else {
+          state = await this.#runTime(state, time);
+          await this.#record.trimHistory();
+        }
+      }
+    } finally {
+      requests.close();
     }
   }
 
@@ -65,7 +79,7 @@ export class JobRunner {
       'the last attempt did not finish: its instance crashed, was blocked or lost its session';
     while (running.attempt < this.#job.attempts) {
       signal.throwIfAborted();
-      running = { time, by, attempt: running.attempt + 1 };
+      running = { ...running, by, attempt: running.attempt + 1 };
       const outcome = await this.#attempt(state, running, startedAt);
       if ('completed' in outcome) return outcome.completed;
       error = outcome.error;
@@ -125,8 +139,8 @@ export class JobRunner {
     }
   }
 
-  #ended({ time, by, attempt }: Attempt, startedAt: string): RunRecord {
-    return { time, startedAt, endedAt: this.#now(), by, attempts: attempt };
+  #ended({ attempt, ...run }: Attempt, startedAt: string): RunRecord {
+    return { ...run, startedAt, endedAt: this.#now(), attempts: attempt };
   }
 
   #now(): string {

@@ -1,4 +1,4 @@
-/** The stored form of scheduled jobs, and the calls that list and delete them. */
+/** The stored form of scheduled jobs, and the calls that list, trigger and delete them. */
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions } from '../../base/known-options.ts';
 import { nextTimeOf } from '../../kv/store/timetable.ts';
@@ -9,7 +9,9 @@ import { keyText, namedKey, ownPrefix, strictText, unescaped } from '../key-layo
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 
-/** A run as it is remembered, with its times as ISO texts. */
+export const runsKept = 100;
+
+/** A finished run. Times are ISO 8601 strings. */
 export interface RunRecord {
   readonly time: string;
   readonly startedAt: string;
@@ -17,25 +19,32 @@ export interface RunRecord {
   /** The instance. */
   readonly by: string;
   readonly attempts: number;
-  /** Why it was given up, if it was. */
+  /** Set if `runSchedule()` requested the run. */
+  readonly manual?: true;
+  /** The last error, if every attempt failed. */
   readonly error?: string;
 }
 
-/** A job as the whole fleet sees it. */
+/** The state of a job across all instances. */
 export interface Job {
   readonly name: string;
   readonly cron: string;
   readonly timeZone: string;
-  /** The time that is being run, and by whom. */
-  readonly running?: { readonly time: string; readonly by: string; readonly attempt: number };
+  /** The current run and its instance. */
+  readonly running?: {
+    readonly time: string;
+    readonly by: string;
+    readonly attempt: number;
+    readonly manual?: true;
+  };
   readonly last?: RunRecord;
   /** The next time; absent if there is none. */
   readonly next?: string;
 }
 
-/** What is written down of a job. */
+/** A job's stored record. */
 export interface JobState extends Omit<Job, 'name' | 'next'> {
-  /** All times up to this one are done with. */
+  /** All scheduled times up to this one have run or were skipped. */
   readonly after: string;
 }
 
@@ -73,27 +82,68 @@ export async function jobsOf(core: Core, options: CallOptions): Promise<readonly
   });
 }
 
-/** @throws QuorateError `lock-taken` if an instance still schedules the job */
-export async function deleteJob(
-  { client, clock, executor }: Core,
+/** A job's retained runs, newest first. */
+export async function runsOf(
+  { client, logger }: Core,
   name: string,
   options: CallOptions,
-): Promise<void> {
+): Promise<readonly RunRecord[]> {
   checkOptions(options, callOptionNames);
-  const endMs = clock.monotonicMs() + (options.timeoutMs ?? client.timeoutMs);
-  const key = namedKey('schedule-lead', name);
-  const candidates = rangeRequest(`${key}/`, { prefix: true, keysOnly: true, limit: 1 });
-  if ((await client.range(candidates, options)).count > 0) {
-    const message = `cannot delete the job "${name}" while it is scheduled: stop it on every instance first`;
-    throw new QuorateError('lock-taken', message, { details: { key } });
+  const request = rangeRequest(`${namedKey('schedule-run', name)}/`, { prefix: true });
+  const { kvs } = await client.range(request, options);
+  return kvs
+    .slice(-runsKept)
+    .reverse()
+    .flatMap(({ value }) => {
+      try {
+        const run = JSON.parse(strictText(value)) as RunRecord;
+        if ([run.time, run.startedAt, run.endedAt].every(isTime)) return [run];
+        logger.warn({ job: name }, 'ignoring the record of a run: it has invalid times');
+      } catch (err) {
+        logger.warn({ err, job: name }, 'ignoring the record of a run: it cannot be parsed');
+      }
+      return [];
+    });
+}
+
+/** @throws QuorateError `job-not-scheduled` */
+export async function requestRun(core: Core, name: string, options: CallOptions): Promise<void> {
+  const limits = sharedLimits(core, options);
+  if (!(await isScheduled(core, name, options))) {
+    throw new QuorateError(
+      'job-not-scheduled',
+      `cannot run the job "${name}": no running instance schedules it`,
+    );
   }
-  const limits = () => ({ signal: options.signal, timeoutMs: endMs - clock.monotonicMs() });
+  const puts = [fromText(namedKey('schedule-request', name))];
+  await core.executor.run(write, { changes: { puts } }, limits(), [new Uint8Array()]);
+}
+
+/** @throws QuorateError `lock-taken` if an instance still schedules the job */
+export async function deleteJob(core: Core, name: string, options: CallOptions): Promise<void> {
+  const limits = sharedLimits(core, options);
+  if (await isScheduled(core, name, options)) {
+    const message = `cannot delete the job "${name}" while it is scheduled: stop it on every instance first`;
+    throw new QuorateError('lock-taken', message, {
+      details: { key: namedKey('schedule-lead', name) },
+    });
+  }
   // The history goes first, so that a job whose deletion was interrupted is still listed.
   const runs = fromText(namedKey('schedule-run', name));
-  await executor.run(deleteRange, { key: `${runs}/`, end: `${runs}0` }, limits());
-  await executor.run(
-    write,
-    { changes: { deletes: [fromText(namedKey('schedule', name))] } },
-    limits(),
-  );
+  await core.executor.run(deleteRange, { key: `${runs}/`, end: `${runs}0` }, limits());
+  const deletes = [namedKey('schedule', name), namedKey('schedule-request', name)].map(fromText);
+  await core.executor.run(write, { changes: { deletes } }, limits());
+}
+
+async function isScheduled({ client }: Core, name: string, options: CallOptions): Promise<boolean> {
+  const prefix = `${namedKey('schedule-lead', name)}/`;
+  const candidates = rangeRequest(prefix, { prefix: true, keysOnly: true, limit: 1 });
+  return (await client.range(candidates, options)).count > 0;
+}
+
+/** Lets the requests of one call share its timeout. */
+function sharedLimits({ client, clock }: Core, options: CallOptions) {
+  checkOptions(options, callOptionNames);
+  const endMs = clock.monotonicMs() + (options.timeoutMs ?? client.timeoutMs);
+  return () => ({ signal: options.signal, timeoutMs: endMs - clock.monotonicMs() });
 }

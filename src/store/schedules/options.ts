@@ -13,11 +13,11 @@ export interface ScheduleOptions {
    */
   readonly missed?: 'latest' | 'each' | 'none';
   /**
-   * How often a run may start before its time is given up. A crash uses an attempt; a graceful
+   * How often a run may start before it is recorded as failed. A crash uses an attempt; a graceful
    * shutdown does not. Default 3.
    */
   readonly attempts?: number;
-  /** Takes this instance out of the schedule. */
+  /** Stops scheduling the job on this instance. */
   readonly signal?: AbortSignal;
 }
 
@@ -30,7 +30,7 @@ export const scheduleOptionNames: NamesOf<ScheduleOptions> = {
 
 /** What a job's handler receives. */
 export interface ScheduledRun extends Run {
-  /** The time that this run is for; it may be later now. */
+  /** The scheduled time, or the start of a manual run. It is the same on every attempt. */
   readonly time: Date;
   /** 1 for the first try. */
   readonly attempt: number;

@@ -1,6 +1,6 @@
 /**
  * Scheduled jobs, with one completed run for each time across all instances. The instances elect a
- * leader for each job; whoever takes over continues from the job's stored record.
+ * leader for each job; a new leader continues from the job's stored record.
  */
 import { whenFired } from '../../base/cancel-signal.ts';
 import { checkOptions } from '../../base/known-options.ts';
@@ -21,7 +21,7 @@ import {
 /** How many schedules of each name are active on a store. */
 const activeNames = new WeakMap<Core, Map<string, number>>();
 
-/** One instance's part in a job. */
+/** A job that this instance schedules. */
 export class Schedule {
   readonly name: string;
   readonly #core: Core;
@@ -63,7 +63,7 @@ export class Schedule {
     return nextMs === undefined ? undefined : new Date(nextMs);
   }
 
-  /** Takes this instance out, and resolves when its current run has ended. Other instances continue. */
+  /** Stops scheduling here, and resolves when the current run has ended. Other instances continue. */
   stop(): Promise<void> {
     this.#ending.abort();
     return this.#ended;
