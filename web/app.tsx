@@ -1,4 +1,5 @@
 /** What stands around the views: where one is, who one is, and whether the server answers. */
+import { Confirmation } from './parts/action.tsx';
 import { AppearanceChoices } from './parts/appearance.tsx';
 import { Notice } from './parts/basics.tsx';
 import { Mark } from './parts/mark.tsx';
@@ -12,6 +13,7 @@ import { Locks } from './views/locks.tsx';
 import { Login } from './views/login.tsx';
 import { Machines } from './views/machines.tsx';
 import { Overview } from './views/overview.tsx';
+import { Queues } from './views/queues/queues.tsx';
 import { words } from './words/words.ts';
 
 export function App() {
@@ -50,6 +52,7 @@ export function App() {
           <>
             {offline.value !== undefined && <Notice kind="bad">{text.offline}</Notice>}
             <CurrentView />
+            <Confirmation />
           </>
         )}
       </main>
@@ -94,6 +97,8 @@ function CurrentView() {
   switch (viewShown()) {
     case 'keys':
       return <Keys />;
+    case 'queues':
+      return <Queues />;
     case 'locks':
       return <Locks />;
     case 'machines':

@@ -5,6 +5,7 @@ import './design/base.css';
 import './design/parts.css';
 import './design/frame.css';
 import './design/views.css';
+import './design/queues.css';
 import { App } from './app.tsx';
 import { keepUpdated } from './state/live.ts';
 import { loadSession } from './state/session.ts';

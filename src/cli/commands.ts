@@ -29,6 +29,14 @@ export const commands: Readonly<Record<string, () => Promise<Command>>> = {
     const { finalizeUsage: usage, finalizeCommand: run } = await import('./finalize.ts');
     return { usage, run };
   },
+  async queue() {
+    const { queueUsage: usage, queueCommand: run } = await import('./queue.ts');
+    return { usage, run };
+  },
+  async schedule() {
+    const { scheduleUsage: usage, scheduleCommand: run } = await import('./schedule.ts');
+    return { usage, run };
+  },
   async get() {
     const { getUsage: usage, getCommand: run } = await import('./keys.ts');
     return { usage, run };

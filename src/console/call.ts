@@ -1,10 +1,14 @@
 /** What a call of the page is: a name, what it takes to be allowed, and what it does. */
 import type { CallOptions, Kv } from '../kv/api.ts';
+import type { Member } from '../member/member.ts';
+import type { Clock } from '../ports/clock.ts';
 import type { Fields } from './fields.ts';
 
 /** What calls about the key-value store stand on. */
 export interface StoreCallContext {
   readonly kv: Kv;
+  readonly member: Member;
+  readonly clock: Clock;
   /** On whose behalf: the store checks what that user may do. */
   readonly options: CallOptions;
 }

@@ -32,6 +32,7 @@ import {
   type Session,
   updateEveryMs,
 } from './protocol.ts';
+import { queueCalls } from './queue-calls.ts';
 import { reportOf } from './report.ts';
 import { Timeline } from './timeline.ts';
 import { Viewers } from './viewers.ts';
@@ -52,7 +53,14 @@ export interface ConsoleOptions {
 }
 
 const storeCalls: ReadonlyMap<string, StoreCall> = new Map(
-  Object.entries({ ...keyCalls, ...leaseCalls, ...jobCalls, ...clusterCalls, ...accessCalls }),
+  Object.entries({
+    ...keyCalls,
+    ...leaseCalls,
+    ...jobCalls,
+    ...queueCalls,
+    ...clusterCalls,
+    ...accessCalls,
+  }),
 );
 
 /** What a page's own files may do: run and load each other, and speak to where they come from. */
@@ -161,7 +169,7 @@ export class Console {
       case 'snapshot':
         return this.#snapshot(request, rights, await identify());
     }
-    const { kv, member } = this.#options;
+    const { kv, member, clock } = this.#options;
     if (Object.hasOwn(machineCalls, name)) {
       // Roles speak of keys alone: of machines whoever may do everything learns.
       if (kv?.mayAdminister((await identify()).caller) === false) {
@@ -174,7 +182,7 @@ export class Console {
       throw new QuorateError('unknown-command', `there is no call "${name}"`);
     }
     if (call.needs === 'write') this.#checkWrite(rights);
-    const answer = await call.run(fields, { kv, options: await identify() });
+    const answer = await call.run(fields, { kv, member, clock, options: await identify() });
     answerJson(exchange, 200, answer);
   }
 

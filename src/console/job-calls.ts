@@ -6,8 +6,11 @@
 import { prefixEnd } from '../base/compare-bytes.ts';
 import { nextTimeOf } from '../kv/store/timetable.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
+import { namedKey } from '../store/key-layout.ts';
+import { deleteJob, requestRun, runsOf } from '../store/schedules/jobs.ts';
 import type { StoreCalls } from './call.ts';
-import { itemsMax, type Listed, type ScheduledJob } from './protocol.ts';
+import { withStore } from './caller-store.ts';
+import { itemsMax, type JobHistory, type Listed, type ScheduledJob } from './protocol.ts';
 
 const prefix = new TextEncoder().encode('quorate/schedule/');
 const decoder = new TextDecoder();
@@ -24,6 +27,22 @@ export const jobCalls: StoreCalls = {
       return { items: jobs.filter((job) => job !== undefined), total: count };
     },
   },
+
+  'job-history': withStore('read', async (fields, core): Promise<JobHistory> => {
+    const name = fields.text('name');
+    const { count } = await core.client.range(rangeRequest(namedKey('schedule-request', name)));
+    return { runs: await runsOf(core, name, {}), requested: count > 0 };
+  }),
+
+  'run-job': withStore('write', async (fields, core) => {
+    await requestRun(core, fields.text('name'), {});
+    return {};
+  }),
+
+  'delete-job': withStore('write', async (fields, core) => {
+    await deleteJob(core, fields.text('name'), {});
+    return {};
+  }),
 };
 
 /** Undefined for what somebody else has put there. */

@@ -153,6 +153,21 @@ export interface ScheduledJob {
   readonly next?: string;
 }
 
+/** A job's retained runs, newest first. */
+export interface JobHistory {
+  readonly runs: readonly {
+    readonly time: string;
+    readonly startedAt: string;
+    readonly endedAt: string;
+    readonly by: string;
+    readonly attempts: number;
+    readonly manual?: true;
+    readonly error?: string;
+  }[];
+  /** Whether a manual run is waiting to start. */
+  readonly requested: boolean;
+}
+
 /** A typed machine. Keys and values are JSON, as exports have them. */
 export interface MachineState {
   readonly group: string;

@@ -226,6 +226,11 @@ export class Member implements TypedGroupHost {
     return this.#options.logger ?? this.#ports.logger;
   }
 
+  /** @internal */
+  get random(): Ports['random'] {
+    return this.#ports.random;
+  }
+
   /** For the driver of links. */
   deliver(event: Event): void {
     this.#driver.dispatch(event);

@@ -1,10 +1,9 @@
 /** The console in a browser: each view and action, on a cluster that loses a member meanwhile. */
-import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readSnapshotStatus } from '../../src/server.ts';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
-import { browserPages } from './browser.ts';
+import { browserPages, confirm, row } from './browser.ts';
 import { base64, WatchedCluster } from './cluster.ts';
 
 let cluster: WatchedCluster;
@@ -13,16 +12,6 @@ beforeAll(async () => {
   cluster = await WatchedCluster.start(['--ui=write']);
 });
 afterAll(() => cluster?.processes.stop());
-
-/** Answers the question that stands before everything else. */
-async function confirm(page: Page, action: string): Promise<void> {
-  const dialog = page.getByRole('dialog');
-  await dialog.getByRole('button', { name: action, exact: true }).click();
-  await dialog.waitFor({ state: 'detached' });
-}
-
-const row = (page: Page, name: string) =>
-  page.getByRole('row').filter({ has: page.getByRole('rowheader', { name }) });
 
 test('members, their way to each other, and a new leader', async () => {
   const page = await pages.open(cluster.page());

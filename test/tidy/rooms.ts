@@ -36,7 +36,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   machine,
   member,
   kv,
-  console: [...kv, 'kv'],
+  console: [...kv, 'kv', 'store', 'operator'],
   grpc: cores,
   http2: cores,
   gossip: [...cores, 'swim'],

@@ -9,6 +9,8 @@ export interface DialogProps {
   readonly title: string;
   /** On the button that does it. */
   readonly action: string;
+  /** Replaces "Cancel" where that could be mistaken for the action. */
+  readonly dismiss?: string | undefined;
   readonly isDangerous?: boolean;
   /** Does it; what it throws is shown, and the dialog stays. */
   readonly run: () => Promise<unknown>;
@@ -46,7 +48,7 @@ export function Dialog(props: DialogProps) {
         {problem !== '' && <Notice kind="bad">{problem}</Notice>}
         <div class="ending">
           <button type="button" class="button" onClick={close}>
-            {isDone ? text.close : text.cancel}
+            {isDone ? text.close : (props.dismiss ?? text.cancel)}
           </button>
           {!isDone && (
             <button

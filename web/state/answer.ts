@@ -1,5 +1,6 @@
-/** An answer of the server that is asked for anew with each update, while somebody looks at it. */
-import { useEffect, useRef, useState } from 'preact/hooks';
+/** Polls a console call while its component is mounted: on every live update and after every action. */
+import { signal } from '@preact/signals';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { update } from './live.ts';
 import { CallError, call } from './server.ts';
 
@@ -8,25 +9,41 @@ export interface KnownAnswer<Answer> {
   readonly problem: CallError | undefined;
 }
 
-export function useAnswer<Answer>(name: string): KnownAnswer<Answer> {
-  const [known, setKnown] = useState<KnownAnswer<Answer>>({ value: undefined, problem: undefined });
-  const isAsked = useRef(false);
-  const latest = update.value;
+const refreshes = signal(0);
+
+/** Reloads what is on screen without waiting for the next update. */
+export function refresh(): void {
+  refreshes.value++;
+}
+
+export function useAnswer<Answer>(
+  name: string,
+  fields: Readonly<Record<string, unknown>> = {},
+): KnownAnswer<Answer> {
+  // Each request has its own state, so a late response cannot show up under other arguments.
+  const query = useMemo(() => {
+    const known: KnownAnswer<Answer> = { value: undefined, problem: undefined };
+    return { known, isInFlight: false };
+  }, [name, JSON.stringify(fields)]);
+  const [, rerender] = useState({});
   useEffect(() => {
-    // The next update asks again: questions do not queue up behind a slow answer.
-    if (isAsked.current) return;
-    isAsked.current = true;
-    call<Answer>(name)
+    // Requests must not pile up behind a slow response.
+    if (query.isInFlight) return;
+    query.isInFlight = true;
+    call<Answer>(name, fields)
       .then(
-        (value) => setKnown({ value, problem: undefined }),
+        (value) => {
+          query.known = { value, problem: undefined };
+        },
         (error: unknown) => {
           if (!(error instanceof CallError)) throw error;
-          setKnown((old) => ({ ...old, problem: error }));
+          query.known = { ...query.known, problem: error };
         },
       )
       .finally(() => {
-        isAsked.current = false;
+        query.isInFlight = false;
+        rerender({});
       });
-  }, [name, latest]);
-  return known;
+  }, [query, update.value, refreshes.value]);
+  return query.known;
 }

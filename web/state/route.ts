@@ -2,7 +2,7 @@
 import { signal } from '@preact/signals';
 
 /** The views, in the order in which they are offered. */
-export const views = ['overview', 'keys', 'locks', 'machines', 'access'] as const;
+export const views = ['overview', 'keys', 'queues', 'locks', 'machines', 'access'] as const;
 export type View = (typeof views)[number];
 
 export interface Route {

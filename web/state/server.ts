@@ -60,5 +60,9 @@ export async function call<Answer>(
   fields?: Readonly<Record<string, unknown>>,
 ): Promise<Answer> {
   const response = await request(name, fields);
-  return (await response.json()) as Answer;
+  try {
+    return (await response.json()) as Answer;
+  } catch (error) {
+    throw new CallError({ code: 'unreachable', message: String(error) });
+  }
 }

@@ -1,7 +1,10 @@
 /** Jobs at set times: who sees to them, how the last run went, and when the next one is. */
 import type { Lock, ScheduledJob } from '../../src/console/protocol.ts';
+import { ActionButton } from '../parts/action.tsx';
 import { Table } from '../parts/table.tsx';
 import { bytesOf, lineOf } from '../state/bytes.ts';
+import { goTo, linkTo } from '../state/route.ts';
+import { call } from '../state/server.ts';
 import { timeText, words } from '../words/words.ts';
 import { jobLock } from './job-lock.ts';
 import { HolderLink, Waiting } from './locks-table.tsx';
@@ -33,11 +36,43 @@ export function JobsTable({
         <Waiting key="waiting" waiting={lock?.waiting ?? []} />,
         <Last key="last" job={job} />,
         job.next === undefined ? '–' : timeText(Date.parse(job.next)),
+        <JobActions key="actions" name={job.name} />,
       ],
     };
   });
   const titles = [text.name, text.runsAt, text.runBy, text.standby, text.lastRun, text.nextRun];
-  return <Table columns={titles.map((title) => ({ title }))} rows={rows} />;
+  const columns = [...titles.map((title) => ({ title })), { title: text.actions, isTools: true }];
+  return <Table columns={columns} rows={rows} />;
+}
+
+function JobActions({ name }: { readonly name: string }) {
+  const text = words.value;
+  const runNow = async (): Promise<void> => {
+    await call('run-job', { name });
+    goTo('locks', { job: name });
+  };
+  return (
+    <>
+      <a class="button plain" href={linkTo('locks', { job: name })}>
+        {text.history}
+      </a>
+      <ActionButton
+        isPlain
+        label={text.runNow}
+        title={text.runNowAsk(name)}
+        explanation={text.runNowMeans}
+        run={runNow}
+      />
+      <ActionButton
+        isPlain
+        isDangerous
+        label={text.delete}
+        title={text.deleteAsk(name)}
+        explanation={text.deleteJobMeans}
+        run={() => call('delete-job', { name })}
+      />
+    </>
+  );
 }
 
 function Last({ job: { running, last } }: { readonly job: ScheduledJob }) {

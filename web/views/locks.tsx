@@ -6,9 +6,11 @@ import { Notice, Section } from '../parts/basics.tsx';
 import { Dialog } from '../parts/dialog.tsx';
 import { type KnownAnswer, useAnswer } from '../state/answer.ts';
 import { bytesOf, lineOf } from '../state/bytes.ts';
+import { route } from '../state/route.ts';
 import { call } from '../state/server.ts';
 import { numberText, words } from '../words/words.ts';
 import { jobLock } from './job-lock.ts';
+import { JobRuns } from './job-runs.tsx';
 import { JobsTable } from './jobs-table.tsx';
 import { LeasesTable } from './leases-table.tsx';
 import { LocksTable } from './locks-table.tsx';
@@ -19,6 +21,7 @@ export function Locks() {
   const jobs = useAnswer<Listed<ScheduledJob>>('jobs');
   const [ending, end] = useState<LeaseState>();
   const { locks = [] } = leases.value ?? {};
+  const selected = jobs.value?.items.find(({ name }) => name === route.value.details.get('job'));
   const isOfJob = ({ name }: Lock): boolean => lineOf(bytesOf(name)).startsWith(jobLock);
   return (
     <div class="stack">
@@ -32,6 +35,7 @@ export function Locks() {
           {(items) => <JobsTable jobs={items} locks={locks.filter(isOfJob)} />}
         </List>
       )}
+      {selected !== undefined && <JobRuns key={selected.name} name={selected.name} />}
       <List title={text.leases} none={text.noLeases} answer={leases}>
         {(items) => <LeasesTable leases={items} end={end} />}
       </List>

@@ -49,3 +49,9 @@ export function spanText(ms: number): string {
     .map(([count, unit]) => `${count} ${unit}`)
     .join(' ');
 }
+
+/** Like {@link spanText}, with more precision below a minute. */
+export function durationText(ms: number): string {
+  if (ms < 1_000) return `${Math.max(0, Math.round(ms))} ms`;
+  return ms < 60_000 ? `${numberText(ms / 1_000)} s` : spanText(ms);
+}

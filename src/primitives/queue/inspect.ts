@@ -95,16 +95,18 @@ export const listItems = rule({
     }
     const layout = openNativeQueue(view, 'read', queue, 'list() on a queue');
     const index = layout.index(state);
+    // One extra entry shows whether there is another page.
     const entries = reverse
-      ? index.sliceBack(cursor ?? '\xff', limit)
-      : index.slice(cursor ?? '', limit);
+      ? index.sliceBack(cursor ?? '\xff', limit + 1)
+      : index.slice(cursor ?? '', limit + 1);
     const items: Described[] = [];
     let bytes = 0;
     for (const entry of entries) {
       const item = layout.get(state, idOfEntry(entry))!;
       items.push(describe(layout, item));
       bytes += item.bytes;
-      if (bytes > pageBytesMax || items.length === limit) return { items, cursor: entry };
+      const isFull = bytes > pageBytesMax || items.length === limit;
+      if (isFull && items.length < entries.length) return { items, cursor: entry };
     }
     return { items };
   },

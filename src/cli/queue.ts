@@ -1,0 +1,118 @@
+/** `quorate queue`: inspects and manages the queues of a store. */
+import { durationMs } from '../base/duration.ts';
+import { printable } from '../base/printable.ts';
+import { applyToAll, applyToItem, type ItemAction } from '../operator/queues.ts';
+import { type ItemState, itemStates } from '../primitives/queue/lifecycle.ts';
+import { bytes, type Queue, QuorateError, type Store } from '../store.ts';
+import { asOperator, operatorUsage } from './operator-access.ts';
+import { itemJson, itemTable, itemText, type QueueRow, queueTable } from './queue-output.ts';
+import { type Output, runSubcommand, type Subcommand, usageError } from './subcommands.ts';
+
+export const queueUsage = `quorate queue [list]                         list queues with their counts
+quorate queue items QUEUE STATE              list the items in a state
+quorate queue show QUEUE ID                  show an item's payload, stack trace and steps
+quorate queue retry|cancel|discard QUEUE ID  change one item, or many with --all STATE
+quorate queue pause|resume QUEUE             stop or resume starting items
+
+  STATE is one of: ${itemStates.join(', ')}
+
+  --sample 5s            list: measure throughput over this time
+  --limit 50             items: the maximum number to list
+  --reverse              items: newest first
+  --all STATE            retry, cancel, discard: all items in this state instead of ID
+${operatorUsage}
+
+  Examples: quorate queue items emails failed --json
+            quorate queue retry emails --all failed --member 10.0.0.1:7001 --secret-file secret`;
+
+const flagKinds = { sample: 'text', limit: 'number', reverse: 'switch', all: 'text' } as const;
+
+/** Runs the command. Throws `invalid-config` for invalid arguments, and the store's errors. */
+export function queueCommand(args: readonly string[]): Promise<number> {
+  return asOperator(args, flagKinds, ({ store }, { flags, words }) => {
+    const { all, sample, limit = 50, reverse } = flags;
+    const open = (name: string) => store.queue(name, bytes);
+    const change = (action: ItemAction): Subcommand => ({
+      operands: all === undefined ? ['QUEUE', 'ID'] : ['QUEUE'],
+      flags: ['all'],
+      async run(name, id) {
+        let changed = 1;
+        if (all === undefined) await applyToItem(open(name), action, id);
+        else changed = await applyToAll(open(name), action, stateOf(all));
+        const done = { retry: 'Retried', cancel: 'Cancelled', discard: 'Discarded' }[action];
+        return { json: { changed }, text: `${done} ${changed} item${changed === 1 ? '' : 's'}.` };
+      },
+    });
+    const toggle = (action: 'pause' | 'resume'): Subcommand => ({
+      operands: ['QUEUE'],
+      async run(name) {
+        // Pausing a misspelt name would create that queue and leave the real one running.
+        if (!(await store.queues()).some((queue) => queue.name === name)) {
+          throw usageError(`there is no queue "${name}": \`quorate queue\` lists them`);
+        }
+        await open(name)[action]();
+        return {
+          json: { paused: action === 'pause' },
+          text: `Queue "${printable(name)}" ${action}d.`,
+        };
+      },
+    });
+    return runSubcommand(
+      'queue',
+      { flags, words },
+      {
+        list: { operands: [], flags: ['sample'], run: () => listQueues(store, sample) },
+        items: {
+          operands: ['QUEUE', 'STATE'],
+          flags: ['limit', 'reverse'],
+          async run(name, state) {
+            const items = [];
+            for await (const item of open(name).list(stateOf(state), { limit, reverse }))
+              items.push(item);
+            return { json: items.map(itemJson), text: itemTable(items) };
+          },
+        },
+        show: { operands: ['QUEUE', 'ID'], run: (name, id) => showItem(open(name), id) },
+        retry: change('retry'),
+        cancel: change('cancel'),
+        discard: change('discard'),
+        pause: toggle('pause'),
+        resume: toggle('resume'),
+      },
+    );
+  });
+}
+
+async function listQueues(store: Store, sample: string | undefined): Promise<Output> {
+  const queues = await (sample === undefined
+    ? store.queues()
+    : sampleQueues(store, durationMs(sample, '-sample')));
+  return { json: queues, text: queueTable(queues) };
+}
+
+async function sampleQueues(store: Store, sampleMs: number): Promise<QueueRow[]> {
+  const before = new Map(
+    (await store.queues()).map(({ name, totals }) => [name, totals.completed]),
+  );
+  const startMs = performance.now();
+  await new Promise((resolve) => setTimeout(resolve, sampleMs));
+  const queues = await store.queues();
+  const seconds = (performance.now() - startMs) / 1_000;
+  return queues.map((queue) => ({
+    ...queue,
+    completedPerSecond:
+      Math.max(0, queue.totals.completed - (before.get(queue.name) ?? 0)) / seconds,
+  }));
+}
+
+async function showItem(queue: Queue<Uint8Array>, id: string): Promise<Output> {
+  const item = await queue.get(id);
+  if (item !== undefined) return { json: itemJson(item), text: itemText(item) };
+  throw new QuorateError('item-not-found', `queue "${queue.name}" has no item "${id}"`);
+}
+
+function stateOf(word: string): ItemState {
+  const state = itemStates.find((each) => each === word);
+  if (state !== undefined) return state;
+  throw usageError(`unknown state "${word}": use one of ${itemStates.join(', ')}`);
+}

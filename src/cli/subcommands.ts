@@ -1,0 +1,49 @@
+/** Picks a subcommand, checks its arguments, and prints its result as text or JSON. */
+import { QuorateError } from '../base/errors.ts';
+
+export interface Output {
+  readonly json: unknown;
+  readonly text: string;
+}
+
+export interface Subcommand {
+  /** Their names, as in the usage text. */
+  readonly operands: readonly string[];
+  /** The flags that only some subcommands take. */
+  readonly flags?: readonly string[];
+  run(...operands: string[]): Promise<Output>;
+}
+
+interface Arguments {
+  readonly flags: Readonly<Record<string, unknown>>;
+  readonly words: readonly string[];
+}
+
+/** The default subcommand is `list`. @returns the exit code */
+export async function runSubcommand(
+  command: string,
+  { flags, words: [name = 'list', ...operands] }: Arguments,
+  subcommands: Readonly<Record<string, Subcommand>>,
+): Promise<number> {
+  if (!Object.hasOwn(subcommands, name)) {
+    throw usageError(
+      `unknown subcommand "${name}": use one of ${Object.keys(subcommands).join(', ')}`,
+    );
+  }
+  const chosen = subcommands[name]!;
+  // An ignored flag is dangerous: `discard --all failed --limit 5` would discard everything.
+  const stray = Object.values(subcommands)
+    .flatMap((each) => each.flags ?? [])
+    .find((flag) => (flags[flag] ?? false) !== false && !chosen.flags?.includes(flag));
+  if (stray !== undefined) throw usageError(`quorate ${command} ${name} does not take --${stray}`);
+  if (operands.length !== chosen.operands.length) {
+    throw usageError(`usage: quorate ${[command, name, ...chosen.operands].join(' ')} [flags]`);
+  }
+  const { json, text } = await chosen.run(...operands);
+  console.log(flags.json ? JSON.stringify(json) : text);
+  return 0;
+}
+
+export function usageError(message: string): QuorateError {
+  return new QuorateError('invalid-config', message);
+}

@@ -1,0 +1,145 @@
+/** Console calls that inspect and manage queues. Responses are bounded because the page polls them. */
+import { applyToAll, applyToItem, itemActions, payloadOf } from '../operator/queues.ts';
+import {
+  type Described,
+  getItem,
+  listItems,
+  listQueues,
+  queueStats,
+} from '../primitives/queue/inspect.ts';
+import { itemStates } from '../primitives/queue/lifecycle.ts';
+import { isFinished } from '../primitives/queue/queue-state.ts';
+import { nameOfWire, wireName } from '../store/key-layout.ts';
+import { bytes } from '../store/keys/formats.ts';
+import { Queue } from '../store/queues/queue.ts';
+import type { Reply } from '../store/runtime/calls.ts';
+import type { Core } from '../store/runtime/core.ts';
+import type { StoreCalls } from './call.ts';
+import { withStore } from './caller-store.ts';
+import type { Fields } from './fields.ts';
+import { shownBytesMax } from './protocol.ts';
+import type { ItemDetails, ItemSummary, Paged, QueueSummary } from './queue-protocol.ts';
+
+const pageQueues = 50;
+const pageItems = 20;
+const previewLength = 200;
+const stepResultLength = 1_000;
+
+export const queueCalls: StoreCalls = {
+  queues: withStore('read', async (fields, core): Promise<Paged<QueueSummary>> => {
+    const names: string[] = [];
+    const start = fields.has('cursor') ? wireName(fields.text('cursor')) : undefined;
+    while (names.length <= pageQueues) {
+      const { value } = await core.executor.run(listQueues, { after: names.at(-1) ?? start });
+      if (value.length === 0) break;
+      names.push(...value);
+    }
+    const items = await Promise.all(
+      names.slice(0, pageQueues).map((name) => queueSummary(core, name)),
+    );
+    return { items, next: names.length > pageQueues ? items.at(-1)!.name : undefined };
+  }),
+
+  queue: withStore('read', (fields, core) => queueSummary(core, wireName(fields.text('queue')))),
+
+  'queue-items': withStore('read', async (fields, core): Promise<Paged<ItemSummary>> => {
+    const reply = await core.executor.run(listItems, {
+      queue: wireName(fields.text('queue')),
+      state: fields.oneOf('state', itemStates),
+      cursor: fields.has('cursor') ? fields.text('cursor') : undefined,
+      reverse: fields.flag('reverse'),
+      limit: pageItems,
+    });
+    const items = reply.value.items.map((item): ItemSummary => {
+      const { id, state, attempts, payload, error, pushedMs } = detailsOf(
+        core,
+        item,
+        reply,
+        previewLength,
+      );
+      return { id, state, attempts, payload, error, pushedMs };
+    });
+    return { items, next: reply.value.cursor };
+  }),
+
+  'queue-item': withStore('read', async (fields, core): Promise<ItemDetails | null> => {
+    const args = { queue: wireName(fields.text('queue')), id: wireName(fields.text('id')) };
+    const reply = await core.executor.run(getItem, args);
+    return reply.value && detailsOf(core, reply.value, reply, shownBytesMax);
+  }),
+
+  'change-item': withStore('write', async (fields, core) => {
+    await applyToItem(
+      queueOf(fields, core),
+      fields.oneOf('action', itemActions),
+      fields.text('id'),
+    );
+    return { changed: 1 };
+  }),
+
+  'change-items': withStore('write', async (fields, core) => {
+    const action = fields.oneOf('action', itemActions);
+    const state = fields.oneOf('state', itemStates);
+    return { changed: await applyToAll(queueOf(fields, core), action, state) };
+  }),
+
+  'change-queue': withStore('write', async (fields, core) => {
+    await queueOf(fields, core)[fields.oneOf('action', ['pause', 'resume'])]();
+    return {};
+  }),
+};
+
+function queueOf(fields: Fields, core: Core): Queue<Uint8Array> {
+  return new Queue(core, fields.text('queue'), bytes, {});
+}
+
+async function queueSummary({ executor }: Core, queue: string): Promise<QueueSummary> {
+  const { value } = await executor.run(queueStats, queue);
+  return { ...value, name: nameOfWire(queue), native: executor.cluster.isNative };
+}
+
+function detailsOf(
+  { clock }: Core,
+  item: Described,
+  reply: Reply<unknown>,
+  lengthMax: number,
+): ItemDetails {
+  const nowMs = Math.round(clock.wallMs());
+  const offsetMs = nowMs - reply.nowMs;
+  const wallMs = (clusterMs: number | undefined) =>
+    clusterMs === undefined ? undefined : clusterMs + offsetMs;
+  const payload = item.blob === undefined ? undefined : payloadOf(reply.blobs[item.blob]!);
+  return {
+    id: nameOfWire(item.id),
+    state: item.state,
+    attempts: item.attempts,
+    payload: truncate(payload?.text, lengthMax),
+    encoding: payload?.encoding,
+    truncated: (payload?.text.length ?? 0) > lengthMax,
+    priority: item.priority ?? 0,
+    group: item.group && nameOfWire(item.group),
+    by: item.by,
+    error: truncate(item.error, lengthMax),
+    stack: item.stack,
+    progress: item.progress,
+    result: truncate(item.result, lengthMax),
+    steps: (item.steps ?? []).map((step) => ({
+      name: step.name,
+      kind: step.kind,
+      by: step.by,
+      startedMs: step.startedMs + offsetMs,
+      endedMs: wallMs(step.endedMs),
+      wakeMs: wallMs(step.wakeMs),
+      result: truncate(step.result, stepResultLength),
+    })),
+    pushedMs: wallMs(item.pushedMs),
+    startedMs: wallMs(item.startedMs),
+    finishedMs: isFinished(item.state) ? wallMs(item.sinceMs) : undefined,
+    dueMs: item.state === 'running' ? undefined : wallMs(item.timerMs),
+    nowMs,
+  };
+}
+
+function truncate(text: string | undefined, lengthMax: number): string | undefined {
+  return text !== undefined && text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text;
+}

@@ -1,0 +1,56 @@
+/** The JSON that the console's queue calls return. Times are Unix milliseconds. */
+import type { ItemState } from '../primitives/queue/lifecycle.ts';
+import type { QueueState } from '../primitives/queue/queue-state.ts';
+
+/** One page of a listing. */
+export interface Paged<Item> {
+  readonly items: readonly Item[];
+  /** The cursor of the next page; absent on the last. */
+  readonly next?: string | undefined;
+}
+
+export interface QueueSummary extends Pick<QueueState, 'counts' | 'totals' | 'settings'> {
+  readonly name: string;
+  readonly oldestAgeMs: number;
+  /** False before `finalize`, when only failed items can be listed and there are no totals. */
+  readonly native: boolean;
+}
+
+/** A row of the item list. Its texts are truncated. */
+export interface ItemSummary {
+  readonly id: string;
+  readonly state: ItemState;
+  readonly attempts: number;
+  readonly payload: string | undefined;
+  readonly error: string | undefined;
+  readonly pushedMs: number | undefined;
+}
+
+export interface ItemDetails extends ItemSummary {
+  readonly encoding: 'utf8' | 'base64' | undefined;
+  readonly truncated: boolean;
+  readonly priority: number;
+  readonly group: string | undefined;
+  readonly by: string | undefined;
+  readonly stack: string | undefined;
+  /** JSON. */
+  readonly progress: string | undefined;
+  /** JSON. */
+  readonly result: string | undefined;
+  readonly steps: readonly StepDetails[];
+  readonly startedMs: number | undefined;
+  readonly finishedMs: number | undefined;
+  readonly dueMs: number | undefined;
+  readonly nowMs: number;
+}
+
+export interface StepDetails {
+  readonly name: string;
+  readonly kind: 'step' | 'sleep' | 'wait';
+  readonly by: string | undefined;
+  readonly startedMs: number;
+  readonly endedMs: number | undefined;
+  readonly wakeMs: number | undefined;
+  /** JSON, truncated. */
+  readonly result: string | undefined;
+}

@@ -1,0 +1,93 @@
+/** Stores in each deployment that has a console, and failed items to manage. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { createRequire } from 'node:module';
+import type { AddressInfo } from 'node:net';
+import { onTestFinished } from 'vitest';
+import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
+import type { Logger } from '../../src/ports/logger.ts';
+import type { Store } from '../../src/store.ts';
+import { QuorateCluster } from '../etcd/quorate-process.ts';
+import { freePorts } from '../processes/ports.ts';
+import { until } from '../processes/waiting.ts';
+
+export const markup = '<img src=x onerror=alert(1)>';
+
+// A worker thread needs the built package.
+const load = createRequire(import.meta.url);
+const stores = load('../../dist/src/store.js') as typeof import('../../src/store.ts');
+const { consoleListener } = load(
+  '../../dist/src/console.js',
+) as typeof import('../../src/console.ts');
+const logger: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => logger };
+
+export interface Deployment {
+  readonly store: Store;
+  /** The console. A mounted one is read-only below `read-only/`. */
+  readonly url: string;
+  /** How the CLI connects. */
+  readonly flags: readonly string[];
+}
+
+/** Starts a one-member cluster for the current test. */
+export async function deploy(kind: 'embedded' | 'thread' | 'server'): Promise<Deployment> {
+  if (kind === 'server') {
+    const cluster = await QuorateCluster.start(1, ['--ui=write']);
+    const endpoints = cluster.urls[0]!;
+    const store = stores.connectStore({ endpoints, logger });
+    onTestFinished(() => store.close().then(() => cluster.stop()));
+    return { store, url: `${endpoints}/ui/`, flags: ['--endpoints', endpoints] };
+  }
+  const directory = await temporaryDirectory();
+  const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const thread = kind === 'thread';
+  const store = await stores.openStore({
+    name: 'a',
+    dataDir: directory.path,
+    listen,
+    thread,
+    logger,
+  });
+  const listener = consoleListener({
+    store,
+    authorize: ({ url }) => (url?.startsWith('/read-only/') ? 'read' : 'write'),
+  });
+  const server = createServer(listener).listen(0, '127.0.0.1');
+  onTestFinished(async () => {
+    listener.close();
+    server.close();
+    server.closeAllConnections();
+    await store.close();
+    await directory.remove();
+  });
+  await once(server, 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+  return { store, url, flags: ['--member', listen] };
+}
+
+/** A queue without a worker, whose items `id/0`, `id/1`, … failed after one step. */
+export async function failedQueue(store: Store, name: string, count: number) {
+  const queue = store.queue(name, undefined, { attempts: 1 });
+  await queue.pushMany(
+    Array.from({ length: count }, (_, at) => ({ id: `id/${at}`, value: { markup } })),
+  );
+  const stop = new AbortController();
+  const worker = queue.work(
+    async (_, run) => {
+      await run.step('reserve', () => markup);
+      throw new Error(`out of stock \u001b[2J${markup}`);
+    },
+    { signal: stop.signal, concurrency: 50 },
+  );
+  await until('the items to fail', async () => (await queue.counts()).failed === count);
+  stop.abort();
+  await worker;
+  return queue;
+}
+
+/** Schedules `report`, which is only due on leap days. */
+export async function idleJob(store: Store) {
+  const schedule = store.schedule('report', '0 0 29 2 *', () => {});
+  await until('the job to be stored', async () => (await store.jobs()).length === 1);
+  return schedule;
+}

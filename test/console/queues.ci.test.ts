@@ -1,0 +1,148 @@
+/** Queues and schedules in the console: each action in a browser, and the permissions behind them. */
+import type { Page } from 'playwright-core';
+import { expect, test } from 'vitest';
+import { putRequest } from '../../src/mvcc/make-request.ts';
+import { until } from '../processes/waiting.ts';
+import { browserPages, confirm, row } from './browser.ts';
+import { deploy, failedQueue, idleJob, markup } from './queue-fixtures.ts';
+
+const pages = browserPages();
+const name = 'orders/é?';
+
+async function act(page: Page, action: string): Promise<void> {
+  await page.getByRole('button', { name: action, exact: true }).click();
+  await confirm(page, action);
+}
+
+async function call(url: string, method: string, fields = {}, authorization = '') {
+  const headers = { 'content-type': 'application/json', authorization };
+  const response = await fetch(`${url}api/${method}`, {
+    method: 'POST',
+    headers,
+    body: JSON.stringify(fields),
+  });
+  return (await response.json()) as Record<string, unknown>;
+}
+
+test('lists, shows and changes items, and runs and deletes a job', async () => {
+  const { store, url } = await deploy('thread');
+  const queue = await failedQueue(store, name, 23);
+  const page = await pages.open(`${url}#/queues`);
+  await act(page, 'Pause');
+  expect(await store.queues()).toMatchObject([{ paused: true }]);
+  await row(page, name).getByRole('link', { name: '23' }).click();
+  await page.getByRole('heading', { name }).waitFor();
+  await act(page, 'Resume');
+  expect(await store.queues()).toMatchObject([{ paused: false }]);
+
+  const items = page.getByRole('link', { name: /^id\// });
+  await page.getByRole('button', { name: 'Next' }).click();
+  await until('the second page', async () => (await items.count()) === 3);
+  const id = await items.first().locator('strong').innerText();
+  await items.first().click();
+  await page.getByRole('list', { name: 'Steps' }).getByText('reserve').waitFor();
+  await page.getByText('queue-fixtures.ts').waitFor();
+  await page.getByText(`"markup": "${markup}"`).waitFor();
+  expect(await page.locator('img').count()).toBe(0);
+
+  await page.setViewportSize({ width: 390, height: 800 });
+  await act(page, 'Retry');
+  expect(await queue.get(id)).toMatchObject({ state: 'waiting' });
+  await act(page, 'Cancel item');
+  expect(await queue.get(id)).toMatchObject({ state: 'cancelled' });
+  expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
+  await page.getByRole('link', { name: 'Close' }).click();
+  await page.getByLabel('Find by ID').fill(id === 'id/9' ? 'id/8' : 'id/9');
+  await page.keyboard.press('Enter');
+  await act(page, 'Discard');
+  await page.getByText('This item does not exist').waitFor();
+  await page.getByRole('link', { name: 'Close' }).click();
+  await act(page, 'Retry all');
+  await page.getByRole('link', { name: 'Waiting 21' }).click();
+  await act(page, 'Cancel all');
+  expect(await queue.counts()).toMatchObject({ waiting: 0, failed: 0, cancelled: 22 });
+
+  const schedule = await idleJob(store);
+  await page.getByRole('link', { name: 'Locks and jobs' }).click();
+  await act(page, 'Run now');
+  await page.getByRole('row').filter({ hasText: 'Manual' }).getByText('Completed').waitFor();
+  await page.getByRole('button', { name: 'Delete' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
+  await page.getByRole('alert').getByText('while it is scheduled').waitFor();
+  await schedule.stop();
+  await confirm(page, 'Delete');
+  expect(await store.jobs()).toEqual([]);
+});
+
+test('a store that is not finalized stays so, and its failed items can be managed', async () => {
+  const { store, url } = await deploy('embedded');
+  expect(await call(url, 'queue', { queue: name })).toMatchObject({ native: false });
+  await store.served!.kv.put(putRequest('quorate/counter/old', '1'));
+  const queue = store.queue(name, undefined, { attempts: 1 });
+  await queue.pushMany([{ value: 1 }, { value: 2 }]);
+  void queue.work(() => Promise.reject(new Error('broken')));
+  await until('the items to fail', async () => (await queue.counts()).failed === 2);
+
+  const page = await pages.open(`${url}read-only/#/queues`);
+  await page.getByRole('link', { name }).click();
+  await page.getByText('broken').nth(1).waitFor();
+  expect(await page.getByRole('main').getByRole('button').count()).toBe(0);
+  for (const method of ['change-item', 'change-items', 'change-queue', 'run-job', 'delete-job']) {
+    expect(await call(`${url}read-only/`, method)).toMatchObject({ code: 'access-denied' });
+  }
+  await page.goto(page.url().replace('read-only/', ''));
+  await page.getByText('This store is not finalized').waitFor();
+  await act(page, 'Discard all');
+  expect(await queue.counts()).toMatchObject({ failed: 0 });
+});
+
+test('pages through queues and truncates large payloads', async () => {
+  const { store, url } = await deploy('embedded');
+  await Promise.all(Array.from({ length: 51 }, (_, at) => store.queue(`q/${100 + at}`).push(at)));
+  const { items, next: cursor } = await call(url, 'queues');
+  expect(items).toHaveLength(50);
+  expect(await call(url, 'queues', { cursor })).toMatchObject({ items: [{ name: 'q/150' }] });
+
+  const large = Array.from({ length: 20 }, (_, at) => ({ value: 'é'.repeat(at ? 1 : 70_000) }));
+  const [id] = await store.queue(name).pushMany(large);
+  const listed = await call(url, 'queue-items', { queue: name, state: 'waiting' });
+  expect(listed).not.toHaveProperty('next');
+  expect(JSON.stringify(listed).length).toBeLessThan(5_000);
+  expect(await call(url, 'queue-item', { queue: name, id })).toMatchObject({
+    truncated: true,
+    encoding: 'utf8',
+  });
+});
+
+test("a server's roles decide which queues a user sees and changes", async () => {
+  const { store, url } = await deploy('server');
+  for (const queue of ['hidden', 'read', 'read-write']) await failedQueue(store, queue, 1);
+  await store.close();
+  for (const name of ['root', 'support']) {
+    await call(url, 'add-user', { name, password: 'secret' });
+    await call(url, 'add-role', { name });
+    await call(url, 'grant-role', { name, role: name });
+  }
+  for (const type of ['read', 'read-write']) {
+    const [key, end] = [btoa(`quorate/queue/${type}/`), btoa(`quorate/queue/${type}0`)];
+    await call(url, 'grant-permission', { name: 'support', type, key, end });
+  }
+  await call(url, 'enable-access');
+  expect(await call(url, 'queues')).toMatchObject({ code: 'user-name-empty' });
+  const { token } = await call(url, 'login', { name: 'support', password: 'secret' });
+  const asUser = (method: string, queue = '', action = 'retry') =>
+    call(url, method, { queue, action, id: 'id/0', state: 'failed', name: 'job' }, String(token));
+
+  expect(await asUser('queues')).toMatchObject({
+    items: [{ name: 'read' }, { name: 'read-write' }],
+  });
+  expect(await asUser('queue-item', 'read')).toMatchObject({ state: 'failed' });
+  expect(await asUser('change-item', 'read-write')).toEqual({ changed: 1 });
+  const denied = await Promise.all([
+    ...['queue', 'queue-items', 'queue-item'].map((method) => asUser(method, 'hidden')),
+    ...['change-item', 'change-items'].map((method) => asUser(method, 'read')),
+    ...['job-history', 'run-job', 'delete-job'].map((method) => asUser(method)),
+    asUser('change-queue', 'read', 'pause'),
+  ]);
+  expect(denied.map(({ code }) => code)).toEqual(Array(9).fill('access-denied'));
+});

@@ -1,0 +1,50 @@
+/** The run history of one scheduled job. */
+import { useEffect, useRef } from 'preact/hooks';
+import type { JobHistory } from '../../src/console/protocol.ts';
+import { Notice, Section } from '../parts/basics.tsx';
+import { Table } from '../parts/table.tsx';
+import { useAnswer } from '../state/answer.ts';
+import { linkTo } from '../state/route.ts';
+import { durationText, timeText, words } from '../words/words.ts';
+
+export function JobRuns({ name }: { readonly name: string }) {
+  const text = words.value;
+  const { value, problem } = useAnswer<JobHistory>('job-history', { name });
+  const closeLink = useRef<HTMLAnchorElement>(null);
+  // Scrolls here from a long list of jobs.
+  useEffect(() => closeLink.current?.focus(), []);
+  const titles = [
+    text.time,
+    text.trigger,
+    text.instance,
+    text.attempts,
+    text.duration,
+    text.result,
+  ];
+  const rows = (value?.runs ?? []).map((run, at) => ({
+    key: String(at),
+    cells: [
+      timeText(Date.parse(run.time)),
+      text.triggers[run.manual ? 'manual' : 'schedule'],
+      run.by,
+      run.attempts,
+      durationText(Date.parse(run.endedAt) - Date.parse(run.startedAt)),
+      run.error === undefined ? text.states.completed : <span class="bad">{run.error}</span>,
+    ],
+  }));
+  return (
+    <Section
+      title={text.runsOf(name)}
+      tools={
+        <a ref={closeLink} class="button" href={linkTo('locks')}>
+          {text.close}
+        </a>
+      }
+    >
+      {problem !== undefined && <Notice kind="bad">{problem.message}</Notice>}
+      {value?.requested && <Notice>{text.runRequested}</Notice>}
+      {value?.runs.length === 0 && <p class="empty">{text.noRuns}</p>}
+      {rows.length > 0 && <Table columns={titles.map((title) => ({ title }))} rows={rows} />}
+    </Section>
+  );
+}

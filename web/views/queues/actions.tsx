@@ -1,0 +1,71 @@
+/** The buttons that pause a queue and that retry, cancel or discard items. */
+import type { QueueSummary } from '../../../src/console/queue-protocol.ts';
+import type { ItemState } from '../../../src/primitives/queue/lifecycle.ts';
+import { ActionButton } from '../../parts/action.tsx';
+import { say } from '../../parts/said.tsx';
+import { call } from '../../state/server.ts';
+import { words } from '../../words/words.ts';
+
+export function PauseButton({
+  queue: { name, settings, native },
+  isPlain = false,
+}: {
+  readonly queue: QueueSummary;
+  readonly isPlain?: boolean;
+}) {
+  const text = words.value;
+  const action = settings.paused ? 'resume' : 'pause';
+  if (!native) return null;
+  return (
+    <ActionButton
+      isPlain={isPlain}
+      label={text.queueDo[action]}
+      title={text.actionAsk(text.queueDo[action], name)}
+      explanation={text.queueMeans[action]}
+      run={() => call('change-queue', { queue: name, action })}
+    />
+  );
+}
+
+interface Target {
+  readonly queue: string;
+  readonly state: ItemState;
+  /** Without it, the buttons apply to all items in the state. */
+  readonly id?: string;
+}
+
+export function ItemActions({ queue, state, id }: Target) {
+  const text = words.value;
+  if (state === 'completed' || state === 'cancelled') return null;
+  const actions = state === 'failed' ? (['retry', 'discard'] as const) : (['cancel'] as const);
+  const isBulk = id === undefined;
+  const labels = isBulk ? text.itemsDo : text.itemDo;
+  const run = async (action: string): Promise<void> => {
+    const { changed } = await call<{ changed: number }>(isBulk ? 'change-items' : 'change-item', {
+      queue,
+      state,
+      id,
+      action,
+    });
+    say(text.itemsChanged(changed));
+  };
+  return (
+    <div class="tools">
+      {actions.map((action) => (
+        <ActionButton
+          key={action}
+          label={labels[action]}
+          title={
+            isBulk
+              ? text.bulkAsk(labels[action], text.states[state], queue)
+              : text.actionAsk(labels[action], id)
+          }
+          explanation={text.itemMeans[action]}
+          dismiss={action === 'cancel' ? text.back : undefined}
+          isDangerous={action !== 'retry'}
+          run={() => run(action)}
+        />
+      ))}
+    </div>
+  );
+}

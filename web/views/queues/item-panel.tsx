@@ -1,0 +1,88 @@
+/** The details of one item. Application data is always rendered as text. */
+import type { ItemDetails } from '../../../src/console/queue-protocol.ts';
+import { Notice } from '../../parts/basics.tsx';
+import { Properties } from '../../parts/properties.tsx';
+import { useAnswer } from '../../state/answer.ts';
+import { shownAs } from '../../state/value-forms.ts';
+import { timeText, words } from '../../words/words.ts';
+import { ItemActions } from './actions.tsx';
+import { StepTimeline } from './step-timeline.tsx';
+
+interface ItemPanelProps {
+  readonly queue: string;
+  readonly id: string;
+  readonly backLink: string;
+}
+
+export function ItemPanel({ queue, id, backLink }: ItemPanelProps) {
+  const text = words.value;
+  const { value: item, problem } = useAnswer<ItemDetails | null>('queue-item', { queue, id });
+  return (
+    <section class="section item-panel" aria-label={id}>
+      <header>
+        <h2>
+          {id}{' '}
+          {item && (
+            <span class="state-badge" data-state={item.state}>
+              {text.states[item.state]}
+            </span>
+          )}
+        </h2>
+        <div class="tools">
+          {item && <ItemActions queue={queue} state={item.state} id={id} />}
+          <a class="button plain" href={backLink}>
+            {text.close}
+          </a>
+        </div>
+      </header>
+      {problem !== undefined && <Notice kind="bad">{problem.message}</Notice>}
+      {item === null && <p class="empty">{text.itemGone}</p>}
+      {item && <Details item={item} />}
+    </section>
+  );
+}
+
+function Details({ item }: { readonly item: ItemDetails }) {
+  const text = words.value;
+  const { error, stack = '' } = item;
+  return (
+    <>
+      <Properties
+        values={{
+          [text.attempts]: item.attempts,
+          [text.priority]: item.priority || undefined,
+          [text.group]: item.group,
+          [text.instance]: item.by,
+          [text.added]: item.pushedMs && timeText(item.pushedMs),
+          [text.started]: item.startedMs && timeText(item.startedMs),
+          [text.finished]: item.finishedMs && timeText(item.finishedMs),
+          [text.due]: item.dueMs && timeText(item.dueMs),
+        }}
+      />
+      {item.steps.length > 0 && <StepTimeline item={item} />}
+      {error !== undefined && (
+        <>
+          <h3>{text.lastError}</h3>
+          <pre class="shown trace">{stack.includes(error) ? stack : `${error}\n${stack}`}</pre>
+        </>
+      )}
+      <Data title={text.progress} value={item.progress || undefined} />
+      <Data
+        title={item.encoding === 'base64' ? `${text.payload} (base64)` : text.payload}
+        value={item.payload}
+      />
+      {item.truncated && <p class="soft">{text.payloadTruncated}</p>}
+      <Data title={text.result} value={item.result || undefined} />
+    </>
+  );
+}
+
+function Data({ title, value }: { readonly title: string; readonly value: string | undefined }) {
+  if (value === undefined) return null;
+  return (
+    <>
+      <h3>{title}</h3>
+      <pre class="shown">{shownAs(new TextEncoder().encode(value), 'json')}</pre>
+    </>
+  );
+}

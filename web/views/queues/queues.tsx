@@ -1,0 +1,80 @@
+/** The Queues view: a table of all queues, or the queue that the URL names. */
+import type { QueueSummary } from '../../../src/console/queue-protocol.ts';
+import { itemStates } from '../../../src/primitives/queue/lifecycle.ts';
+import { Section } from '../../parts/basics.tsx';
+import { Pages } from '../../parts/pages.tsx';
+import { Table } from '../../parts/table.tsx';
+import { linkTo, route } from '../../state/route.ts';
+import { useRates } from '../../state/throughput.ts';
+import { numberText, spanText, words } from '../../words/words.ts';
+import { PauseButton } from './actions.tsx';
+import { QueuePage } from './queue-page.tsx';
+
+export function Queues() {
+  const text = words.value;
+  const name = route.value.details.get('queue');
+  if (name) return <QueuePage key={name} name={name} />;
+  const numbers = [...itemStates.map((state) => text.states[state]), text.throughput, text.oldest];
+  const columns = [
+    { title: text.queue },
+    ...numbers.map((title) => ({ title, isNumber: true })),
+    { title: text.actions, isTools: true },
+  ];
+  return (
+    <Section title={text.queues}>
+      <Pages<QueueSummary> call="queues" empty={text.noQueues}>
+        {(queues) => <Table columns={columns} rows={queues.map(rowOf)} />}
+      </Pages>
+    </Section>
+  );
+}
+
+function rowOf(queue: QueueSummary) {
+  const { name, counts, oldestAgeMs } = queue;
+  return {
+    key: name,
+    cells: [
+      <QueueName key="name" queue={queue} />,
+      ...itemStates.map((state) =>
+        counts[state] === 0 ? (
+          <span key={state} class="soft">
+            0
+          </span>
+        ) : (
+          <a
+            key={state}
+            class="state-badge"
+            data-state={state}
+            href={linkTo('queues', { queue: name, state })}
+          >
+            {numberText(counts[state])}
+          </a>
+        ),
+      ),
+      <Throughput key="throughput" queue={queue} />,
+      counts.waiting === 0 ? '–' : spanText(oldestAgeMs),
+      <PauseButton key="pause" queue={queue} isPlain />,
+    ],
+  };
+}
+
+function QueueName({ queue: { name, counts, settings } }: { readonly queue: QueueSummary }) {
+  return (
+    <>
+      <a href={linkTo('queues', { queue: name })}>{name}</a>{' '}
+      {settings.paused && <span class="state-badge">{words.value.paused}</span>}
+      <div class="state-bar" aria-hidden="true">
+        {itemStates
+          .filter((state) => counts[state] > 0)
+          .map((state) => (
+            <i key={state} data-state={state} style={{ flexGrow: counts[state] }} />
+          ))}
+      </div>
+    </>
+  );
+}
+
+function Throughput({ queue }: { readonly queue: QueueSummary }) {
+  const rate = useRates(queue).at(-1);
+  return <span>{rate === undefined ? '–' : `${numberText(rate.completed)}/s`}</span>;
+}
