@@ -120,5 +120,7 @@ With curl, keys and values in base64:
 Kill a member; the others keep serving, and it is restarted:
   ${shell.kill(members[0]?.pid)}
 Ctrl-C stops all; the next start finds the data again.
+
+To see queues, durable steps and failover in an application: npm run demo
 `);
 }

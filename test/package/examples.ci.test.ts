@@ -19,9 +19,9 @@ const timeoutMs = 600_000;
 beforeAll(() => {
   // What is built here is nobody's business.
   vi.stubEnv('NEXT_TELEMETRY_DISABLED', '1');
-  // reloads.soak.test.ts runs the PM2 example.
+  // reloads.soak.test.ts runs the PM2 example, and demo.ci.test.ts the shop.
   const names = readdirSync(examples, { withFileTypes: true }).filter(
-    (each) => each.isDirectory() && each.name !== 'pm2',
+    (each) => each.isDirectory() && !['pm2', 'shop'].includes(each.name),
   );
   const wanted = names.flatMap(({ name }) => {
     const text = readFileSync(join(examples, name, 'package.json'), 'utf8');

@@ -1,0 +1,27 @@
+/**
+ * Streams a topic to a browser as server-sent events. Offsets are the event ids, so a browser that
+ * reconnects to another instance continues where it stopped.
+ */
+export function streamTopic(topic) {
+  return async (request, response) => {
+    const closed = new AbortController();
+    response.on('close', () => closed.abort());
+    response.type('text/event-stream').write('retry: 500\n\n');
+
+    const stream = async (after) => {
+      for await (const { offset, value } of topic.subscribe({ after, signal: closed.signal })) {
+        const event = `id: ${offset}\ndata: ${JSON.stringify(value)}\n\n`;
+        // Waiting for the write keeps a slow browser from filling this process's memory.
+        await new Promise((resolve) => response.write(event, resolve));
+      }
+    };
+    try {
+      await stream(Number(request.get('last-event-id')) || 0);
+    } catch (error) {
+      if (error.code !== 'subscriber-behind' && error.code !== 'out-of-range') throw error;
+      // The topic does not have that offset, so continue with new messages.
+      await stream(undefined);
+    }
+    response.end();
+  };
+}

@@ -1,0 +1,48 @@
+/**
+ * The order workflow. After a crash, another instance runs it again from the top, and the steps that
+ * were already recorded return their stored results.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { PermanentError } from 'quorate/store';
+
+export async function fulfilOrder(order, run, { instance, updates }) {
+  // Called only inside steps, because code outside them runs again on every resume.
+  const announce = (status) => updates.publish({ ...order, id: run.id, status, instance });
+
+  const receipt = await run.step('charge', async ({ id, signal }) => {
+    await announce('charging');
+    // A crash can come after the charge but before the step is recorded. The step's id is the same on
+    // every attempt, so the bank recognizes the repeat.
+    const payment = await charge({ order: run.id, cents: order.cents }, { key: id, signal });
+    if (payment.approved) return payment.receipt;
+    await announce('declined');
+    throw new PermanentError(`card declined: ${payment.reason}`);
+  });
+
+  await run.step('pack', async ({ signal }) => {
+    await announce('packing');
+    await delay(6000, undefined, { signal }); // Stands in for slow work.
+  });
+
+  // A sleeping order occupies no worker, and can wake up on any instance.
+  await run.sleep('await-courier', 1000);
+
+  await run.step('ship', async ({ writes }) => {
+    // This write commits together with the step, exactly once.
+    writes.put(`shipments/${run.id}`, receipt);
+    await announce('shipped');
+  });
+  return { receipt };
+}
+
+async function charge(payment, { key, signal }) {
+  const response = await fetch(`${process.env.BANK_URL}/charges`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', 'idempotency-key': key },
+    body: JSON.stringify(payment),
+    signal,
+  });
+  // An ordinary error makes the queue retry the order with backoff.
+  if (!response.ok) throw new Error(`the bank responded with status ${response.status}`);
+  return response.json();
+}
