@@ -13,13 +13,10 @@ import { runTrio } from './start/trio.mjs';
  * @type {Map<string, { does: string, start: (folder?: string) => Promise<void> }>}
  */
 const starts = new Map([
-  [
-    'server',
-    { does: 'three members of a server for all clients of etcd v3', start: orSay(runServers) },
-  ],
+  ['server', { does: 'a three-member etcd v3-compatible cluster', start: orSay(runServers) }],
   [
     'kv-rest',
-    { does: 'three members of a key-value database behind HTTP', start: orSay(runKvRest) },
+    { does: 'three members of a key-value database with an HTTP API', start: orSay(runKvRest) },
   ],
   [
     'one-value',
@@ -45,7 +42,7 @@ const starts = new Map([
   [
     'ha-worker',
     {
-      does: 'one copy of an application with the store inside it',
+      does: 'one instance of an application with an embedded store',
       start: (folder) => {
         // The program reads its flags by itself; ours are not among them.
         process.argv.splice(2, Infinity, ...(folder === undefined ? [] : ['--data-dir', folder]));
@@ -53,7 +50,10 @@ const starts = new Map([
       },
     },
   ],
-  ['timeline', { does: 'plays an election and a replication of three cores', start: playTimeline }],
+  [
+    'timeline',
+    { does: 'traces leader election and log replication on three Raft nodes', start: playTimeline },
+  ],
 ]);
 
 const list = [...starts].map(([name, { does }]) => `  ${name.padEnd(10)} ${does}`).join('\n');

@@ -1,4 +1,4 @@
-/** What stands around the views: where one is, who one is, and whether the server answers. */
+/** The console's shell: navigation, login state and connection status. */
 import { Confirmation } from './parts/action.tsx';
 import { AppearanceChoices } from './parts/appearance.tsx';
 import { Notice } from './parts/basics.tsx';

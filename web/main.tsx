@@ -1,4 +1,4 @@
-/** The console's page. */
+/** The console's entry point. */
 import { render } from 'preact';
 import './design/tokens.css';
 import './design/base.css';

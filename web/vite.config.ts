@@ -1,4 +1,4 @@
-/** How the console's page is built: a few files that need nothing from elsewhere. */
+/** Builds the console as static files without external resources. */
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vite';
 

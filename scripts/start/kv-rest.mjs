@@ -1,4 +1,4 @@
-/** Three members of systems/kv-rest on this machine: started, watched, stopped together. */
+/** Starts, monitors and stops three local members of systems/kv-rest. */
 import { existsSync, mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -38,7 +38,7 @@ export async function runKvRest({ folder = join(root, '.cache', 'kv-rest') }) {
   for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM', 'SIGHUP'])) {
     process.on(signal, () => {
       if (stopped.signal.aborted) return;
-      say('stopping …');
+      say('Stopping…');
       stopped.abort();
     });
   }
@@ -52,7 +52,7 @@ export async function runKvRest({ folder = join(root, '.cache', 'kv-rest') }) {
   for (const member of stopped.signal.aborted ? [] : others) member.start();
   await watch({ members, urls, data, say, stopped: stopped.signal });
   await Promise.all(members.map((member) => member.stop()));
-  say('all have ended');
+  say('All members stopped.');
 }
 
 /**
@@ -73,7 +73,7 @@ async function watch({ members, urls, data, stopped, say }) {
     const leader = nodes?.find(({ Leader }) => Leader)?.ID ?? '';
     if (ready && leader !== '' && leader !== led) {
       led = leader;
-      say(`member ${leader} leads`);
+      say(`member ${leader} is the leader`);
     }
     await pause(lookEveryMs, undefined, { signal: stopped }).catch(() => {});
   }
@@ -98,17 +98,17 @@ async function nodesOf(url) {
  *   say: (line: string) => void }} cluster
  */
 function explain({ members, urls, data, say }) {
-  say(`\nThree members of kv-rest are ready. Their data: ${data}`);
+  say(`\nThree members of kv-rest are ready. Data directory: ${data}`);
   for (const [i, { name, pid }] of members.entries())
     say(`  ${name}  ${urls[i]}  (process ${pid})`);
   say(`
-Write to any, read from each:
+Write to any member, then read from each:
   ${shell.send(`${urls[0]}/`, '{"Key":"hello","Value":"medium"}', 'PUT')}`);
   for (const url of urls) say(`  ${shell.get(`${url}/hello`)}`);
-  say(`Who there is, and who leads:
+  say(`List the members and the leader:
   ${shell.get(`${urls[0]}/mgmt/nodes`)}
 Kill a member; the others keep serving, and it is restarted:
   ${shell.kill(members[0]?.pid)}
-Ctrl-C stops all; the next start finds the data again. More: systems/kv-rest/README.md
+Ctrl-C stops all members. Data is kept for the next start. More: systems/kv-rest/README.md
 `);
 }

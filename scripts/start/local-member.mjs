@@ -1,4 +1,4 @@
-/** One member of a local cluster in a process of its own, started again when it dies. */
+/** One member process of a local cluster, restarted when it exits. */
 import { spawn } from 'node:child_process';
 import { appendFileSync } from 'node:fs';
 
@@ -82,9 +82,9 @@ export class LocalMember {
   /** @param {string} how */
   #died(how) {
     this.removed = this.#output.includes('was removed from the cluster');
-    if (this.removed) this.say(`${this.name} was removed from the cluster and has ended`);
+    if (this.removed) this.say(`${this.name} was removed from the cluster and exited`);
     if (this.removed || this.#stopping) return this.#settleEnded();
-    this.say(`${this.name} has died (${how}); it is started again (its log: ${this.logPath})`);
+    this.say(`${this.name} exited (${how}); restarting (log: ${this.logPath})`);
     this.#timer = setTimeout(() => this.start(), this.#restartMs);
     this.#restartMs = Math.min(2 * this.#restartMs, restartMsMax);
   }

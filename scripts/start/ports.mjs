@@ -1,4 +1,4 @@
-/** Which ports a local cluster uses: those of its last run, else the usual ones, else free ones. */
+/** Picks a local cluster's ports: those of its last run, the defaults, or free ones. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
@@ -35,8 +35,8 @@ export async function choosePorts(folder, program) {
     const busy = await firstBusy(known);
     if (busy === undefined) return known;
     throw new Error(
-      `The cluster in ${folder} uses port ${busy}, and something listens there already. If that ` +
-        `is this cluster, it runs; else start another one: npm start -- ${program} --data DIR`,
+      `The cluster in ${folder} uses port ${busy}, which is already in use. It may still ` +
+        `be running. To start a second cluster: npm start -- ${program} --data DIR`,
     );
   }
   const chosen = (await firstBusy(usual)) === undefined ? usual : await freeOnes(usual);

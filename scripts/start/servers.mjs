@@ -1,4 +1,4 @@
-/** Three members of an etcd server on this machine: started, watched, stopped together. */
+/** Starts, monitors and stops three local `quorate serve` members. */
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -46,14 +46,14 @@ export async function runServers({ folder = join(root, '.cache', 'server') }) {
   for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM', 'SIGHUP'])) {
     process.on(signal, () => {
       if (stopped.signal.aborted) return;
-      say('stopping …');
+      say('Stopping…');
       stopped.abort();
     });
   }
   for (const member of members) member.start();
   await watch({ members, urls, data, say, stopped: stopped.signal });
   await Promise.all(members.map((member) => member.stop()));
-  say('all have ended');
+  say('All members stopped.');
 }
 
 /**
@@ -74,7 +74,7 @@ async function watch({ members, urls, data, stopped, say }) {
     const name = members[leader]?.name ?? '';
     if (ready && name !== '' && name !== led) {
       led = name;
-      say(`${name} leads`);
+      say(`${name} is the leader`);
     }
     await pause(lookEveryMs, undefined, { signal: stopped }).catch(() => {});
   }
@@ -102,11 +102,11 @@ async function statusOf(url) {
  */
 function explain({ members, urls, data, say }) {
   const endpoints = urls.map((url) => url.replace('http://', '')).join();
-  say(`\nThree members of a server for clients of etcd v3 are ready. Their data: ${data}`);
+  say(`\nA three-member etcd v3-compatible cluster is ready. Data directory: ${data}`);
   for (const [i, { name, pid }] of members.entries())
     say(`  ${name}  ${urls[i]}  (process ${pid})`);
   say(`
-In a browser: ${urls[0]}/ui/
+Web console: ${urls[0]}/ui/
 With etcdctl:
   ${shell.setVariable('ETCDCTL_API', '3')}
   ${shell.setVariable('ETCDCTL_ENDPOINTS', endpoints)}
@@ -119,7 +119,7 @@ With curl, keys and values in base64:
   ${shell.get(`${urls[2]}/readyz?verbose`)}
 Kill a member; the others keep serving, and it is restarted:
   ${shell.kill(members[0]?.pid)}
-Ctrl-C stops all; the next start finds the data again.
+Ctrl-C stops all members. Data is kept for the next start.
 
 To see queues, durable steps and failover in an application: npm run demo
 `);

@@ -1,4 +1,4 @@
-/** The systems that are three alike members: how each is started, and what to try then. */
+/** Start arguments and usage hints for the three-member example systems. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { builtPath, programs } from '../programs.mjs';
@@ -16,7 +16,7 @@ export const counters = {
     return [builtPath(programs.counters), ...flags, '--port', `${ports[index]?.api}`];
   },
   explain: ([first, second, third]) => `
-Put on one, count on another, read from the third:
+Write to one member, increment on another, read from the third:
   ${shell.send(`http://127.0.0.1:${first?.api}/put`, '{"key":1,"value":2}')}
   ${shell.send(`http://127.0.0.1:${second?.api}/inc`, '{"key":1,"value":5}')}
   ${shell.send(`http://127.0.0.1:${third?.api}/get`, '{"key":1}')}`,

@@ -1,4 +1,4 @@
-/** Three members of a system on this machine: started, watched, stopped together. */
+/** Starts, monitors and stops three local members of an example system. */
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -48,7 +48,7 @@ export async function runTrio(system, folder = join(root, '.cache', system.name)
   for (const signal of /** @type {const} */ (['SIGINT', 'SIGTERM', 'SIGHUP'])) {
     process.on(signal, () => {
       if (stopped.signal.aborted) return;
-      console.log('stopping …');
+      console.log('Stopping…');
       stopped.abort();
     });
   }
@@ -57,15 +57,15 @@ export async function runTrio(system, folder = join(root, '.cache', system.name)
   while (!stopped.signal.aborted && members.some(({ removed }) => !removed)) {
     if (!ready && members.every(({ serves }) => serves)) {
       ready = true;
-      console.log(`\nThree members of ${system.name} are ready. Their data: ${data}`);
+      console.log(`\nThree members of ${system.name} are ready. Data directory: ${data}`);
       for (const { name, pid } of members) console.log(`  ${name}  (process ${pid})`);
       console.log(system.explain(ports));
       console.log(`Kill a member; the others keep serving, and it is restarted:
   ${shell.kill(members[0]?.pid)}
-Ctrl-C stops all; the next start finds the data again. More: systems/${system.name}/README.md\n`);
+Ctrl-C stops all members. Data is kept for the next start. More: systems/${system.name}/README.md\n`);
     }
     await pause(lookEveryMs, undefined, { signal: stopped.signal }).catch(() => {});
   }
   await Promise.all(members.map((member) => member.stop()));
-  console.log('all have ended');
+  console.log('All members stopped.');
 }

@@ -1,4 +1,4 @@
-/** Calls about users, roles and what they may do. The store refuses whoever may not. */
+/** Console calls for users, roles and permissions. The store enforces authorization. */
 import { base64Of } from '../base/base64.ts';
 import type { CallOptions, Kv, Permission } from '../kv/api.ts';
 import type { StoreCall, StoreCalls } from './call.ts';

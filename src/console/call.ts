@@ -1,21 +1,21 @@
-/** What a call of the page is: a name, what it takes to be allowed, and what it does. */
+/** The definition of a console call: its required access level and its handler. */
 import type { CallOptions, Kv } from '../kv/api.ts';
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Fields } from './fields.ts';
 
-/** What calls about the key-value store stand on. */
+/** The dependencies of a call. */
 export interface StoreCallContext {
   readonly kv: Kv;
   readonly member: Member;
   readonly clock: Clock;
-  /** On whose behalf: the store checks what that user may do. */
+  /** Identifies the user, whose permissions the store enforces. */
   readonly options: CallOptions;
 }
 
-/** One thing that the page can ask for. */
+/** One endpoint of the console's API. */
 export interface StoreCall {
-  /** Who may only read is refused before anything else is looked at. */
+  /** Checked before the call runs. */
   readonly needs: 'read' | 'write';
   run(fields: Fields, context: StoreCallContext): Promise<unknown>;
 }

@@ -1,4 +1,4 @@
-/** Calls about the cluster: its leader, its members, the room that history takes, alarms. */
+/** Console calls for leadership, membership, compaction and alarms. */
 import type { ClusterMember } from '../kv/api.ts';
 import type { StoreCalls } from './call.ts';
 

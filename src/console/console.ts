@@ -1,11 +1,8 @@
 /**
- * The console: a page that shows a cluster as it is, and changes it for those who may. It gives out
- * the page's files and answers its calls; whoever listens hands it the exchanges, under any path that
- * ends in a slash.
+ * Serves the web console's files and API under any path that ends in a slash.
  *
- * Nothing here decides what a user may do with keys, members or rules: every call is made on that
- * user's behalf, and the store refuses it as it would refuse etcd's API. Without access control the
- * owner of the console says whether it only reads.
+ * Every call runs as the logged-in user, and the store authorizes it as it does for the etcd API. The
+ * `authorize` option can also deny access or make the console read-only.
  */
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import { version } from '../base/version.ts';
@@ -119,7 +116,7 @@ export class Console {
     if (refusal !== undefined) return answerPlain(exchange, 403, refusal);
     const rights = await this.#options.authorize(exchange);
     if (rights !== 'read' && rights !== 'write') {
-      return answerPlain(exchange, 403, 'this console shows nothing to you');
+      return answerPlain(exchange, 403, 'you do not have access to this console');
     }
     const { method, path: target } = exchange.request;
     const path = target.replace(/\?.*$/s, '');
@@ -173,13 +170,13 @@ export class Console {
     if (Object.hasOwn(machineCalls, name)) {
       // Roles speak of keys alone: of machines whoever may do everything learns.
       if (kv?.mayAdminister((await identify()).caller) === false) {
-        throw new QuorateError('access-denied', 'only root may look at machines');
+        throw new QuorateError('access-denied', 'only root can inspect state machines');
       }
       return answerJson(exchange, 200, machineCalls[name]!(fields, member));
     }
     const call = storeCalls.get(name);
     if (call === undefined || kv === undefined) {
-      throw new QuorateError('unknown-command', `there is no call "${name}"`);
+      throw new QuorateError('unknown-command', `unknown console call "${name}"`);
     }
     if (call.needs === 'write') this.#checkWrite(rights);
     const answer = await call.run(fields, { kv, member, clock, options: await identify() });
@@ -196,7 +193,7 @@ export class Console {
   /** With access control it is the user's own rights that count. */
   #checkWrite(rights: Rights): void {
     if (rights === 'write') return;
-    throw new QuorateError('access-denied', 'this console only reads');
+    throw new QuorateError('access-denied', 'this console is read-only');
   }
 
   /** Who asks; undefined for nobody, whom a store with access control refuses by itself. */
@@ -208,7 +205,8 @@ export class Console {
 
   async #login(fields: Fields): Promise<string> {
     const { kv } = this.#options;
-    if (kv === undefined) throw new QuorateError('auth-not-enabled', 'there is no login here');
+    if (kv === undefined)
+      throw new QuorateError('auth-not-enabled', 'authentication is not enabled');
     return kv.authenticate({ name: fields.text('name'), password: fields.text('password') });
   }
 
@@ -239,7 +237,8 @@ export class Console {
   /** The store as a file that `quorate snapshot restore` and etcd's tools read. */
   async #snapshot(request: PageRequest, rights: Rights, options: CallOptions): Promise<void> {
     const { kv, clock } = this.#options;
-    if (kv === undefined) throw new QuorateError('unknown-command', 'there is no store');
+    if (kv === undefined)
+      throw new QuorateError('unknown-command', 'this member has no key-value store');
     this.#checkWrite(rights);
     const { sizeBytes, chunks } = await kv.snapshot(options);
     request.beginStream('application/octet-stream', { 'content-length': String(sizeBytes) });

@@ -1,4 +1,4 @@
-/** Reads requests of the page, and answers them: JSON in both directions, under strict rules. */
+/** Reads size-limited console requests and writes responses with security headers. */
 import { CancelController } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { HttpExchange, HttpHeaders } from '../ports/http.ts';
@@ -64,20 +64,23 @@ export class PageRequest {
         received: (part) => {
           if (refused || this.#take(part)) return;
           refused = true;
-          reject(new QuorateError('request-too-large', `a body may have ${bodyBytesMax} bytes`));
+          reject(
+            new QuorateError('request-too-large', `the request body exceeds ${bodyBytesMax} bytes`),
+          );
         },
         ended: () => {
           this.hasBody = true;
           const text = textOf(this.#parts);
           this.#forget();
-          if (text === undefined) reject(new QuorateError('malformed-message', 'no UTF-8'));
+          if (text === undefined)
+            reject(new QuorateError('malformed-message', 'the request body is not valid UTF-8'));
           else resolve(text);
         },
         drained: () => this.#drained(),
         closed: () => {
           this.#forget();
-          reject(new QuorateError('request-canceled', 'the client has gone'));
-          this.signal.fire('the client has gone');
+          reject(new QuorateError('request-canceled', 'the client disconnected'));
+          this.signal.fire('the client disconnected');
           this.#drained();
         },
       });

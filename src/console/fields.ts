@@ -1,4 +1,4 @@
-/** What a call of the page is given, checked field by field. */
+/** Validates the fields of a console request. */
 import { QuorateError } from '../base/errors.ts';
 
 type FieldValues = Readonly<Record<string, unknown>>;
@@ -17,12 +17,12 @@ export class Fields {
     try {
       value = text === '' ? {} : JSON.parse(text);
     } catch (cause) {
-      throw new QuorateError('malformed-message', 'the request is no JSON', { cause });
+      throw new QuorateError('malformed-message', 'the request body is not valid JSON', { cause });
     }
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) {
       return new Fields(value as FieldValues);
     }
-    throw new QuorateError('malformed-message', 'the request is no object');
+    throw new QuorateError('malformed-message', 'the request body must be a JSON object');
   }
 
   has(name: string): boolean {
@@ -32,7 +32,7 @@ export class Fields {
   text(name: string): string {
     const value = this.#get(name);
     if (typeof value === 'string') return value;
-    throw invalid(name, 'a text');
+    throw invalid(name, 'a string');
   }
 
   /** Bytes, which travel as base64. */
@@ -44,7 +44,7 @@ export class Fields {
   whole(name: string, standard?: number): number {
     const value = this.#get(name) ?? standard;
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
-    throw invalid(name, 'a whole number');
+    throw invalid(name, 'a non-negative integer');
   }
 
   flag(name: string): boolean {
@@ -69,11 +69,11 @@ export class Fields {
   list(name: string, itemsMax: number): Fields[] {
     const value = this.#get(name);
     if (!Array.isArray(value) || value.length > itemsMax) {
-      throw invalid(name, `a list of at most ${itemsMax}`);
+      throw invalid(name, `an array of at most ${itemsMax} items`);
     }
     return value.map((item: unknown) => {
       if (typeof item === 'object' && item !== null) return new Fields(item as FieldValues);
-      throw invalid(name, 'a list of objects');
+      throw invalid(name, 'an array of objects');
     });
   }
 
@@ -87,7 +87,7 @@ function fail(name: string, what: string): never {
 }
 
 function invalid(name: string, what: string): QuorateError {
-  return new QuorateError('invalid-input', `"${name}" has to be ${what}`);
+  return new QuorateError('invalid-input', `"${name}" must be ${what}`);
 }
 
 function bytesOfBase64(text: string): Uint8Array | undefined {

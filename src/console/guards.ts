@@ -1,12 +1,9 @@
 /**
- * Whom the page and its calls are for. A browser sends what any page tells it to, so that being
- * reachable is no proof of anything:
+ * Protects the console from requests that other sites make through a user's browser.
  *
- * - The request must name a host that is known: another name that leads here belongs to a foreign
- *   page whose name was bound to this address (DNS rebinding).
- * - A request that says it comes from another site or origin is refused; there are no cookies and no
- *   answers for other origins.
- * - Calls must be JSON, which a foreign form cannot send.
+ * - The host name must be known, which prevents DNS rebinding.
+ * - Cross-site and cross-origin requests are rejected. There are no cookies or CORS headers.
+ * - Calls must be JSON, which a cross-site form cannot send.
  */
 import type { HttpRequest } from '../ports/http.ts';
 
@@ -18,19 +15,19 @@ export function refusalOf(request: HttpRequest, hostNames: HostNames): string | 
   const { headers, authority, method } = request;
   const host = hostOf(authority);
   if (host === undefined || !isKnown(host, hostNames)) {
-    return `"${authority}" is no name of this server that is known to it`;
+    return `host "${authority}" is not allowed for this server: add it to hostNames or the client URLs`;
   }
   const { origin } = headers;
   if (origin !== undefined && !isSameOrigin(String(origin), authority)) {
-    return `requests of pages of ${String(origin)} are not answered`;
+    return `cross-origin requests from ${String(origin)} are not allowed`;
   }
   const site = headers['sec-fetch-site'];
   const isNavigation = method === 'GET' && headers['sec-fetch-mode'] === 'navigate';
   if (site !== undefined && site !== 'same-origin' && site !== 'none' && !isNavigation) {
-    return "requests of other sites' pages are not answered";
+    return 'cross-site requests are not allowed';
   }
   if (method === 'POST' && !/^application\/json\b/.test(String(headers['content-type']))) {
-    return 'calls are application/json';
+    return 'the content type must be application/json';
   }
   return undefined;
 }

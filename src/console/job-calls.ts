@@ -1,7 +1,4 @@
-/**
- * Jobs that `quorate/store` runs at set times. They are written down under `quorate/schedule/NAME`, the
- * name with `%XX` for what would be taken for a part of the key.
- */
+/** Console calls that list, run and delete scheduled jobs. */
 
 import { prefixEnd } from '../base/compare-bytes.ts';
 import { nextTimeOf } from '../kv/store/timetable.ts';

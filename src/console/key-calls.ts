@@ -1,4 +1,4 @@
-/** Calls about keys: to look around, to read one with its past, and to change it with care. */
+/** Console calls that browse keys, read their history and edit them with conflict detection. */
 import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import {
@@ -66,7 +66,7 @@ export const keyCalls: StoreCalls = {
       const revision = fields.whole('revision');
       const { kvs } = await context.kv.range(rangeRequest(key, { revision }), context.options);
       if (kvs[0] === undefined) {
-        throw new QuorateError('key-not-found', `the key was not there at revision ${revision}`);
+        throw new QuorateError('key-not-found', `the key did not exist at revision ${revision}`);
       }
       return edit(fields, context, putWithLease(fields, putRequest(key, kvs[0].value)));
     },

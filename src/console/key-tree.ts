@@ -1,7 +1,6 @@
 /**
- * The keys as a tree: what lies between two separators is a folder. A level is found by leaping: from
- * the first key of a folder straight behind the last one, so that its cost follows from how many
- * lines are shown, and not from how many keys there are.
+ * Lists one level of the key tree. The scan skips each folder's contents, so its cost depends on the
+ * rows shown and not on the number of keys.
  */
 import { base64Of } from '../base/base64.ts';
 import { compareBytes, prefixEnd } from '../base/compare-bytes.ts';

@@ -1,7 +1,7 @@
 /**
- * Calls about leases, and about what is held through them. Locks and elections of etcd's clients all
- * have one form: everybody who wants one has a key NAME/LEASE, the lease in hexadecimal digits, and
- * the one that was created first has it. `quorate/store` adds a number, NAME/LEASE-N.
+ * Console calls for leases, locks and elections. Each contender for an etcd lock or election has a key
+ * NAME/LEASE, with the lease in hexadecimal, and the oldest key wins. `quorate/store` uses
+ * NAME/LEASE-N.
  */
 import { base64Of } from '../base/base64.ts';
 import { equalBytes } from '../base/compare-bytes.ts';

@@ -1,4 +1,4 @@
-/** Calls about typed machines: what their state is made of, what is in it, what commands have changed. */
+/** Console calls that show the state and recent changes of typed state machines. */
 import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Changes } from '../machine/change-history.ts';
@@ -40,7 +40,7 @@ export const machineCalls: Readonly<Record<string, (fields: Fields, member: Memb
     const state = machinesOf(member).get(fields.text('group'))?.state;
     const name = fields.text('part');
     if (state === undefined || !Object.hasOwn(state.definition.state, name)) {
-      throw new QuorateError('invalid-input', 'there is no such part of a machine');
+      throw new QuorateError('invalid-input', `the state machine has no field "${name}"`);
     }
     const known = state.part(name);
     if (known === undefined) return { entries: [{ value: shown(state.forQueries[name]) }] };
@@ -75,7 +75,8 @@ function machineState([group, machine]: readonly [string, TypedMachine]): Machin
 
 function commandOf({ index, timeMs, command, changes }: Changes): MachineCommand {
   const told = changes.slice(0, changesMax).map(({ part, key, value, removed }) => ({
-    ...{ part, removed },
+    part,
+    removed,
     ...(key === undefined ? {} : { key: shown(key) }),
     // Of a set there is nothing but the key.
     ...(removed || value === undefined ? {} : { value: shown(value) }),

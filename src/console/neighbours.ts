@@ -1,7 +1,6 @@
 /**
- * What the members say of themselves, asked by the one that somebody looks at. A member answers others
- * in the same way, and while it is asked it also measures how long its own way to each of them is: so
- * the page knows who reaches whom, and nothing is sent while nobody looks.
+ * Collects status reports from the other members. A member that is polled also measures the round-trip
+ * time to its peers. Nothing is sent while the console has no viewers.
  */
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';

@@ -1,8 +1,7 @@
 /**
- * What the console's page and a server say to each other: JSON over HTTP. The page asks by `POST
- * api/NAME`; one answer, `api/live`, goes on as a stream of events, at most one a second.
+ * The console's API: JSON over `POST api/NAME`. `api/live` streams at most one event per second.
  *
- * Keys and values are bytes, and travel as base64; ids of 64 bits as decimal texts.
+ * Keys and values are base64, and 64-bit ids are decimal strings.
  */
 
 /** Bytes in base64. */

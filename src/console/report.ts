@@ -1,4 +1,4 @@
-/** What a member says of itself, and of the cluster as it knows it. */
+/** Builds a member's status report and its view of the membership. */
 import { version } from '../base/version.ts';
 import type { CallOptions, Kv } from '../kv/api.ts';
 import type { Member } from '../member/member.ts';

@@ -1,7 +1,4 @@
-/**
- * What has happened on a member lately: changes of leader and of members, and what its log warned of
- * (stalls, slow requests, peers that cannot be reached). It only listens, and keeps the latest few.
- */
+/** Retains a member's recent events: leader changes, membership changes and logged warnings. */
 
 import { isError } from '../base/type-checks.ts';
 import type { Kv } from '../kv/api.ts';

@@ -1,6 +1,6 @@
 /**
- * Who is looking, and what they are sent: a stream of events to each, one a second at most. Members
- * are asked for their reports only while somebody looks, and once for all who do.
+ * Streams at most one update per second to each viewer. Reports are fetched only while there are
+ * viewers, and are shared between them.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { CallOptions, Kv } from '../kv/api.ts';
@@ -50,7 +50,10 @@ export class Viewers {
   /** Sends updates until the viewer goes, or may not look any more. */
   async serve(request: PageRequest, fields: Fields, identify: Identify): Promise<void> {
     if (this.#open.size >= viewersMax) {
-      throw new QuorateError('too-many-requests', `${viewersMax} look already`);
+      throw new QuorateError(
+        'too-many-requests',
+        `this member already has the maximum of ${viewersMax} console viewers`,
+      );
     }
     const { kv, clock } = this.#host;
     const options = await identify();

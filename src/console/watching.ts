@@ -1,4 +1,4 @@
-/** The keys that a viewer watches: what has changed since the last update, and no more of it than fits. */
+/** A bounded buffer of changes to the keys that a viewer watches. */
 import type { CallOptions, Kv, WatchResponse, WatchStream } from '../kv/api.ts';
 import type { RangeRequest } from '../mvcc/request.ts';
 import { keyState } from './key-calls.ts';

@@ -53,7 +53,7 @@ test('a leader is elected, lost and regained by clicks, and a link leads back', 
   await page.getByRole('button', { name: 'Pause' }).click();
   await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
   await page.getByRole('button', { name: 'Copy link' }).click();
-  await page.getByText('The link leads to this very moment.').waitFor();
+  await page.getByText('Copied a link to this moment.').waitFor();
   const link = await page.evaluate<string>('navigator.clipboard.readText()');
   const there = await pages.open(link);
   await there.getByText(/^event [1-9]/).waitFor();

@@ -1,24 +1,18 @@
 /** Stores in each deployment that has a console, and failed items to manage. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { onTestFinished } from 'vitest';
+import { consoleListener } from '../../src/console.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import type { Logger } from '../../src/ports/logger.ts';
-import type { Store } from '../../src/store.ts';
+import { connectStore, openStore, type Store } from '../../src/store.ts';
 import { QuorateCluster } from '../etcd/quorate-process.ts';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
 
 export const markup = '<img src=x onerror=alert(1)>';
 
-// A worker thread needs the built package.
-const load = createRequire(import.meta.url);
-const stores = load('../../dist/src/store.js') as typeof import('../../src/store.ts');
-const { consoleListener } = load(
-  '../../dist/src/console.js',
-) as typeof import('../../src/console.ts');
 const logger: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => logger };
 
 export interface Deployment {
@@ -34,14 +28,14 @@ export async function deploy(kind: 'embedded' | 'thread' | 'server'): Promise<De
   if (kind === 'server') {
     const cluster = await QuorateCluster.start(1, ['--ui=write']);
     const endpoints = cluster.urls[0]!;
-    const store = stores.connectStore({ endpoints, logger });
+    const store = connectStore({ endpoints, logger });
     onTestFinished(() => store.close().then(() => cluster.stop()));
     return { store, url: `${endpoints}/ui/`, flags: ['--endpoints', endpoints] };
   }
   const directory = await temporaryDirectory();
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
   const thread = kind === 'thread';
-  const store = await stores.openStore({
+  const store = await openStore({
     name: 'a',
     dataDir: directory.path,
     listen,

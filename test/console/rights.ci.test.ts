@@ -80,7 +80,7 @@ test('a foreign page can neither read nor act', async () => {
     await until('all was tried', async () => (await page.title()) !== '');
     expect(await page.title()).toBe(Array(5).fill('nothing').join());
     const framed = page.frames().find((frame) => frame !== page.mainFrame());
-    expect(await framed!.getByRole('heading', { name: /leads/ }).count()).toBe(0);
+    expect(await framed!.getByRole('heading', { name: /leader/ }).count()).toBe(0);
   } finally {
     server.close();
     server.closeAllConnections();
@@ -131,21 +131,21 @@ test('users and roles are made here, and bind here too', async () => {
   await page.getByRole('button', { name: 'Add role' }).click();
   await dialog.getByLabel('Name').fill('reader');
   await answer('Create');
-  await item('reader').getByRole('button', { name: 'Allow' }).click();
-  await dialog.getByLabel('May').selectOption('read');
+  await item('reader').getByRole('button', { name: 'Grant permission' }).click();
+  await dialog.getByLabel('Access type').selectOption('read');
   await dialog.getByLabel('Key', { exact: true }).fill('team/');
-  await answer('Allow');
+  await answer('Grant permission');
   for (const [user, role] of [
     ['ada', 'reader'],
     ['root', 'root'],
   ] as const) {
-    await item(user).getByRole('button', { name: 'Give role' }).click();
+    await item(user).getByRole('button', { name: 'Grant role' }).click();
     await dialog.getByLabel('Role').selectOption(role);
-    await answer('Give role');
+    await answer('Grant role');
   }
   await page.getByRole('button', { name: 'Turn on' }).click();
   await answer('Turn on');
-  await page.getByText('This cluster asks who you are.').waitFor();
+  await page.getByText('This cluster requires you to log in.').waitFor();
 
   const reader = await logIn('ada', 'of ada');
   await reader.getByRole('treeitem', { name: 'team/' }).click();

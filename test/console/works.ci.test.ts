@@ -15,7 +15,7 @@ afterAll(() => cluster?.processes.stop());
 
 test('members, their way to each other, and a new leader', async () => {
   const page = await pages.open(cluster.page());
-  await page.getByText('3 of 3 voters present, 2 needed').waitFor();
+  await page.getByText('3 of 3 voters online, 2 needed').waitFor();
   for (const name of ['m1', 'm2', 'm3']) {
     await row(page, name)
       .getByText(/^[\d.]+ ms$/)
@@ -26,10 +26,10 @@ test('members, their way to each other, and a new leader', async () => {
   const [name] = (await follower.getByRole('rowheader').innerText()).split(/\s/);
   await follower.getByRole('button', { name: 'Make leader' }).click();
   await confirm(page, 'Make leader');
-  await page.getByRole('heading', { name: `${name} leads` }).waitFor();
+  await page.getByRole('heading', { name: `${name} is the leader` }).waitFor();
   await page
     .getByRole('listitem')
-    .filter({ hasText: `${name} leads, term` })
+    .filter({ hasText: `${name} became leader in term` })
     .waitFor();
 });
 
@@ -45,9 +45,9 @@ test('keys: made, edited beside others, and given back what they were', async ()
   await page.getByRole('textbox', { name: 'Value' }).fill('{"sky": "blue"}');
   await cluster.put('config/web/colour', '{"sky":"red"}');
   await page.getByRole('button', { name: 'Save' }).click();
-  await page.getByText('Somebody has changed this key since you opened it.').waitFor();
+  await page.getByText('This key was modified after you opened it.').waitFor();
   expect(await cluster.get('config/web/colour')).toBe('{"sky":"red"}');
-  await page.getByRole('button', { name: 'Go on with mine' }).click();
+  await page.getByRole('button', { name: 'Keep my changes' }).click();
   await page.getByRole('button', { name: 'Save' }).click();
   await page.getByText('"sky": "blue"').waitFor();
   expect(await cluster.get('config/web/colour')).toBe('{"sky":"blue"}');
@@ -66,7 +66,7 @@ test('keys: made, edited beside others, and given back what they were', async ()
   await page.getByText('written elsewhere').waitFor();
   await page.getByRole('button', { name: 'Delete' }).click();
   await confirm(page, 'Delete');
-  await page.getByText('There is no such key now.').waitFor();
+  await page.getByText('This key does not exist.').waitFor();
   expect(await cluster.get('config/web/colour')).toBeUndefined();
 });
 
@@ -100,9 +100,9 @@ test('locks with who waits, and leases that can be ended', async () => {
   const lock = page.getByRole('row').filter({ hasText: 'printer' }).first();
   await lock.getByRole('listitem').filter({ hasText: waiting }).waitFor();
   await lock.getByRole('link', { name: holder }).waitFor();
-  const lease = page.getByRole('row').filter({ has: page.getByRole('button', { name: 'End' }) });
-  await lease.filter({ hasText: holder }).getByRole('button', { name: 'End' }).click();
-  await confirm(page, 'End');
+  const lease = page.getByRole('row').filter({ has: page.getByRole('button', { name: 'Revoke' }) });
+  await lease.filter({ hasText: holder }).getByRole('button', { name: 'Revoke' }).click();
+  await confirm(page, 'Revoke');
   await second;
   await lock.getByRole('listitem').waitFor({ state: 'detached' });
   await lock.getByRole('link', { name: waiting }).waitFor();
@@ -113,7 +113,7 @@ test('alarms, snapshots and compaction', async () => {
   const { members } = await cluster.ask('cluster/member/list');
   const { ID } = (members as { name: string; ID: string }[]).find(({ name }) => name === 'm1')!;
   await cluster.ask('maintenance/alarm', { action: 'ACTIVATE', memberID: ID, alarm: 'NOSPACE' });
-  const alarm = page.getByRole('alert').filter({ hasText: 'm1 has no room left' });
+  const alarm = page.getByRole('alert').filter({ hasText: 'm1 is out of space' });
   await alarm.getByRole('button', { name: 'Disarm' }).click();
   await confirm(page, 'Disarm');
   await alarm.waitFor({ state: 'detached' });
@@ -133,22 +133,22 @@ test('alarms, snapshots and compaction', async () => {
 
 test('the leader is killed: it shows, all goes on, and another takes its place', async () => {
   const page = await pages.open(cluster.page());
-  await page.getByText('3 of 3 voters present').waitFor();
+  await page.getByText('3 of 3 voters online').waitFor();
   if ((await row(page, 'm3').getByText('Leader').count()) === 0) {
     await row(page, 'm3').getByRole('button', { name: 'Make leader' }).click();
     await confirm(page, 'Make leader');
-    await page.getByRole('heading', { name: 'm3 leads' }).waitFor();
+    await page.getByRole('heading', { name: 'm3 is the leader' }).waitFor();
   }
   await cluster.processes.members[2]!.stop('SIGKILL');
-  await page.getByText('2 of 3 voters present, 2 needed').waitFor();
-  await row(page, 'm3').getByText('Away').waitFor();
-  await page.getByRole('heading', { name: /m[12] leads/ }).waitFor();
+  await page.getByText('2 of 3 voters online, 2 needed').waitFor();
+  await row(page, 'm3').getByText('Offline').waitFor();
+  await page.getByRole('heading', { name: /m[12] is the leader/ }).waitFor();
   await cluster.put('still', 'writing');
 
   await page.getByRole('button', { name: 'Add member' }).click();
   const [client, peer] = (await freePorts(2)) as [number, number];
-  await page.getByLabel('Where the others reach it').fill(`http://127.0.0.1:${peer}`);
-  await page.getByRole('button', { name: 'Announce' }).click();
+  await page.getByLabel('Peer URL').fill(`http://127.0.0.1:${peer}`);
+  await page.getByRole('button', { name: 'Register' }).click();
   await page.getByText('Now start it').waitFor();
   await page.getByRole('button', { name: 'Close' }).click();
   await page.getByText('Not started yet').waitFor();
@@ -165,6 +165,6 @@ test('the leader is killed: it shows, all goes on, and another takes its place',
   if ((await dialog.count()) > 0) await dialog.getByRole('button', { name: 'Cancel' }).click();
   await row(page, 'm3').getByRole('button', { name: 'Remove' }).click();
   await confirm(page, 'Remove');
-  await page.getByText('3 of 3 voters present').waitFor();
+  await page.getByText('3 of 3 voters online').waitFor();
   await row(page, 'm3').waitFor({ state: 'detached' });
 });

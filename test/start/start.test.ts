@@ -31,7 +31,7 @@ class Started {
   async ready(): Promise<this> {
     await until('the start', () => {
       if (!this.running) throw new Error(`it has ended:\n${this.output}`);
-      return this.output.includes('Ctrl-C stops all') && / leads\n/.test(this.output);
+      return this.output.includes('Ctrl-C stops all') && / is the leader\n/.test(this.output);
     });
     return this;
   }
@@ -94,7 +94,7 @@ describe('npm start', () => {
       }
     }
     // Its leader, which is the hardest: the others have to elect another one.
-    const [, leader] = /member (\d) leads/.exec(started.output)!;
+    const [, leader] = /member (\d) is the leader/.exec(started.output)!;
     const killed = Number(leader) - 1;
     process.kill(pids[killed]!, 'SIGKILL');
     const rest = addresses.filter((_, i) => i !== killed);
@@ -105,7 +105,7 @@ describe('npm start', () => {
       const answer = await request(`${addresses[killed]}/hello`).catch(() => undefined);
       return answer?.text === 'large';
     });
-    expect(started.output).toContain(`member ${leader} has died (SIGKILL)`);
+    expect(started.output).toContain(`member ${leader} exited (SIGKILL)`);
     expect(await started.end()).toBe(0);
     for (const pid of pids) expect(isAlive(pid)).toBe(false);
   });
@@ -117,7 +117,7 @@ describe('npm start', () => {
     expect((await request(`${again.addresses[1]}/hello`)).text).toBe('large');
     const second = new Started(['kv-rest', '--data', folder]);
     expect(await second.ended()).toBe(1);
-    expect(second.output).toContain('something listens there already');
+    expect(second.output).toContain('already in use');
     expect(await again.end()).toBe(0);
   });
 });

@@ -1,4 +1,4 @@
-/** What stands around the laboratory's views, and how recordings get in. */
+/** The laboratory's shell, including the controls that open recordings. */
 import { useState } from 'preact/hooks';
 import { AppearanceChoices } from '../parts/appearance.tsx';
 import { Notice } from '../parts/basics.tsx';

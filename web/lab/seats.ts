@@ -1,4 +1,4 @@
-/** Where things stand in the picture of a cluster: members around a ring, ways between them. */
+/** The geometry of the cluster diagram: members on a ring, and their links. */
 
 export interface Point {
   readonly x: number;

@@ -1,4 +1,4 @@
-/** What can be told of a moment at a glance. */
+/** Summarizes the cluster's state at one moment. */
 import type { MemberMoment, Moment } from '../../src/recording/moment.ts';
 
 export function runningIn(now: Moment): readonly MemberMoment[] {

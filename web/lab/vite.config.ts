@@ -1,6 +1,6 @@
 /**
- * How the laboratory's page is built: one file that opens from anywhere, without a server. Its policy
- * names its one script and its one style by their hashes: nothing else runs in it, and nothing is loaded.
+ * Builds the laboratory as one self-contained file. Its content security policy allows only its inline
+ * script and style, by hash.
  */
 import { createHash } from 'node:crypto';
 import { fileURLToPath } from 'node:url';

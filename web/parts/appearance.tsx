@@ -1,4 +1,4 @@
-/** Where a reader chooses the language, and light or dark. */
+/** The language and theme switches. */
 import { choose, theme } from '../state/appearance.ts';
 import { type Language, language, languages, speak } from '../words/language.ts';
 import { Choice } from './basics.tsx';

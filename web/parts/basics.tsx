@@ -1,4 +1,4 @@
-/** The basic parts that all views are made of. */
+/** Basic components that all views share. */
 import type { ComponentChildren } from 'preact';
 
 /** A heading with what belongs to it, and tools at its side. */

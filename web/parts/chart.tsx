@@ -1,4 +1,4 @@
-/** A small chart: one line for each member, over the last few minutes. */
+/** A small line chart of the last few minutes. */
 import { useEffect, useRef } from 'preact/hooks';
 import UPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';

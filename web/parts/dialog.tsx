@@ -1,4 +1,4 @@
-/** A question that has to be answered before anything else: the browser's own dialog, with a form. */
+/** A modal form, built on the native dialog element. */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { CallError } from '../state/server.ts';

@@ -1,4 +1,4 @@
-/** Two texts, with the lines in which they differ; long stretches that are the same are left out. */
+/** A line diff that collapses long unchanged sections. */
 import { type DifferentLine, differenceOf } from '../state/difference.ts';
 import { words } from '../words/words.ts';
 

@@ -1,4 +1,4 @@
-/** Fields of forms, each with its label. */
+/** Labelled form fields. */
 
 interface FieldProps {
   readonly label: string;

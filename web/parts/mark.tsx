@@ -1,4 +1,4 @@
-/** The mark: three seats, two taken, which is enough. */
+/** The logo: two of three seats filled, a quorum. */
 export function Mark() {
   return (
     <svg class="mark" viewBox="0 0 16 16" aria-hidden="true">

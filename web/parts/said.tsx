@@ -1,4 +1,4 @@
-/** A short word about something that was asked for elsewhere on the page; it goes by itself. */
+/** A toast notification. */
 import { signal } from '@preact/signals';
 
 const shownMs = 6_000;

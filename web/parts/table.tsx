@@ -1,4 +1,4 @@
-/** A table. On narrow screens each row stands by itself, its cells with their titles: see the style. */
+/** A table whose rows become labelled cards on narrow screens. */
 import type { ComponentChildren } from 'preact';
 
 export interface Column {

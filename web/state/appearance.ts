@@ -1,4 +1,4 @@
-/** Light or dark: as the system has it, until somebody chooses. */
+/** The light or dark theme. It defaults to the system setting. */
 import { effect, signal } from '@preact/signals';
 import { language } from '../words/language.ts';
 

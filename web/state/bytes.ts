@@ -1,4 +1,4 @@
-/** Keys and values are bytes: how they travel, and how they are shown and typed as text. */
+/** Converts keys and values between bytes, base64 and editable text. */
 import type { Base64 } from '../../src/console/protocol.ts';
 
 const decoder = new TextDecoder('utf-8', { fatal: true });

@@ -1,4 +1,4 @@
-/** What differs between two texts, line by line: as few lines as possible are called changed. */
+/** Computes a minimal line diff. */
 
 /** A line that both have, or only one of them. */
 export interface DifferentLine {

@@ -1,4 +1,4 @@
-/** What members have counted, second by second, for the charts: the last few minutes of it. */
+/** The last few minutes of member metrics, for the charts. */
 import { signal } from '@preact/signals';
 import { type Counts, latencyBoundsMs, type Update } from '../../src/console/protocol.ts';
 

@@ -1,4 +1,4 @@
-/** One level of the tree of keys: loaded when it is opened, and again when keys come or go in it. */
+/** Loads one level of the key tree, and reloads it when keys are added or deleted. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { TreeLevel, TreeNode } from '../../src/console/protocol.ts';
 import { base64Of, bytesOf } from './bytes.ts';

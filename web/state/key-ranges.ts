@@ -1,4 +1,4 @@
-/** Which keys one may look at, and how they are cut into folders. */
+/** The key ranges that the user can read, and the folder separator. */
 import { computed, signal } from '@preact/signals';
 import type { Base64 } from '../../src/console/protocol.ts';
 import { base64Of, base64OfText, bytesOf } from './bytes.ts';

@@ -1,4 +1,4 @@
-/** The one stream that keeps the page up to date; begun anew when it ends, or something else is wanted. */
+/** The live update stream. It reconnects when it ends or the watched keys change. */
 import { computed, effect, signal } from '@preact/signals';
 import type {
   GroupState,

@@ -1,4 +1,4 @@
-/** Who is there, as the member that is asked sees it, and whether that is enough to decide. */
+/** Which members the connected member can reach, and whether they form a quorum. */
 import { computed } from '@preact/signals';
 import { members, reports, update } from './live.ts';
 

@@ -1,4 +1,4 @@
-/** Where in the page one is: behind the `#`, which is never sent to the server. */
+/** Routing by URL fragment, which is never sent to the server. */
 import { signal } from '@preact/signals';
 
 /** The views, in the order in which they are offered. */

@@ -1,4 +1,4 @@
-/** Calls of the server that gave out this page. The user's token stays in this tab. */
+/** The client of the console's API. The auth token is stored per tab. */
 import type { Failure } from '../../src/console/protocol.ts';
 
 const tokenPlace = 'quorate-token';

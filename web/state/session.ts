@@ -1,4 +1,4 @@
-/** Who looks, and what they may do. */
+/** The current user and their permissions. */
 import { computed, signal } from '@preact/signals';
 import type { Session } from '../../src/console/protocol.ts';
 import { CallError, call, setToken } from './server.ts';

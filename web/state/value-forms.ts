@@ -1,4 +1,4 @@
-/** A value as text, as JSON or as bytes: how it is shown, and how it is typed. */
+/** Formats and parses values as text, JSON or hexadecimal bytes. */
 import { textOf } from './bytes.ts';
 
 export const valueForms = ['text', 'json', 'bytes'] as const;

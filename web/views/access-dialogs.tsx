@@ -1,4 +1,4 @@
-/** The questions before each change of users, roles and permissions. */
+/** Dialogs that change users, roles and permissions. */
 import { useState } from 'preact/hooks';
 import type { AccessRules, KeyPermission } from '../../src/console/protocol.ts';
 import { Dialog } from '../parts/dialog.tsx';

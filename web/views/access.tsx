@@ -1,4 +1,4 @@
-/** Users, their roles, and what these allow; and whether anybody is asked at all. */
+/** The Access view: users, roles, permissions and the access control switch. */
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { AccessRules } from '../../src/console/protocol.ts';

@@ -1,4 +1,4 @@
-/** The replicated groups with their leaders, where there are more than that of the store. */
+/** Raft groups and their leaders, shown if the store's group is not the only one. */
 import { Section } from '../parts/basics.tsx';
 import { Table } from '../parts/table.tsx';
 import { members, reports } from '../state/live.ts';

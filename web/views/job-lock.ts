@@ -1,2 +1,2 @@
-/** `quorate/store` keeps a lock for each job: who has it looks at the clock. */
+/** The prefix of the locks that elect each scheduled job's leader. */
 export const jobLock = 'quorate/schedule-lead/';

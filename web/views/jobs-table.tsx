@@ -1,4 +1,4 @@
-/** Jobs at set times: who sees to them, how the last run went, and when the next one is. */
+/** Scheduled jobs with their leader, last run, next run and actions. */
 import type { Lock, ScheduledJob } from '../../src/console/protocol.ts';
 import { ActionButton } from '../parts/action.tsx';
 import { Table } from '../parts/table.tsx';

@@ -1,4 +1,4 @@
-/** One key: what it is now, and what it was. */
+/** One key's value and history. */
 import { useEffect, useState } from 'preact/hooks';
 import type { KeyState } from '../../src/console/protocol.ts';
 import { Choice, Notice } from '../parts/basics.tsx';

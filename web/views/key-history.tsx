@@ -1,4 +1,4 @@
-/** The revisions of a key, what each has changed, and the way back to one. */
+/** A key's revisions, with diffs and restore. */
 import { useEffect, useState } from 'preact/hooks';
 import type {
   Base64,

@@ -1,7 +1,4 @@
-/**
- * The tree of keys. A folder is asked for when it is opened; by keyboard the arrows lead through what
- * is seen, and open and close it.
- */
+/** The key tree, with lazily loaded folders and arrow-key navigation. */
 import { useState } from 'preact/hooks';
 import type { TreeNode } from '../../src/console/protocol.ts';
 import { bytesOf, bytesOfLine, lineOf } from '../state/bytes.ts';

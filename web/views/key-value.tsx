@@ -1,7 +1,4 @@
-/**
- * The value of a key, to be read and edited. An edit only takes effect where nobody has changed the key
- * since it was read; else one sees what came between, and decides.
- */
+/** Shows and edits a value. If the key changed concurrently, the user resolves the conflict. */
 import { useState } from 'preact/hooks';
 import type { EditResult, KeyState } from '../../src/console/protocol.ts';
 import { Choice, Notice } from '../parts/basics.tsx';

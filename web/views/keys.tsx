@@ -1,4 +1,4 @@
-/** The keys: their tree at one side, the chosen one with its past at the other. */
+/** The Keys view: the tree and the selected key. */
 import { useEffect, useState } from 'preact/hooks';
 import { Section } from '../parts/basics.tsx';
 import { Select } from '../parts/inputs.tsx';

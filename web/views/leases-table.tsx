@@ -1,4 +1,4 @@
-/** Leases with their keys and the time that they have left. */
+/** Leases with their keys and remaining TTL. */
 import type { LeaseState } from '../../src/console/protocol.ts';
 import { type Column, Table } from '../parts/table.tsx';
 import { bytesOf, lineOf } from '../state/bytes.ts';

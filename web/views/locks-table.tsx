@@ -1,4 +1,4 @@
-/** Locks and elections, with who has them and who waits. */
+/** Locks and elections with their holders and waiters. */
 import type { Holder, Lock } from '../../src/console/protocol.ts';
 import { Table } from '../parts/table.tsx';
 import { bytesOf, lineOf } from '../state/bytes.ts';

@@ -1,4 +1,4 @@
-/** What runs or is held once in the whole fleet: locks and elections, jobs, and the leases behind them. */
+/** The view of locks, elections, scheduled jobs and leases. */
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { LeaseState, Leases, Listed, Lock, ScheduledJob } from '../../src/console/protocol.ts';

@@ -1,4 +1,4 @@
-/** Asks for a name and a password; what is given in return stays in this tab. */
+/** The login form. */
 import { useState } from 'preact/hooks';
 import { Notice } from '../parts/basics.tsx';
 import { CallError } from '../state/server.ts';

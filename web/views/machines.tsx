@@ -1,4 +1,4 @@
-/** Typed machines: what their state is made of, what is in each part, and what commands have changed. */
+/** The Machines view: state fields and recent changes of typed state machines. */
 import { useEffect, useState } from 'preact/hooks';
 import type { MachineEntry, MachinePart, MachineState } from '../../src/console/protocol.ts';
 import { Choice, Notice, Section } from '../parts/basics.tsx';

@@ -1,4 +1,4 @@
-/** The questions before the cluster is changed: its leader, its members. */
+/** Dialogs for leadership transfer and membership changes. */
 import { useState } from 'preact/hooks';
 import type { MemberState } from '../../src/console/protocol.ts';
 import { Dialog } from '../parts/dialog.tsx';

@@ -1,4 +1,4 @@
-/** The members, one a line: what they do, how far they are, and whom they reach. */
+/** Members with their role, replication progress and connectivity. */
 import type { MemberReport, MemberState } from '../../src/console/protocol.ts';
 import { type Column, type Row, Table } from '../parts/table.tsx';
 import { leader, mainGroup, members, reports, update } from '../state/live.ts';

@@ -1,4 +1,4 @@
-/** Makes a key that is not there yet. */
+/** The dialog that creates a key. */
 import { useState } from 'preact/hooks';
 import type { EditResult } from '../../src/console/protocol.ts';
 import { Dialog } from '../parts/dialog.tsx';

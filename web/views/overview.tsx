@@ -1,4 +1,4 @@
-/** The cluster at a glance: whether it can decide, who is there, how it fares, what has happened. */
+/** The Overview: quorum, members, metrics and recent events. */
 import { useState } from 'preact/hooks';
 import type { Update } from '../../src/console/protocol.ts';
 import { Notice, Section } from '../parts/basics.tsx';

@@ -1,7 +1,4 @@
-/**
- * The question that matters first: are enough members present to decide? Each voter has a seat; those
- * of the majority that is needed stand over a line.
- */
+/** The quorum indicator: one seat per voter, with the required majority underlined. */
 import { leader } from '../state/live.ts';
 import { present, quorum } from '../state/presence.ts';
 import { words } from '../words/words.ts';

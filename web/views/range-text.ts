@@ -1,4 +1,4 @@
-/** Ranges of keys in words, as permissions name them. */
+/** Describes a permission's key range. */
 import type { KeyPermission } from '../../src/console/protocol.ts';
 import { bytesOf, lineOf } from '../state/bytes.ts';
 import { prefixOf } from '../state/key-ranges.ts';

@@ -1,4 +1,4 @@
-/** How large the store is, and how much room it has. */
+/** The store's size and quota. */
 import { reports, update } from '../state/live.ts';
 import { numberText, sizeText, words } from '../words/words.ts';
 

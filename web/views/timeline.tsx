@@ -1,4 +1,4 @@
-/** What members have gone through lately, the latest first. */
+/** Recent member events, newest first. */
 import type { TimelineEvent } from '../../src/console/protocol.ts';
 import { members, reports } from '../state/live.ts';
 import { numberText, timeText, words } from '../words/words.ts';
@@ -57,11 +57,14 @@ function Sentence({
     return <span>{isLost ? text.lostLeader : text.becameLeader(name, String(facts.term))}</span>;
   }
   const seconds = (ms: unknown): string => numberText(Number(ms) / 1000);
-  // What the log says most often is said in the reader's language.
-  if (what === 'a request was slow') {
+  // The most frequent warnings are localized. The second wording comes from members of release 0.2.
+  if (what === 'slow request' || what === 'a request was slow') {
     return <span class="trouble">{text.wasSlow(times, seconds(facts.tookMs))}</span>;
   }
-  if (what === 'stalled: leadership is given away') {
+  if (
+    what === 'this member is stalled; transferring leadership' ||
+    what === 'stalled: leadership is given away'
+  ) {
     const longestMs = Math.max(Number(facts.lateMs ?? 0), Number(facts.diskStalledMs ?? 0));
     return <span class="trouble">{text.stalled(seconds(longestMs))}</span>;
   }

@@ -1,4 +1,4 @@
-/** What a store needs now and then: a snapshot to keep elsewhere, and room. */
+/** Maintenance actions: snapshot download and compaction. */
 import { useState } from 'preact/hooks';
 import { Dialog, problemOf } from '../parts/dialog.tsx';
 import { TextField } from '../parts/inputs.tsx';

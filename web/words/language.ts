@@ -1,4 +1,4 @@
-/** The language that is spoken: the browser's, until somebody chooses. */
+/** The selected language. It defaults to the browser's. */
 import { signal } from '@preact/signals';
 
 /** Each by its own name. */

@@ -1,4 +1,4 @@
-/** What the console says in the language that is spoken, and how it writes numbers, sizes and times. */
+/** Localized labels, numbers, sizes and times. */
 import { computed } from '@preact/signals';
 import { sizeText as sizeIn } from '../../src/base/size-text.ts';
 import { en, type Words } from './en.ts';

@@ -1,4 +1,4 @@
-/** With what the page begins: the recording that it holds, the moment that its address names, or a new run. */
+/** Picks the initial content: an embedded recording, the moment in the URL, or a new run. */
 import { decodeLink } from '../../../src/lab/session.ts';
 import { enter } from './laboratory.ts';
 import { play } from './player.ts';

@@ -1,7 +1,6 @@
 /**
- * The laboratory that runs: a recording that grows while one looks. It runs a little ahead of the
- * reader, so that what is under way can be drawn. Whoever acts does so at the moment that is shown:
- * the laboratory is made again from its seed up to there, and a new branch begins.
+ * The live simulation. It runs slightly ahead of playback so that in-flight messages can be drawn. A
+ * user action replays the seed up to the displayed moment and branches from there.
  */
 import { batch, signal } from '@preact/signals';
 import { GossipLaboratory } from '../../../src/lab/gossip-laboratory.ts';

@@ -1,7 +1,6 @@
 /**
- * How fast a recording's time passes while it plays. A message between members takes less than a blink,
- * and an election timeout seems without end: so time is slowed while something is under way, and an
- * idle stretch is cut short.
+ * Playback speed. Messages are much faster than election timeouts, so playback slows down while
+ * messages are in flight and speeds through idle periods.
  */
 
 /** How long a reader sees the quickest message that is under way. */

@@ -1,4 +1,4 @@
-/** What is being played, and where in it one is: after how many events, and at what time. */
+/** The current recording and playback position. */
 import { batch, computed, signal } from '@preact/signals';
 import { Playback, type StoryLine } from '../../../src/recording/playback.ts';
 import type { Recorded, Recording } from '../../../src/recording/recording.ts';

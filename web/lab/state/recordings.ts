@@ -1,4 +1,4 @@
-/** Recordings that are opened: from within the page's own file, chosen, or dropped onto it. */
+/** Loads recordings that are embedded in the page, selected or dropped. */
 import { signal } from '@preact/signals';
 import { decodeRecording, recordingCharactersMax } from '../../../src/recording/recording-text.ts';
 import { leave } from './laboratory.ts';

@@ -1,4 +1,4 @@
-/** What the reader's screen is like, and how much may move on it. */
+/** The screen size and the reduced-motion preference. */
 import { type Signal, signal } from '@preact/signals';
 
 export const isNarrow = matched('(max-width: 48rem)');

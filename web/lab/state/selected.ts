@@ -1,4 +1,4 @@
-/** The member, or the way between two, that the reader has chosen. */
+/** The selected member or link. */
 import { signal } from '@preact/signals';
 
 export type Selected =

@@ -1,4 +1,4 @@
-/** The tour that is being taken, and how far: it stops where the reader has something to look at. */
+/** The active tour and its step. Playback pauses at each new step. */
 import { effect, signal, untracked } from '@preact/signals';
 import type { TourName } from '../tours/en.ts';
 import { tours } from '../tours/tours.ts';

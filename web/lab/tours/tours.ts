@@ -1,6 +1,6 @@
 /**
- * The tours: how each begins, and for each step what it waits for and how it can be done for the
- * reader. The last step waits for nothing.
+ * Each tour's setup, with a completion condition and an automatic action for each step. The last step
+ * has no condition.
  */
 import type { Act, Session } from '../../../src/lab/session.ts';
 import type { MemberMoment, Moment } from '../../../src/recording/moment.ts';

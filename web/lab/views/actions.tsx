@@ -1,4 +1,4 @@
-/** What can be done to whatever is selected, and what can be written: in a laboratory that runs. */
+/** Actions on the selection, and the write form of a live simulation. */
 import { useState } from 'preact/hooks';
 import type { Act } from '../../../src/lab/session.ts';
 import type { MemberMoment } from '../../../src/recording/moment.ts';

@@ -1,4 +1,4 @@
-/** The user's side: the last commands with their answers, and the state that they have made. */
+/** Recent commands, their results and the resulting state. */
 import type { MemberMoment } from '../../../src/recording/moment.ts';
 import { Section } from '../../parts/basics.tsx';
 import { moment } from '../state/player.ts';

@@ -1,4 +1,4 @@
-/** A cluster of many as a field of dots, in which a value spreads: lines show who told whom. */
+/** A large gossip cluster as dots, with lines that show how a value spreads. */
 import { useRef } from 'preact/hooks';
 import type { MemberMoment } from '../../../src/recording/moment.ts';
 import { fieldOf, narrowField, type Point, wideField } from '../seats.ts';

@@ -1,4 +1,4 @@
-/** The members' logs below each other: the same index, the same column. */
+/** The members' logs, aligned by index. */
 import type { MemberMoment } from '../../../src/recording/moment.ts';
 import { Section } from '../../parts/basics.tsx';
 import { moment } from '../state/player.ts';

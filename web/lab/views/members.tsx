@@ -1,4 +1,4 @@
-/** Members in the picture: role, term, vote and health, each told by form and word, not by colour alone. */
+/** Members in the diagram. Role, term, vote and health do not rely on colour alone. */
 import type { MemberMoment } from '../../../src/recording/moment.ts';
 import type { Point } from '../seats.ts';
 import { isSelected, select } from '../state/selected.ts';

@@ -1,4 +1,4 @@
-/** Messages on their way. A filled mark asks or tells, a hollow one of the same form answers. */
+/** In-flight messages. Requests are filled shapes, and responses are hollow. */
 import type { MessageFact } from '../../../src/recording/recording.ts';
 import { type Point, pointOn, wayBetween } from '../seats.ts';
 import { moment, playback, timeMs } from '../state/player.ts';

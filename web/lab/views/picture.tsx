@@ -1,4 +1,4 @@
-/** The cluster as a picture: members around a ring, the ways between them, and what travels there. */
+/** The cluster diagram: members, links and messages. */
 import type { MemberMoment, Moment } from '../../../src/recording/moment.ts';
 import { narrowFrame, seatsOf, wideFrame } from '../seats.ts';
 import { moment } from '../state/player.ts';

@@ -1,4 +1,4 @@
-/** What makes a part of a drawing a button: the pointer, and the keys that press buttons. */
+/** Pointer and keyboard handlers that make an SVG element a button. */
 export function onPress(press: () => void) {
   return {
     onClick: press,

@@ -1,4 +1,4 @@
-/** What a laboratory is begun with, and how it is passed on. */
+/** Controls that start a new run and share a link to it. */
 import { useState } from 'preact/hooks';
 import { Choice } from '../../parts/basics.tsx';
 import { Said, say } from '../../parts/said.tsx';

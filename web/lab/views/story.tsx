@@ -1,4 +1,4 @@
-/** The story as a list; each line leads to its moment. */
+/** The event list. Selecting an event seeks to it. */
 import { useEffect, useRef } from 'preact/hooks';
 import type { StoryLine } from '../../../src/recording/playback.ts';
 import { Section } from '../../parts/basics.tsx';

@@ -1,4 +1,4 @@
-/** The tours: a list of them, or the step that the reader has come to. */
+/** The list of tours, or the current step of one. */
 import { Section } from '../../parts/basics.tsx';
 import { act, isBusy } from '../state/laboratory.ts';
 import { isPlaying, moment, play } from '../state/player.ts';

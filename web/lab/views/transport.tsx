@@ -1,4 +1,4 @@
-/** Through time: a scrubber that goes event by event, play and pause, and jumps to what matters. */
+/** Playback controls: scrubber, play, pause and jumps to key events. */
 
 import { Choice } from '../../parts/basics.tsx';
 import {

@@ -1,4 +1,4 @@
-/** The ways between members, which can be cut and slowed. */
+/** Network links, which can be cut or slowed. */
 import { linkKey, type Moment } from '../../../src/recording/moment.ts';
 import type { LinkFact } from '../../../src/recording/recording.ts';
 import { type Point, pointOn, wayBetween } from '../seats.ts';

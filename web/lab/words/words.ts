@@ -1,4 +1,4 @@
-/** What the laboratory says, in the language that is spoken. */
+/** The laboratory's labels in the selected language. */
 import { computed } from '@preact/signals';
 import { language } from '../../words/language.ts';
 import { en as enTours, type TourName, type TourWords } from '../tours/en.ts';
