@@ -47,6 +47,7 @@ describe('under Jest without configuration', () => {
   const esm = readFileSync(new URL('./programs/jest-suite.mjs', import.meta.url), 'utf8');
   const cjs = esm
     .replace(/^import (.*) from (.*);$/gm, 'const $1 = require($2);')
+    .replace("Reflect.get(import.meta, 'jest')", 'jest')
     .replace('QuorateError as', 'QuorateError:');
 
   it.each([
@@ -57,7 +58,7 @@ describe('under Jest without configuration', () => {
     const files = ['first', 'second'].map((name) => `${name}.test.${extension}`);
     for (const file of files) writeFileSync(join(project.folder, file), code);
     const jest = [project.tool('jest', 'bin', 'jest.js'), '--runInBand', '--testTimeout=60000'];
-    expect(project.run(process.execPath, [...flags, ...jest, ...files])).toContain('8 passed');
+    expect(project.run(process.execPath, [...flags, ...jest, ...files])).toContain('10 passed');
   });
 });
 

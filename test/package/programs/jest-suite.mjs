@@ -15,6 +15,22 @@ test('a store in memory works', async () => {
   await store.close();
 });
 
+test('a store in memory works under fake timers', async () => {
+  const fake = Reflect.get(import.meta, 'jest');
+  fake.useFakeTimers();
+  try {
+    const store = memoryStore();
+    const queue = store.queue('mail');
+    void queue.work(() => 'sent');
+    const id = await queue.push('hello', { delayMs: 60_000 });
+    await store.advance(60_000);
+    equal(await queue.result(id), 'sent');
+    await store.close();
+  } finally {
+    fake.useRealTimers();
+  }
+});
+
 test('a store on disk opens and reopens', async () => {
   const same = options();
   for (const expected of [1, 2]) {
