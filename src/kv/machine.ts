@@ -251,7 +251,7 @@ export class KvMachine implements Machine {
 
   restore(): MachineRestore {
     const restore = new StateRestore(this.#store);
-    this.store.records.reset();
+    this.store.reset();
     this.#isWhole = false;
     return {
       chunk: (bytes) => restore.chunk(bytes),
@@ -266,7 +266,7 @@ export class KvMachine implements Machine {
 
   /** The store holds another state. */
   #reload(): void {
-    this.store.records.reset();
+    this.store.reset();
     this.model.reload();
     this.rules.load();
     this.cluster.load();

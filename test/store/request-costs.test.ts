@@ -32,10 +32,39 @@ it('hands a lock to local waiters in order without waiting for the watch', async
   expect(starts).toEqual([0, 100, 200]);
 });
 
+it('never reads a cached key after any kind of write', async () => {
+  const cluster = new VirtualCluster('native');
+  const store = cluster.open();
+  await store.get('connect');
+  const key = new TextEncoder().encode('key');
+  const etcdDelete = () =>
+    cluster.memory.apply({ type: 'delete-range', key, rangeEnd: new Uint8Array(0), prevKv: false });
+  const deletions = [
+    () => store.delete('key'),
+    () => store.deleteAll({ prefix: 'k' }),
+    () => cluster.clock.advance(1_000),
+    etcdDelete,
+    () => Promise.all([etcdDelete(), store.delete('absent'), store.put('other', '')]),
+  ];
+  const reads = vi.spyOn(cluster.memory.machine.model, 'get');
+  for (const [at, deleteKey] of deletions.entries()) {
+    await store.put('key', String(at), { ttlMs: 1_000 });
+    expect(await store.get('key')).toBe(String(at));
+    await store.put('other', '');
+    reads.mockClear();
+    expect(await store.get('key')).toBe(String(at));
+    expect(reads).not.toHaveBeenCalled();
+    await deleteKey();
+    expect(await store.get('key')).toBeUndefined();
+  }
+});
+
 it('compares values from another realm, as under Jest', async () => {
   const values = new VirtualCluster('native').open().keyspace('v/', json());
   await values.put('key', { list: [1] });
-  expect(await values.compareAndSet('key', { expected: runInNewContext('({ list: [1] })'), value: 2 })).toBe(true);
+  expect(
+    await values.compareAndSet('key', { expected: runInNewContext('({ list: [1] })'), value: 2 }),
+  ).toBe(true);
 });
 
 describe.each(modes)('a %s transaction that read a counter', (mode) => {

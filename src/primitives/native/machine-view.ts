@@ -10,6 +10,7 @@ import { setExpiry } from '../key-expiry.ts';
 import type { Records } from '../records/records.ts';
 import { Timers } from '../records/timers.ts';
 import type { Lifetime, NativeView } from '../view.ts';
+import { KeyCache } from './key-cache.ts';
 
 /** `full` rejects new data. `exhausted` also rejects data written by work that is finishing. */
 export const spaceLevels = { free: 0, full: 1, exhausted: 2 } as const;
@@ -33,6 +34,7 @@ export class MachineView implements NativeView {
   readonly native = true;
   readonly records: Records;
   readonly timers: Timers;
+  readonly cache = new KeyCache();
   nowMs = 0;
   identity: AuthIdentity | undefined;
   space: number = spaceLevels.free;
@@ -43,6 +45,8 @@ export class MachineView implements NativeView {
   liveLease: LiveLease | undefined;
   readonly #state: KeyState;
   #changes: KeyChange[] = [];
+  /** The keys of `#changes`; undefined if one of them is a range. */
+  #written: ByteString[] | undefined = [];
 
   constructor(state: KeyState, records: Records) {
     this.#state = state;
@@ -84,7 +88,7 @@ export class MachineView implements NativeView {
   }
 
   get(key: ByteString): KeyValue | undefined {
-    return this.#state.model.get(toBytes(key));
+    return this.cache.get(this.#state.model, key);
   }
 
   exists(key: ByteString): boolean {
@@ -103,12 +107,15 @@ export class MachineView implements NativeView {
   put(key: ByteString, value: Uint8Array, lifetime?: Lifetime): void {
     const lease = lifetime?.lease === undefined ? 0n : leaseId(lifetime.lease);
     this.#changes.push({ key: toBytes(key), value, lease });
+    this.#written?.push(key);
     const ttlMs = lifetime?.ttlMs ?? lifetime?.keepMs;
     if (ttlMs !== undefined) setExpiry(this, key, ttlMs);
   }
 
   delete(key: ByteString, end: ByteString = ''): void {
     this.#changes.push({ key: toBytes(key), rangeEnd: toBytes(end) });
+    if (end === '') this.#written?.push(key);
+    else this.#written = undefined;
   }
 
   record(key: ByteString): unknown {
@@ -136,12 +143,15 @@ export class MachineView implements NativeView {
   commit(): void {
     if (this.#changes.length === 0) return;
     const events = this.#state.model.change(this.#changes);
+    if (events.length > 0 && this.#written) this.cache.advance(this.revision, this.#written);
     this.#changes = [];
+    this.#written = [];
     if (events.length > 0) this.#state.keysChanged(events);
   }
 
   rollback(): void {
     this.#changes = [];
+    this.#written = [];
   }
 }
 

@@ -112,6 +112,12 @@ export class StoreMachine {
     });
   }
 
+  /** Drops everything cached, because a snapshot replaces the state. */
+  reset(): void {
+    this.records.reset();
+    this.#view.cache.clear();
+  }
+
   leaseEnded(id: bigint): void {
     if (this.format === undefined) return;
     this.#change(0, spaceLevels.free, () =>
