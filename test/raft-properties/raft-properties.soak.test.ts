@@ -1,4 +1,4 @@
-/** The random schedules of `raft-properties.test.ts`, from new seeds and for as long as told. */
+/** The random schedules of `raft-properties.ci.test.ts`, from new seeds and for as long as told. */
 import { it } from 'vitest';
 import { soakDurationMs } from '../soak/duration.ts';
 import { planFrom, profiles } from './plan.ts';
