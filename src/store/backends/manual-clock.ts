@@ -65,7 +65,7 @@ export class ManualClock implements Clock {
     for (;;) {
       let next: Timer | undefined;
       for (const timer of this.#timers)
-        if (timer.dueMs < (next?.dueMs ?? endMs + 1e-9)) next = timer;
+        if (next ? timer.dueMs < next.dueMs : timer.dueMs <= endMs + 1e-9) next = timer;
       if (next === undefined) break;
       this.#timers.delete(next);
       this.#nowMs = Math.max(this.#nowMs, next.dueMs);
