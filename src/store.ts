@@ -17,6 +17,7 @@ import { NodeHttp } from './platform/http/node-http.ts';
 import { jsonLogger } from './platform/logging/json-logger.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import { NodeCompression } from './platform/node-compression.ts';
+import { AsyncLocalStorage } from './platform/process/async-context.ts';
 import { runCommand } from './platform/process/child-command.ts';
 import { nextTurn } from './platform/process/next-turn.ts';
 import { hostName, isUnderPm2 } from './platform/process/process-facts.ts';
@@ -31,6 +32,7 @@ import {
 import type { Held } from './store/locks/lock.ts';
 import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
 import type { OpenStoreOptions } from './store/open.ts';
+import { lockScopes } from './store/runtime/lock-scopes.ts';
 import { type Store, type StoreOptions, storeOptionNames } from './store/store.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
@@ -97,6 +99,8 @@ export type {
   Topic,
   TopicOptions,
 } from './store/topics/topic.ts';
+
+lockScopes.storage = new AsyncLocalStorage();
 
 /**
  * Opens a store whose backend is this process: it becomes a member of the cluster that keeps it, on its

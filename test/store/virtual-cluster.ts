@@ -36,8 +36,12 @@ export class VirtualCluster {
     return store;
   }
 
+  setConnected(store: Store, connected: boolean): void {
+    this.#backends.get(store)!.connected = connected;
+  }
+
   crash(store: Store): void {
-    this.#backends.get(store)!.connected = false;
+    this.setConnected(store, false);
     void store.close({ graceMs: 0 });
   }
 

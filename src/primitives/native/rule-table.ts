@@ -16,7 +16,7 @@ import {
 } from '../queue/inspect.ts';
 import { cancelItem, configureQueue, discardItem, retryItem } from '../queue/manage.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
-import { readSteps, recordStep, sendEvent, suspendItem } from '../queue/steps.ts';
+import { readSteps, recordStep, resumeItem, sendEvent, suspendItem } from '../queue/steps.ts';
 import {
   claimItems,
   completeItem,
@@ -38,7 +38,7 @@ const rules: readonly (readonly AnyRule[])[] = [
   [claimItems, completeItem, failItem, releaseItem, reportProgress, whenReady],
   [configureQueue, retryItem, discardItem, cancelItem],
   [queueStats, listQueues, getItem, listItems, itemOutcomes, whenFinished, claimStatus],
-  [recordStep, suspendItem, sendEvent, readSteps],
+  [recordStep, suspendItem, resumeItem, sendEvent, readSteps],
   [publish, lastOffset, readTopic],
 ];
 

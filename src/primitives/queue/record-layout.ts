@@ -110,6 +110,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const limitBefore = queue.settings.groupConcurrency;
     queue.settings = { ...queue.settings, ...settings };
     if (queue.settings.groupConcurrency !== limitBefore) {
+      this.#order.refreshRetrying(queue);
       for (const entry of this.index('running').slice('', queue.counts.running)) {
         this.#order.refresh(queue, this.get('running', idOfEntry(entry))!.group);
       }
@@ -242,6 +243,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (!isUnused) return;
     this.view.records.delete(this.#stateKey);
     queueNames(this.view).delete(this.name);
+    // The totals restart at 0, and a poll that knows the old ones could miss a change.
+    this.view.notify(this.#channels.finished);
   }
 
   #maintain(queue: QueueState): void {

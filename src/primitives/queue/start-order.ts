@@ -27,12 +27,15 @@ export class StartOrder {
   readonly #ready: SortedSet;
   /** Entries: priority of the group's first item, turn, group. */
   readonly #rotation: SortedSet;
+  /** The groups that have retrying items. */
+  readonly #retrying: SortedSet;
 
   constructor(records: Records, queue: ByteString) {
     this.#records = records;
     this.#groupPrefix = `#group/${queue}/`;
     this.#ready = new SortedSet(records, `#ready/${queue}`);
     this.#rotation = new SortedSet(records, `#rotation/${queue}`);
+    this.#retrying = new SortedSet(records, `#retrying/${queue}`);
   }
 
   nextId(): ByteString | undefined {
@@ -52,8 +55,16 @@ export class StartOrder {
       group.running += change;
       if (change === 1) group.turn = ++queue.sequence;
     } else if (state === 'delayed' && item.startedMs !== undefined) {
-      this.#edit(queue, name).retrying += change;
+      const group = this.#edit(queue, name);
+      group.retrying += change;
+      if (group.retrying > 0) this.#retrying.add(name);
+      else this.#retrying.delete(name);
     }
+  }
+
+  /** Applies a changed `groupConcurrency` to the groups that wait for a retry. */
+  refreshRetrying(queue: QueueState): void {
+    for (const name of this.#retrying.slice('', queue.counts.delayed)) this.refresh(queue, name);
   }
 
   /** Puts the group into the rotation or takes it out. */

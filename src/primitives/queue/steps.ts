@@ -44,6 +44,14 @@ interface Journal {
   readonly events: { readonly name: string; readonly value: string }[];
   ended: number;
   size: number;
+  /** How long an idle handler waits before it suspends. See {@link resumeItem}. */
+  lingerMs?: number;
+}
+
+/** What a handler needs to continue. */
+export interface Recorded {
+  readonly steps: readonly Step[];
+  readonly lingerMs?: number | undefined;
 }
 
 const feature = 'durable steps';
@@ -116,6 +124,24 @@ export const suspendItem = rule({
   },
 });
 
+/**
+ * Undoes a suspension that came too early: the handler went on, so it had been awaiting something
+ * other than its pending sleeps and waits. Its later runs get `lingerMs` to do so.
+ */
+export const resumeItem = rule({
+  name: 'resume',
+  args: is.object({ queue: is.name, id: is.name, lingerMs: is.duration }),
+  run(view, { queue, id, lingerMs }): null {
+    const layout = openNativeQueue(view, 'write', queue, feature);
+    const item = layout.get('waiting', id);
+    if (item === undefined) return null;
+    const journal = editJournal(layout, item, 0);
+    journal.lingerMs = Math.max(journal.lingerMs ?? 0, lingerMs);
+    if (item.state === 'sleeping') layout.move(item, 'waiting');
+    return null;
+  },
+});
+
 /** Delivers or stores an event. Returns false if the item is unknown, completed or cancelled. */
 export const sendEvent = rule({
   name: 'send',
@@ -151,9 +177,10 @@ export const readSteps = rule({
   name: 'steps',
   query: true,
   args: is.object({ queue: is.name, claim: claimRefShape }),
-  run(view, { queue, claim }): readonly Step[] {
+  run(view, { queue, claim }): Recorded {
     const layout = openNativeQueue(view, 'read', queue, feature);
-    return stepsOf(layout, requireClaim(layout, claim));
+    const journal = journalOf(layout, requireClaim(layout, claim));
+    return { steps: journal?.steps ?? [], lingerMs: journal?.lingerMs };
   },
 });
 

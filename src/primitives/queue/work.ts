@@ -170,6 +170,7 @@ export function requireClaim(layout: RecordLayout, claim: ClaimRef): RecordItem 
   throw new QuorateError(
     'lock-lost',
     `this worker no longer holds item "${toText(claim.id)}": it was cancelled, timed out or lost with the session`,
+    { details: { cancelled: (layout.find(claim.id)?.state ?? 'cancelled') === 'cancelled' } },
   );
 }
 

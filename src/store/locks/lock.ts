@@ -9,6 +9,7 @@ import type { Core } from '../runtime/core.ts';
 import { Deadline } from '../runtime/deadline.ts';
 import { hasCode, isTransient } from '../runtime/failures.ts';
 import { LazySignal } from '../runtime/lazy-signal.ts';
+import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Fence } from '../runtime/options.ts';
 import type { Session } from '../runtime/session.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
@@ -75,7 +76,7 @@ export function withLock<Result>(
     let result: Result;
     try {
       core.tasks.throwIfEnding();
-      result = await work(held);
+      result = await lockScopes.run(() => work(held));
     } finally {
       await held.release();
     }

@@ -12,6 +12,7 @@ import { jsonBytes } from '../keys/formats.ts';
 import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
+import { lockScopes } from '../runtime/lock-scopes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../tracing.ts';
 import { commitCompletion } from './completion.ts';
@@ -96,12 +97,13 @@ async function attempt(
 ): Promise<Done | undefined> {
   core.tasks.throwIfEnding();
   const buffer = new WriteBuffer(core);
-  const value = await work({
+  const run = {
     key: held.key,
     signal: held.signal,
     fencingToken: held.fencingToken,
     writes: buffer.root(),
-  });
+  };
+  const value = await lockScopes.run(() => work(run));
   const writes = await buffer.encode();
   const stamp = { by: core.instance, at: new Date(core.clock.wallMs()).toISOString() };
   const record = async (done: Done): Promise<Done | undefined> => {

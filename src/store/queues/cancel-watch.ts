@@ -1,6 +1,5 @@
 /** Aborts a worker's running handlers when their items are cancelled from any process. */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
-import { QuorateError } from '../../base/errors.ts';
 import { claimStatus, whenFinished } from '../../primitives/queue/inspect.ts';
 import type { ItemAttempt } from './item-attempt.ts';
 import type { QueueContext } from './queue-context.ts';
@@ -46,12 +45,7 @@ export class CancelWatch {
       Array.from(this.#attempts, async (attempt) => {
         const { value } = await core.executor.run(claimStatus, { queue, claim: attempt.claim });
         attempt.cancellations = total;
-        if (value === 'held' || !attempt.undecided) return;
-        attempt.lose(
-          value === 'cancelled'
-            ? new QuorateError('item-cancelled', `item "${attempt.id}" was cancelled`)
-            : new QuorateError('lock-lost', `this worker no longer holds item "${attempt.id}"`),
-        );
+        if (value !== 'held') attempt.lose(value === 'cancelled');
       }),
     );
   }

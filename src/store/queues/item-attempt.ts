@@ -1,5 +1,6 @@
 /** One attempt at one item: it runs the handler and reports exactly one outcome to the store. */
 import { QuorateError } from '../../base/errors.ts';
+import { warnOnce } from '../../base/warnings.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { tooLarge } from '../../primitives/native/protocol.ts';
@@ -9,7 +10,7 @@ import {
   timeoutMessage,
 } from '../../primitives/queue/lifecycle.ts';
 import {
-  readSteps,
+  resumeItem,
   type StepRef,
   stepResultSizeMax,
   suspendItem,
@@ -28,6 +29,7 @@ import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
 import { after } from '../runtime/deadline.ts';
 import { describeError, hasCode, isRejection } from '../runtime/failures.ts';
 import { LazySignal } from '../runtime/lazy-signal.ts';
+import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Session } from '../runtime/session.ts';
 import { type OpenSpan, startItemSpan } from '../tracing.ts';
 import { type ItemRun, PermanentError } from './item-run.ts';
@@ -56,6 +58,7 @@ export class ItemAttempt implements StepHost {
   readonly id: string;
   readonly claim: ClaimRef;
   readonly session: Session;
+  readonly scopesBefore = lockScopes.latest;
   aborted = false;
   /** The queue's count of cancellations when this claim was last known to be valid. */
   cancellations = 0;
@@ -94,6 +97,7 @@ export class ItemAttempt implements StepHost {
   async run(body: Uint8Array): Promise<void> {
     const { queue, format } = this.context;
     this.#armTimeout(this.#details.leftMs);
+    lockScopes.handlers++;
     let report: () => Promise<unknown>;
     try {
       const value = await decoded(
@@ -101,7 +105,7 @@ export class ItemAttempt implements StepHost {
         toText(`${queuePrefix}${queue}/waiting/${this.claim.id}`),
         body,
       );
-      if (this.#details.hasSteps) await this.#loadSteps();
+      if (this.#details.hasSteps) await this.#stepRunner().load();
       if (this.#owner.stopping || this.aborted || !this.session.alive)
         report = () => this.#release(0);
       else {
@@ -126,9 +130,20 @@ export class ItemAttempt implements StepHost {
   abort(reason: unknown): void {
     this.aborted = true;
     this.#signal.abort(() => reason);
+    this.#steps?.interrupt();
   }
 
-  lose(reason: unknown): void {
+  lose(cancelled: boolean): void {
+    if (!this.undecided) return;
+    const reason = cancelled
+      ? new QuorateError('item-cancelled', `item "${this.id}" was cancelled`)
+      : new QuorateError('lock-lost', `this worker no longer holds item "${this.id}"`);
+    if (!cancelled) {
+      this.context.core.logger.warn(
+        this.#fields,
+        'a running queue item passed its visibility timeout or was lost with the session',
+      );
+    }
     void this.#decide(async () => this.#span?.fail(reason));
     this.abort(reason);
   }
@@ -154,12 +169,26 @@ export class ItemAttempt implements StepHost {
     );
   }
 
+  resume(lingerMs: number): void {
+    const { core, queue } = this.context;
+    warnOnce(
+      `a handler of queue "${this.context.name}" awaited something outside a step while a sleep or wait was pending, so that code runs again: move it into run.step()`,
+      core.logger,
+    );
+    void this.#report!.then(() =>
+      core.client.persist(this.#task('resume a queue item'), () =>
+        core.executor.run(resumeItem, { queue, id: this.claim.id, lingerMs }),
+      ),
+    );
+  }
+
+  #stepRunner(): StepRunner {
+    this.#steps ??= new StepRunner(this);
+    return this.#steps;
+  }
+
   #itemRun(): ItemRun {
     const lazy = this.#signal;
-    const steps = (): StepRunner => {
-      this.#steps ??= new StepRunner(this, []);
-      return this.#steps;
-    };
     return {
       id: this.id,
       attempt: this.#details.attempt,
@@ -171,22 +200,13 @@ export class ItemAttempt implements StepHost {
         checkNumber('delayMs', delayMs ?? Number.NaN, { max: durationMsMax });
         this.#postponeMs = Math.max(1, wireDuration(delayMs));
       },
-      step: (name, work) => steps().step(name, work) as Promise<never>,
-      sleep: (name, durationMs) => steps().sleep(name, durationMs),
-      waitFor: (name, options) => steps().waitFor(name, options) as Promise<never>,
+      step: (name, work) => this.#stepRunner().step(name, work) as Promise<never>,
+      sleep: (name, durationMs) => this.#stepRunner().sleep(name, durationMs),
+      waitFor: (name, options) => this.#stepRunner().waitFor(name, options) as Promise<never>,
       get signal() {
         return lazy.signal;
       },
     };
-  }
-
-  async #loadSteps(): Promise<void> {
-    const { core, queue } = this.context;
-    const task = { ...this.#task('load the steps of a queue item'), isFinal: isRejection };
-    const { value } = await core.client.supervise(task, () =>
-      core.executor.run(readSteps, { queue, claim: this.claim }),
-    );
-    this.#steps = new StepRunner(this, value);
   }
 
   #progress(value: unknown): Promise<void> {
@@ -198,7 +218,8 @@ export class ItemAttempt implements StepHost {
       .run(reportProgress, { queue, claim: this.claim, progress })
       .then(() => this.renewed());
     sent.catch((err: unknown) => {
-      if (this.undecided)
+      if (hasCode(err, 'lock-lost')) this.lose(err.details.cancelled === true);
+      else if (this.undecided)
         core.logger.warn({ ...this.#fields, err }, 'could not report the progress of a queue item');
     });
     return sent;
@@ -215,8 +236,10 @@ export class ItemAttempt implements StepHost {
   }
 
   #endHandler(): void {
-    if (!this.#handlerEnded) this.#owner.handlerEnded();
+    if (this.#handlerEnded) return;
     this.#handlerEnded = true;
+    lockScopes.handlers--;
+    this.#owner.handlerEnded();
   }
 
   /** Only the first outcome counts. */

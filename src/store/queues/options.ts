@@ -1,7 +1,11 @@
 /** The options of queues, items and workers, and their translation into command arguments. */
-import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
+
+import { QuorateError } from '../../base/errors.ts';
+import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { warnOnce } from '../../base/warnings.ts';
 import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import { defaultRetention, type QueueSettings } from '../../primitives/queue/queue-state.ts';
+import { priorityMax } from '../../primitives/queue/start-order.ts';
 import {
   checkInteger,
   checkNumber,
@@ -9,6 +13,7 @@ import {
   wireCount,
   wireDuration,
 } from '../check-number.ts';
+import { wireName } from '../key-layout.ts';
 import { type Retention, retentionOf } from '../retention.ts';
 import { type WriteOptions, writeOptionNames } from '../runtime/options.ts';
 
@@ -67,9 +72,9 @@ const queueOptionNames: NamesOf<QueueOptions> = {
   jitter: true,
   concurrency: true,
   groupConcurrency: true,
-  rateLimit: 'object',
-  keepCompleted: 'object',
-  keepFailed: 'object',
+  rateLimit: true,
+  keepCompleted: true,
+  keepFailed: true,
 };
 export const itemOptionNames: NamesOf<ItemOptions> = {
   delayMs: true,
@@ -99,31 +104,20 @@ const unlimited = {
 /** @throws QuorateError `invalid-config` */
 export function queueConfigOf(options: QueueOptions): QueueConfig {
   checkOptions(options, queueOptionNames);
-  const {
-    visibilityMs = 30_000,
-    attempts = 5,
-    retryMs = 1_000,
-    jitter = 0,
-    rateLimit,
-    keepCompleted,
-    keepFailed,
-  } = options;
+  const { visibilityMs = 30_000, attempts = 5, retryMs = 1_000 } = options;
   checkNumber('visibilityMs', visibilityMs, { min: 1 });
   checkNumber('attempts', attempts, { min: 1 });
   checkNumber('retryMs', retryMs);
-  checkNumber('jitter', jitter, { max: 1 });
-  if (rateLimit && !(rateLimit.points >= 1 && rateLimit.perMs >= 1)) {
-    throw wrongValue('rateLimit', rateLimit, '{ points, perMs }, both 1 or more');
-  }
   const given = Object.entries({
-    concurrency: limitOf('concurrency', options.concurrency),
-    groupConcurrency: limitOf('groupConcurrency', options.groupConcurrency),
-    rateLimit: rateLimit && {
-      points: limitOf('rateLimit.points', rateLimit.points),
-      perMs: wireDuration(rateLimit.perMs),
-    },
-    keepCompleted: keepCompleted && retentionOf('keepCompleted', keepCompleted, defaultRetention),
-    keepFailed: keepFailed && retentionOf('keepFailed', keepFailed, unlimited),
+    concurrency: leniently('concurrency', options.concurrency, limitOf),
+    groupConcurrency: leniently('groupConcurrency', options.groupConcurrency, limitOf),
+    rateLimit: leniently('rateLimit', options.rateLimit, rateOf),
+    keepCompleted: leniently('keepCompleted', options.keepCompleted, (name, keep) =>
+      retentionOf(name, keep, defaultRetention),
+    ),
+    keepFailed: leniently('keepFailed', options.keepFailed, (name, keep) =>
+      retentionOf(name, keep, unlimited),
+    ),
   }).filter(([, value]) => value);
   return {
     policy: {
@@ -131,12 +125,63 @@ export function queueConfigOf(options: QueueOptions): QueueConfig {
       attempts: wireCount(attempts),
       retryMs: wireDuration(retryMs),
     },
-    jitter,
+    jitter: leniently('jitter', options.jitter, shareOf) ?? 0,
     settings: given.length === 0 ? undefined : Object.fromEntries(given),
   };
 }
 
-function limitOf(name: string, value: number | undefined): number | undefined {
-  if (value !== Number.POSITIVE_INFINITY) checkInteger(name, value, 1);
-  return value === undefined ? undefined : wireCount(value);
+/** Converts an option unless it is absent. */
+export type OptionReader = <Given, Value>(
+  name: string,
+  given: Given | undefined,
+  convert: (name: string, given: Given) => Value,
+) => Value | undefined;
+
+export const strictly: OptionReader = (name, given, convert) =>
+  given === undefined || given === null ? undefined : convert(name, given);
+
+/** For options that release 0.2 ignored: a program that passed an invalid value keeps working. */
+export const leniently: OptionReader = (name, given, convert) => {
+  try {
+    return strictly(name, given, convert);
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error;
+    // Without the value, which may differ on every push.
+    warnOnce(`invalid option \`${name}\` is ignored: it must be ${expected[name]}`);
+    return undefined;
+  }
+};
+
+const expected: Readonly<Record<string, string>> = {
+  id: 'a string of 1 to 1,024 bytes',
+  group: 'a string of 1 to 1,024 bytes',
+  priority: `an integer from -${priorityMax} to ${priorityMax}`,
+  jitter: 'a number from 0 to 1',
+  concurrency: 'an integer from 1, or Infinity',
+  groupConcurrency: 'an integer from 1, or Infinity',
+  rateLimit: '{ points, perMs }, both 1 or more',
+  keepCompleted: '{ count, ageMs, bytes }, each 0 or more',
+  keepFailed: '{ count, ageMs, bytes }, each 0 or more',
+};
+
+export const nameOf = (_: string, name: string): string => wireName(name);
+
+export function priorityOf(name: string, priority: number): number {
+  checkInteger(name, priority, -priorityMax, priorityMax);
+  return priority;
+}
+
+function shareOf(name: string, share: number): number {
+  checkNumber(name, share, { max: 1 });
+  return share;
+}
+
+function limitOf(name: string, limit: number): number {
+  if (limit !== Number.POSITIVE_INFINITY) checkInteger(name, limit, 1);
+  return wireCount(limit);
+}
+
+function rateOf(name: string, { points = 0, perMs = 0 }): QueueSettings['rateLimit'] {
+  checkNumber(name, perMs, { min: 1 });
+  return { points: limitOf(name, points), perMs: wireDuration(perMs) };
 }

@@ -14,9 +14,8 @@ import {
   discardItem,
   retryItem,
 } from '../../primitives/queue/manage.ts';
-import { priorityMax } from '../../primitives/queue/start-order.ts';
 import { sendEvent, stepResultSizeMax } from '../../primitives/queue/steps.ts';
-import { checkInteger, checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
+import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
 import { escaped, wireName } from '../key-layout.ts';
 import { type Format, type FormatLike, formatOf, type Json, jsonText } from '../keys/formats.ts';
 import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
@@ -45,11 +44,16 @@ import type { ItemRun, Jsonified } from './item-run.ts';
 import {
   type ItemOptions,
   itemOptionNames,
+  leniently,
+  nameOf,
+  type OptionReader,
   type PushOptions,
+  priorityOf,
   pushOptionNames,
   type QueueOptions,
   type QueueWorkOptions,
   queueConfigOf,
+  strictly,
   workOptionNames,
 } from './options.ts';
 import type { QueueContext } from './queue-context.ts';
@@ -78,6 +82,8 @@ export class Queue<Value, Given = Value> {
   readonly name: string;
   readonly #context: QueueContext<Value>;
   readonly #format: Format<Value, Given>;
+  /** Calls that wait for the settings to be stored, oldest first. */
+  readonly #configuring = new Set<() => void>();
   #configured: boolean;
 
   /** Use `Store.queue`. */
@@ -93,7 +99,7 @@ export class Queue<Value, Given = Value> {
   push(value: Given, options: PushOptions = {}): Promise<string> {
     return tracePush(this.name, async () => {
       checkOptions(options, pushOptionNames);
-      const { id, push, body } = this.#prepare(value, options);
+      const { id, push, body } = this.#prepare(value, options, leniently);
       const blobs = [await body];
       if (!this.#configured) await this.#configure(options);
       await this.#context.core.executor.run(
@@ -144,7 +150,7 @@ export class Queue<Value, Given = Value> {
   /** Used by `writes.push`; it does not push anything by itself. */
   prepare(value: Given, options: ItemOptions): PreparedPush {
     checkOptions(options, itemOptionNames);
-    return this.#prepare(value, options);
+    return this.#prepare(value, options, strictly);
   }
 
   /**
@@ -315,33 +321,43 @@ export class Queue<Value, Given = Value> {
     return this.#setPaused(false, options);
   }
 
-  #prepare(value: Given, { id: chosenId, delayMs, priority, group }: ItemOptions): PreparedPush {
+  #prepare(value: Given, options: ItemOptions, read: OptionReader): PreparedPush {
+    const { delayMs } = options;
     checkNumber('delayMs', delayMs, { max: durationMsMax });
-    checkInteger('priority', priority, -priorityMax, priorityMax);
     const { core, queue } = this.#context;
-    const id = chosenId ?? core.itemIds.next(delayMs ?? 0);
-    const chosen = id === chosenId || undefined;
+    const chosenId = read('id', options.id, nameOf);
+    const id = chosenId === undefined ? core.itemIds.next(delayMs ?? 0) : options.id!;
     const push = {
       queue,
-      id: chosen ? wireName(id) : id,
-      chosen,
+      id: chosenId ?? id,
+      chosen: chosenId !== undefined || undefined,
       delayMs: delayMs ? wireDuration(delayMs) : undefined,
-      priority,
-      group: group === undefined ? undefined : wireName(group),
+      priority: read('priority', options.priority, priorityOf),
+      group: read('group', options.group, nameOf),
       trace: activeTrace(),
     };
     return { id, push, body: this.#format.encode(value) };
   }
 
-  async #configure(limits: Limits): Promise<void> {
+  /** The first success releases all waiting pushes, so that later ones cannot overtake them. */
+  #configure(limits: Limits): Promise<void> {
     const { core, queue, settings = {} } = this.#context;
-    try {
-      await core.executor.run(configureQueue, { queue, settings }, limits);
-    } catch (error) {
-      // The push that waits for this has not been sent.
-      throw withOutcome(error, false);
-    }
-    this.#configured = true;
+    return new Promise((resolve, reject) => {
+      const stored = core.executor.run(configureQueue, { queue, settings }, limits);
+      this.#configuring.add(resolve);
+      stored.then(
+        () => {
+          this.#configured = true;
+          for (const proceed of this.#configuring) proceed();
+          this.#configuring.clear();
+        },
+        (error: unknown) => {
+          this.#configuring.delete(resolve);
+          // The push that waits for this has not been sent.
+          reject(withOutcome(error, false));
+        },
+      );
+    });
   }
 
   async #setPaused(paused: boolean, options: WriteOptions): Promise<void> {

@@ -3,6 +3,7 @@ import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { storeClosed } from './deadline.ts';
 import { hasCode } from './failures.ts';
+import { abandoned } from './lock-scopes.ts';
 import type { RetryingClient } from './retrying-client.ts';
 
 /** @throws QuorateError `invalid-config` */
@@ -34,6 +35,7 @@ export class TaskTracker {
     const promise = new Promise<Result>((resolve, reject) => {
       const fail = (error: unknown): void => {
         this.#done(fail);
+        if (error === abandoned) return;
         if (hasCode(error, 'closing') || hasCode(Object(error).cause, 'closing'))
           promise.catch(() => {});
         reject(error);
@@ -77,6 +79,11 @@ export class TaskTracker {
     );
     void Promise.all(results).then(() => handedBack.fire(undefined));
     await this.#client.rest(handBackMs, handedBack);
+    if (handedBack.aborted) return;
+    this.#client.backend.logger.warn(
+      { timeoutMs: handBackMs },
+      'the cluster did not confirm the return of unfinished work at shutdown; it may use an attempt and run again when the session expires',
+    );
   }
 
   #done(fail: (error: unknown) => void): void {
