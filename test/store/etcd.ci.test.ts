@@ -8,7 +8,8 @@ import { EtcdProcess } from '../etcd/etcd-process.ts';
 import { Etcdctl } from '../etcd/etcdctl.ts';
 import { startServer } from '../etcd/own-server.ts';
 import { freePorts } from '../processes/ports.ts';
-import { type Fleet, storeSuite } from './store-suite.ts';
+import type { Fleet } from './fleet.ts';
+import { storeSuite } from './store-suite.ts';
 
 async function fleetOn(server: { endpoint: string; stop(): Promise<void> }): Promise<Fleet> {
   const options = { endpoints: [`http://${server.endpoint}`], logger: silentLogger };
@@ -45,7 +46,7 @@ async function threeMembers(): Promise<Fleet> {
 }
 
 storeSuite('three members', threeMembers);
-storeSuite('an etcd', async () => fleetOn(await EtcdProcess.start()));
+storeSuite('an etcd', async () => fleetOn(await EtcdProcess.start()), { isNative: false });
 storeSuite('a server of Quorate', async () => fleetOn(await startServer()));
 
 it.each([

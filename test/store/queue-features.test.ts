@@ -19,24 +19,6 @@ function setUp(options: QueueOptions = {}) {
   };
 }
 
-it('orders by priority, serves groups in turn and ignores a known id', async () => {
-  const { clock, queue, seen } = setUp();
-  await queue.push('last', { priority: 1, id: 'é/1' });
-  await queue.pushMany(
-    ['a1', 'a2', 'a3', 'b1', 'b2'].map((value) => ({ value, group: value[0]! })),
-  );
-  await queue.push('first', { priority: -1 });
-  await queue.pause();
-  void queue.work((value) => seen.push(value));
-  await clock.advance(100);
-  expect(seen).toEqual([]);
-  await queue.resume();
-  expect(await queue.result('é/1')).toBe(7);
-  await queue.push('again', { id: 'é/1' });
-  await clock.advance(100);
-  expect(seen).toEqual(['first', 'a1', 'b1', 'a2', 'b2', 'a3', 'last']);
-});
-
 it.each([
   [{ concurrency: 2 }, [0, 0, 100, 100, 200]],
   [{ groupConcurrency: 3 }, [0, 0, 0, 100, 100]],
@@ -168,27 +150,4 @@ it('delivers a topic in order from now or from an offset, within its retention',
   });
   await store.close();
   expect(await received).toMatchObject([{ value: 2 }, { value: 3 }]);
-});
-
-it('names the error for each feature that plain etcd lacks', async () => {
-  const store = new VirtualCluster('optimistic').open();
-  const queue = store.queue('q');
-  const calls = [
-    queue.push(1, { id: 'a' }),
-    queue.push(1, { priority: 1 }),
-    queue.push(1, { group: 'g' }),
-    queue.get('a'),
-    queue.result('a'),
-    queue.cancel('a'),
-    queue.send('a', 'e'),
-    queue.pause(),
-    store.queue('q', json(), { concurrency: 1 }).work(() => {}),
-    store.topic('t').publish(1),
-    store.topic('t').subscribe().next(),
-    store.finalize(),
-  ];
-  await Promise.all(
-    calls.map((call) => expect(call).rejects.toMatchObject({ code: 'native-store-required' })),
-  );
-  expect(await queue.size()).toBe(0);
 });

@@ -12,19 +12,20 @@ import { LayeredStore } from '../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../src/storage/memory-ordered-store.ts';
 import { json, type Store } from '../../src/store.ts';
 import { faultyBackend } from './faulty-backend.ts';
+import { type Outcome, outcomeOf, SimulatedFeatures } from './simulated-features.ts';
 import { all, VirtualCluster } from './virtual-cluster.ts';
 
 const seeds = Array.from(
-  { length: Number(process.env.QUORATE_STORE_SEEDS ?? 8) },
+  { length: Number(process.env.QUORATE_STORE_SEEDS ?? 7) },
   (_, at) => at + 1,
 );
 
 /** A replica that drops its record cache after every entry, as if it had restarted. */
-function addReplica(machine: KvMachine): KvMachine {
+function addReplica(machine: KvMachine, features: SimulatedFeatures): KvMachine {
   const replica = new KvMachine(new LayeredStore(new MemoryOrderedStore(() => {})));
   const apply = machine.apply.bind(machine);
   machine.apply = (bytes, context) => {
-    replica.apply(bytes, context);
+    features.observe(replica, bytes, () => replica.apply(bytes, context));
     replica.store.records.save();
     replica.store.records.reset();
     return apply(bytes, context);
@@ -44,8 +45,9 @@ describe.each(['native', 'optimistic', 'finalized midway'] as const)('%s', (mode
   it.each(seeds)('seed %i', async (seed) => {
     const cluster = new VirtualCluster(mode === 'native' ? mode : 'optimistic');
     const { clock } = cluster;
-    const replica = addReplica(cluster.memory.machine);
     const random = new SeededRandom(seed);
+    const features = new SimulatedFeatures(cluster, random);
+    const replica = addReplica(cluster.memory.machine, features);
     const wallMs = clock.wallMs.bind(clock);
     let skewMs = 0;
     clock.wallMs = () => wallMs() + skewMs;
@@ -53,9 +55,9 @@ describe.each(['native', 'optimistic', 'finalized midway'] as const)('%s', (mode
     let unique = 0;
     let unsureAdds = 0;
     let lastRunMs = 0;
-    const pushes = new Map<number, boolean | 'unsure'>();
+    const pushes = new Map<number, Outcome>();
     const sums: number[] = [];
-    const holders = new Set<AbortSignal>();
+    const holders = { l: [] as AbortSignal[], semaphore: [] as AbortSignal[] };
     const tokens: number[] = [];
     const violations: unknown[] = [];
     const loops: Promise<void>[] = [];
@@ -64,10 +66,11 @@ describe.each(['native', 'optimistic', 'finalized midway'] as const)('%s', (mode
       if (!(error instanceof QuorateError)) violations.push(error);
       return (error as QuorateError).maybeApplied;
     };
+    const open = () => cluster.open((backend) => faultyBackend(backend, random, () => faulty));
     const start = (at: number): void => {
-      const store = cluster.open((backend) => faultyBackend(backend, random, () => faulty));
+      const store = open();
       stores[at] = store;
-      const options = mode === 'native' ? { groupConcurrency: 1, keepCompleted: { count: 5 } } : {};
+      const options = mode === 'native' ? { keepCompleted: { count: 5 } } : {};
       const queue = store.queue('q', json<number>(), {
         ...options,
         attempts: 100,
@@ -76,11 +79,8 @@ describe.each(['native', 'optimistic', 'finalized midway'] as const)('%s', (mode
       });
       void queue.work(
         async (value, run) => {
-          if (mode === 'native') {
-            await run.step('a', ({ writes }) => writes.put(`step/${unique++}`, `${value}`));
-            await run.sleep('b', 300);
-          }
           await cluster.sleep(random.below(300));
+          if (value % 8 === 1) run.writes.push(queue, -value);
           if (faulty && random.below(5) === 0) throw new Error('flaky');
           run.writes.put(`done/${unique++}`, `${value}`);
         },
@@ -95,21 +95,20 @@ describe.each(['native', 'optimistic', 'finalized midway'] as const)('%s', (mode
       ): Promise<void> => {
         while (faulty && stores[at] === store) {
           await call({ timeoutMs: 20 + random.below(2_000) }).catch(isUnsure);
-          await cluster.sleep(1 + random.below(1_000));
+          await cluster.sleep(1 + random.below(1_500));
         }
       };
+      if (mode === 'native') loops.push(repeat(features.start(store, at)));
       loops.push(
         repeat(async (limits) => {
           const value = unique++;
-          const group = mode === 'native' ? { group: `g${value % 4}`, priority: value % 3 } : {};
-          const pushed = queue.push(value, { ...limits, ...group, delayMs: random.below(2) * 700 });
-          pushes.set(
-            value,
-            await pushed.then(
-              () => true,
-              (error) => isUnsure(error) && 'unsure',
-            ),
-          );
+          const delayMs = random.below(2) * 700;
+          const push = [
+            () => queue.push(value, { ...limits, delayMs }),
+            () => queue.pushMany([{ value, delayMs }], limits),
+            () => store.transaction((txn) => txn.push(queue, value, { delayMs }), limits),
+          ][random.below(3)]!;
+          pushes.set(value, await outcomeOf(push()));
         }),
         repeat((limits) =>
           store
@@ -124,20 +123,23 @@ describe.each(['native', 'optimistic', 'finalized midway'] as const)('%s', (mode
           store.limit(`l${random.below(3)}`, { ...limits, points: 2, perMs: 1_000 }),
         ),
         repeat((limits) => store.put(`ttl/${random.below(3)}`, '', { ...limits, ttlMs: 1_000 })),
-        repeat(({ timeoutMs }) =>
-          store.lock(
-            'l',
+        repeat(({ timeoutMs }) => {
+          const [name, permits] =
+            random.below(2) === 0 ? (['l', 1] as const) : (['semaphore', 2] as const);
+          return store.lock(
+            name,
             async ({ signal, fencingToken }) => {
-              if ([...holders].some(({ aborted }) => !aborted)) violations.push('two holders');
-              holders.add(signal);
-              tokens.push(fencingToken);
-              await cluster.sleep(100);
+              holders[name] = [...holders[name], signal].filter(({ aborted }) => !aborted);
+              if (holders[name].length > permits) violations.push(`too many holders of ${name}`);
+              if (permits === 1) tokens.push(fencingToken);
+              await cluster.sleep(permits === 1 ? 300 : 1_500);
             },
-            { waitMs: timeoutMs },
-          ),
-        ),
+            { waitMs: timeoutMs, permits },
+          );
+        }),
       );
     };
+    if (mode === 'native') await features.prepare(cluster.open(), open());
     for (const at of [0, 1, 2]) start(at);
     for (let round = 0; round < 20; round++) {
       await clock.advance(500 + random.below(2_000));
@@ -154,26 +156,38 @@ describe.each(['native', 'optimistic', 'finalized midway'] as const)('%s', (mode
     }
     faulty = false;
     cluster.setFull(false);
-    await cluster.within(60_000, Promise.all(loops));
+    await cluster.within(15_000, Promise.all(loops));
 
     const store = cluster.open();
+    if (mode === 'native') await store.queue('f').resume();
+    const unfinished = async () =>
+      (await store.queue('q').size()) + (await store.queue('f').size());
+    for (let left = 45; left > 0 && (await unfinished()) > 0; left--) await clock.advance(1_000);
+    await clock.advance(100);
+    expect(await unfinished()).toBe(0);
+    if (mode === 'native') {
+      await features.check(store);
+      expect(await store.queue('q').counts()).toMatchObject({ completed: 5 });
+    }
     const valuesOf = async (prefix: string): Promise<string[]> =>
       (await all(store.entries({ prefix }))).map(({ value }) => value);
     const done = await valuesOf('done/');
     expect(violations).toEqual([]);
     expect(cluster.lines.filter(({ text }) => text.includes('unexpectedly'))).toEqual([]);
-    for (const values of [done, sums, await valuesOf('step/'), await valuesOf('ran/')])
+    for (const values of [done, sums, await valuesOf('ran/')])
       expect(new Set<unknown>(values).size).toBe(values.length);
     for (const [value, pushed] of pushes)
       if (pushed !== 'unsure') expect(done.includes(`${value}`), `item ${value}`).toBe(pushed);
+    for (const value of done)
+      expect(done.includes(`-${value}`), `the push by ${value}`).toBe(Number(value) % 8 === 1);
     expect(done.length).toBeGreaterThan(10);
     expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
     const count = await store.counter('c').get();
     expect(count).toBeGreaterThanOrEqual(sums.length);
     expect(count).toBeLessThanOrEqual(sums.length + unsureAdds);
-    expect(await store.queue('q').size()).toBe(0);
     expect(await valuesOf('ttl/')).toEqual([]);
-    expect(await store.lock('l', () => 'free', { waitMs: 0 })).toBe('free');
+    for (const name in holders)
+      expect(await store.lock(name, () => 'free', { waitMs: 0 })).toBe('free');
     expect(clock.monotonicMs() - lastRunMs).toBeLessThan(3_000);
     expect(stateOf(replica)).toEqual(stateOf(cluster.memory.machine));
   });

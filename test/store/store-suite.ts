@@ -5,14 +5,8 @@
 import * as v from 'valibot';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { bytes, type ItemRun, json, type Store, text } from '../../src/store.ts';
-
-/** Stores that share a backend, as the instances of a service do: two at least. */
-export interface Fleet {
-  readonly stores: readonly Store[];
-  /** Lets time pass, really or not. */
-  pass(durationMs: number): Promise<void>;
-  close(): Promise<void>;
-}
+import { featureSuite } from './feature-suite.ts';
+import type { Fleet } from './fleet.ts';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
@@ -22,7 +16,11 @@ async function take<T>(from: AsyncIterable<T>, count: number): Promise<T[]> {
   return taken;
 }
 
-export function storeSuite(backend: string, open: () => Promise<Fleet>): void {
+export function storeSuite(
+  backend: string,
+  open: () => Promise<Fleet>,
+  { isNative = true } = {},
+): void {
   describe(`a store, its backend ${backend}`, () => {
     let fleet: Fleet;
     let a: Store;
@@ -34,6 +32,8 @@ export function storeSuite(backend: string, open: () => Promise<Fleet>): void {
     });
 
     afterAll(() => fleet.close());
+
+    featureSuite(() => fleet, isNative);
 
     it('keeps text, JSON and bytes', async () => {
       expect(await b.get('greeting')).toBeUndefined();

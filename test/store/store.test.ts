@@ -1,17 +1,8 @@
-/** A store on its quick backends: memory, and one member in this process. */
+/** The shared suite on one member in this process. */
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
-import { memoryStore, openStore } from '../../src/store.ts';
+import { openStore } from '../../src/store.ts';
 import { storeSuite } from './store-suite.ts';
-
-storeSuite('in memory', async () => {
-  const store = memoryStore();
-  return {
-    stores: [store, store.another()],
-    pass: (durationMs) => store.advance(durationMs),
-    close: () => store.close(),
-  };
-});
 
 storeSuite('one member', async () => {
   const directory = await temporaryDirectory();

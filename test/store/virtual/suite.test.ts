@@ -1,0 +1,22 @@
+/** The shared suite on virtual time, with both executors. */
+import { memoryStore } from '../../../src/store.ts';
+import { storeSuite } from '../store-suite.ts';
+import { rig } from './rig.ts';
+
+storeSuite('in memory', async () => {
+  const store = memoryStore();
+  return {
+    stores: [store, store.another()],
+    pass: (durationMs) => store.advance(durationMs),
+    close: () => store.close(),
+  };
+});
+
+storeSuite(
+  "limited to etcd's API",
+  async () => {
+    const { store, other, pass, within } = rig('optimistic');
+    return { stores: [store, other], pass, close: () => within(0, store.close()) };
+  },
+  { isNative: false },
+);
