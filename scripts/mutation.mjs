@@ -1,0 +1,84 @@
+/**
+ * `npm run mutation -- [--sample N] [--seed TEXT] [PATH…]`: mutation testing of the store with Stryker.
+ * Prints the mutants that survive, and fails if fewer than 85 % are killed.
+ */
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
+import { parseArgs } from 'node:util';
+import { nameOf } from './mutation/sample-checker.mjs';
+import { mutatedFiles } from './mutation/scope.mjs';
+import { loadStryker, strykerFolder } from './mutation/stryker.mjs';
+import { root } from './set-up/root.mjs';
+
+/** @typedef {import('./mutation/sample-checker.mjs').Mutant} Mutant */
+
+const scoreMin = 85;
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { sample: { type: 'string' }, seed: { type: 'string', default: String(Date.now()) } },
+});
+const size = Number(values.sample ?? Number.POSITIVE_INFINITY);
+if (!(size >= 1)) throw new Error(`--sample is ${values.sample}: it must be 1 or more`);
+
+process.chdir(root);
+const files = mutatedFiles().filter(
+  (file) => positionals.length === 0 || positionals.some((path) => file.startsWith(path)),
+);
+if (files.length === 0) throw new Error(`no file in scope starts with ${positionals.join(', ')}`);
+const { Stryker, Instrumenter, vitestPlugin } = await loadStryker();
+
+// An ignored mutant is listed but not placed, which takes a fraction of the time.
+const logger = { debug() {}, info() {}, warn: console.warn, isDebugEnabled: () => false };
+/** @type {{ mutants: Mutant[] }} */
+const { mutants } = await new Instrumenter(logger).instrument(
+  files.map((name) => ({ name, mutate: true, content: readFileSync(name, 'utf8') })),
+  { plugins: null, excludedMutations: [], ignorers: [{ shouldIgnore: () => 'only listed' }] },
+);
+const sample = mutants
+  .map((mutant) => {
+    const hash = createHash('sha256').update(`${values.seed} ${nameOf(mutant)}`);
+    return { mutant, rank: hash.digest().readUIntBE(0, 6) };
+  })
+  .sort((a, b) => a.rank - b.rank)
+  .slice(0, size)
+  .map(({ mutant }) => mutant);
+console.log(
+  `${sample.length} of ${mutants.length} mutants in ${files.length} files, seed ${values.seed}`,
+);
+
+/** @type {(Mutant & { status: string })[]} */
+const results = await new Stryker({
+  mutate: sample.map(
+    ({ fileName, location: { start, end } }) =>
+      `${fileName}:${start.line + 1}:${start.column}-${end.line + 1}:${end.column}`,
+  ),
+  sample: sample.map(nameOf),
+  plugins: [vitestPlugin, './scripts/mutation/sample-checker.mjs'],
+  checkers: ['sample'],
+  testRunner: 'vitest',
+  vitest: { related: false },
+  buildCommand: 'node scripts/mutation/bundle.mjs',
+  ignorePatterns: ['/*', '!/src', '!/test', '!/scripts', '!/package.json'],
+  tempDirName: join(strykerFolder, 'sandboxes'),
+  disableTypeChecks: false,
+  concurrency: 1,
+  timeoutMS: 60_000,
+  dryRunTimeoutMinutes: 20,
+  reporters: ['progress-append-only', 'json'],
+  jsonReporter: { fileName: join(strykerFolder, 'report.json') },
+}).runMutationTest();
+
+const withStatus = (/** @type {string[]} */ ...wanted) =>
+  results.filter(({ status }) => wanted.includes(status));
+const survivors = withStatus('Survived', 'NoCoverage');
+for (const { fileName, location, replacement, status } of survivors) {
+  const place = `${relative(root, fileName)}:${location.start.line}:${location.start.column}`;
+  console.log(`${status} ${place} ${replacement.replace(/\s+/g, ' ').slice(0, 80)}`);
+}
+const killed = withStatus('Killed', 'Timeout').length;
+const score = (100 * killed) / (killed + survivors.length);
+console.log(
+  `${killed} killed (${withStatus('Timeout').length} by timeout), ${survivors.length} survived, ${withStatus('RuntimeError').length} not counted because they crashed the runner: ${score.toFixed(1)} %`,
+);
+process.exitCode = score >= scoreMin ? 0 : 1;

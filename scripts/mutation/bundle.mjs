@@ -1,0 +1,33 @@
+/**
+ * Runs in Stryker's sandbox, and bundles the tests with the instrumented sources. Vitest would otherwise
+ * load hundreds of modules for each mutant, which takes longer than the tests.
+ */
+import { writeFileSync } from 'node:fs';
+import { build } from 'rolldown';
+import { testFiles } from './scope.mjs';
+
+// Stryker sees only failed tests, so a module that throws while loading has to become one.
+const suites = testFiles().map(
+  (file) =>
+    `describe('${file}', () => import('./${file}').catch((error) => it('loads', () => { throw error; })));`,
+);
+writeFileSync('suites.mjs', `import { describe, it } from 'vitest';\n${suites.join('\n')}`);
+await build({
+  input: 'suites.mjs',
+  platform: 'node',
+  tsconfig: false,
+  external: (id, importer) => importer !== undefined && /^[@a-z][\w-]/.test(id),
+  transform: { target: 'node20' },
+  output: { file: 'bundle.mjs', codeSplitting: false },
+});
+writeFileSync('bundle.test.mjs', "import './bundle.mjs';");
+writeFileSync(
+  'vitest.config.mjs',
+  `export default { test: {
+    include: ['bundle.test.mjs'],
+    runner: './scripts/mutation/hang-runner.mjs',
+    server: { deps: { external: [/bundle\\.mjs$/] } },
+    testTimeout: 0,
+    hookTimeout: 0,
+  } };`,
+);

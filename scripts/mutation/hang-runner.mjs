@@ -1,0 +1,33 @@
+/**
+ * A vitest runner that fails a test which hangs. It goes by idle time and CPU time: on a busy machine a
+ * wall-clock timeout would count a slow test as a killed mutant.
+ */
+import { TestRunner } from 'vitest';
+
+const checkEveryMs = 100;
+/** A test on virtual time never leaves the event loop idle. */
+const idleChecksMax = 10;
+const cpuMicrosecondsMax = 5_000_000;
+
+export default class HangRunner extends TestRunner {
+  /** @param {import('vitest').RunnerTestCase} test */
+  async runTask(test) {
+    const started = process.cpuUsage();
+    let idleMs = performance.nodeTiming.idleTime;
+    let idleChecks = 0;
+    let timer;
+    const hung = new Promise((_, reject) => {
+      timer = setInterval(() => {
+        if (performance.nodeTiming.idleTime - idleMs > checkEveryMs / 2) idleChecks++;
+        idleMs = performance.nodeTiming.idleTime;
+        if (idleChecks >= idleChecksMax || process.cpuUsage(started).user > cpuMicrosecondsMax)
+          reject(new Error('the test hangs'));
+      }, checkEveryMs);
+    });
+    try {
+      await Promise.race([TestRunner.getTestFn(test)(), hung]);
+    } finally {
+      clearInterval(timer);
+    }
+  }
+}

@@ -1,0 +1,32 @@
+/** Which files are mutated, and which tests judge the mutants. */
+import { readdirSync } from 'node:fs';
+
+/** These need sockets, disks or threads, so tests on virtual time cannot reach them. */
+const transports =
+  /^src\/(kv\/store\/store-router|store\/(connect|open|thread\/|backends\/(?!memory-|manual-)))/;
+
+const filesIn = (/** @type {string} */ folder) =>
+  readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .map((file) => `${folder}/${file.replaceAll('\\', '/')}`)
+    .filter((file) => file.endsWith('.ts'))
+    .sort();
+const sources = () => ['src/primitives', 'src/store', 'src/kv/store'].flatMap(filesIn);
+const isTest = (/** @type {string} */ file) => file.endsWith('.test.ts');
+
+export const mutatedFiles = () =>
+  sources().filter((file) => !isTest(file) && !transports.test(file));
+
+/** The slowest come last, because a run stops at the first failure. */
+export const testFiles = () => [
+  ...filesIn('test/store/virtual').filter(isTest),
+  ...[
+    'queue-features',
+    'changes',
+    'misspelt-options',
+    'adapter-options',
+    'schedules',
+    'guarantees',
+    'time',
+  ].map((name) => `test/store/${name}.test.ts`),
+  ...sources().filter((file) => isTest(file) && !transports.test(file)),
+];
