@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { nameOf } from './mutation/sample-checker.mjs';
 import { mutatedFiles } from './mutation/scope.mjs';
@@ -58,8 +59,17 @@ const results = await new Stryker({
   checkers: ['sample'],
   testRunner: 'vitest',
   vitest: { related: false },
-  buildCommand: 'node scripts/mutation/bundle.mjs',
-  ignorePatterns: ['/*', '!/src', '!/test', '!/scripts', '!/package.json'],
+  buildCommand: `node ${relative(root, fileURLToPath(new URL('./mutation/bundle.mjs', import.meta.url)))}`,
+  ignorePatterns: [
+    '/*',
+    '!/src',
+    '!/test',
+    '/test/*',
+    '!/test/store',
+    '!/test/processes',
+    '!/scripts',
+    '!/package.json',
+  ],
   tempDirName: join(strykerFolder, 'sandboxes'),
   disableTypeChecks: false,
   concurrency: 1,

@@ -3,6 +3,7 @@
  * load hundreds of modules for each mutant, which takes longer than the tests.
  */
 import { writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { build } from 'rolldown';
 import { testFiles } from './scope.mjs';
 
@@ -25,7 +26,7 @@ writeFileSync(
   'vitest.config.mjs',
   `export default { test: {
     include: ['bundle.test.mjs'],
-    runner: './scripts/mutation/hang-runner.mjs',
+    runner: ${JSON.stringify(fileURLToPath(new URL('./hang-runner.mjs', import.meta.url)))},
     server: { deps: { external: [/bundle\\.mjs$/] } },
     testTimeout: 0,
     hookTimeout: 0,

@@ -1,6 +1,7 @@
 /** 1,000 three-step orders on three processes, through kills and a rolling deploy that adds a step. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
@@ -12,6 +13,7 @@ import { until } from '../processes/waiting.ts';
 import { numbers } from './virtual/rig.ts';
 import { all } from './virtual-cluster.ts';
 
+const script = fileURLToPath(new URL('./order-worker.mjs', import.meta.url));
 const limits = { concurrency: 90, groupConcurrency: 2, rateLimit: { points: 60, perMs: 300 } };
 const oldSteps = ['reserve', 'charge', 'ship'];
 const newSteps = ['reserve', 'screen', 'charge', 'ship'];
@@ -38,7 +40,7 @@ it('finishes every order within the limits, and reruns no recorded step', async 
     const { name } = peers[at]!;
     const member = { name, peers, dataDir: join(directory.path, name), sessionTtlMs: 4_000 };
     const options = { member, queue: { ...limits, attempts: 100 }, steps, traceFile };
-    return new Program(name, 'test/store/order-worker.mjs', [JSON.stringify(options)]);
+    return new Program(name, script, [JSON.stringify(options)]);
   };
   const programs = numbers(3).map((at) => start(at, oldSteps));
   const client = connect({ endpoints: peers.map(({ address }) => address), logger });

@@ -11,6 +11,8 @@ type Fault = (send: () => Promise<unknown>) => Promise<unknown>;
 
 export const forever = (): Promise<never> => new Promise(() => {});
 export const numbers = (length: number): number[] => Array.from({ length }, (_, at) => at);
+export const items = (count: number) => numbers(count).map((value) => ({ value }));
+export const fail = (): Promise<never> => Promise.reject(new Error('bad'));
 export const whenAborted = (signal: AbortSignal): Promise<never> =>
   new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
 export const failing =
@@ -72,7 +74,7 @@ export function rig(mode: (typeof modes)[number] = 'native', options: QueueOptio
 
 function rulesIn(request: Uint8Array): string[] {
   const { calls } = decodeMessage<{ calls?: WireCall[] }>(request).header;
-  return calls?.map(([name]) => name) ?? ['status'];
+  return calls?.filter(Array.isArray).map(([name]) => name) ?? ['status'];
 }
 
 /** Expects an error with this code, whose message names each of `mentions`. */

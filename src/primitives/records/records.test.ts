@@ -1,0 +1,70 @@
+import { expect, it, vi } from 'vitest';
+import { SeededRandom } from '../../base/seeded-random.ts';
+import { LayeredStore } from '../../storage/layered-store.ts';
+import { MemoryOrderedStore } from '../../storage/memory-ordered-store.ts';
+import { decodeRecord, encodeRecord } from './record-codec.ts';
+import { scanRows } from './record-table.ts';
+import { Records } from './records.ts';
+
+function open(dirtyBytes: number, generationBytes: number) {
+  const store = new LayeredStore(new MemoryOrderedStore(() => {}));
+  const stored = (from = '', to = '\xff') => Array.from(scanRows(store, from, to, false), ([key]) => key).sort();
+  return { store, stored, records: new Records(store, { dirtyBytes, generationBytes }) };
+}
+
+it('behaves like a map through evictions and restarts, also with keys too long for a row', () => {
+  const { store, records, stored } = open(4_000, 6_000);
+  const random = new SeededRandom(1);
+  const keys = ['a', 'b', ...['', 'a', 'b', 'c'.repeat(1_000)].map((rest) => 'k'.repeat(1_800) + rest)];
+  const model = new Map<string, number>();
+  for (let round = 0; round < 120; round++) {
+    const key = keys[random.below(keys.length)]!;
+    const choice = random.below(4);
+    if (choice === 0) records.delete(key);
+    else if (!model.has(key)) records.create(key, [round], Uint8Array.of(10));
+    else if (choice === 1) records.set(key, [round], Uint8Array.of(10));
+    else records.edit<number[]>(key)[0] = round;
+    if (choice === 0) model.delete(key);
+    else model.set(key, round);
+    records.trim();
+    if (round % 10 > 0) continue;
+    records.save();
+    records.set('a', ['unsaved']);
+    records.reset();
+    expect(keys.map((each) => [records.get<number[]>(each)?.[0], records.body(each)?.[0]])).toEqual(keys.map((each) => [model.get(each), model.has(each) ? 10 : undefined]));
+    expect(stored()).toEqual(keys.filter((each) => model.has(each)));
+    expect(stored(keys[3], keys[5])).toEqual(keys.slice(3, 5).filter((each) => model.has(each)));
+    expect([...store.range({ from: Uint8Array.of(0), to: Uint8Array.of(255) })]).toHaveLength(model.size);
+  }
+});
+
+it('writes changes back once they are large, and never a short-lived record', () => {
+  const { store, records, stored } = open(2_000, 1e6);
+  const [put, remove] = [vi.spyOn(store, 'put'), vi.spyOn(store, 'remove')];
+  records.create('brief', 1);
+  records.delete('brief');
+  for (let round = 0; round < 20; round++) records.set('k', round, new Uint8Array(1_000));
+  records.trim();
+  expect(stored()).toEqual([]);
+  records.edit('k', 800);
+  records.trim();
+  expect([stored(), put.mock.calls.length, remove.mock.calls.length, records.changes]).toEqual([['k'], 1, 0, 23]);
+});
+
+it('keeps the records in use cached, and evicts the others', () => {
+  const { records } = open(1e6, 3_000);
+  const [hot, cold] = [records.set('hot', {}), records.set('cold', {})];
+  for (let round = 0; round < 8; round++) {
+    records.set(`${round}`, 0, new Uint8Array(1_000));
+    records.trim();
+    if (round % 2 === 0) expect(records.get('hot')).toBe(hot);
+  }
+  expect(records.get('cold')).not.toBe(cold);
+  expect(records.get('cold')).toEqual(cold);
+});
+
+it('encodes long text, and decodes lines that are not JSON', () => {
+  const value = '€'.repeat(11_000);
+  expect(decodeRecord(encodeRecord(value))).toEqual({ value });
+  expect(decodeRecord(Uint8Array.of(10, 1))).toEqual({ value: '', body: Uint8Array.of(1) });
+});
