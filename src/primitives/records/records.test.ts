@@ -8,14 +8,19 @@ import { Records } from './records.ts';
 
 function open(dirtyBytes: number, generationBytes: number) {
   const store = new LayeredStore(new MemoryOrderedStore(() => {}));
-  const stored = (from = '', to = '\xff') => Array.from(scanRows(store, from, to, false), ([key]) => key).sort();
+  const stored = (from = '', to = '\xff') =>
+    Array.from(scanRows(store, from, to, false), ([key]) => key).sort();
   return { store, stored, records: new Records(store, { dirtyBytes, generationBytes }) };
 }
 
 it('behaves like a map through evictions and restarts, also with keys too long for a row', () => {
   const { store, records, stored } = open(4_000, 6_000);
   const random = new SeededRandom(1);
-  const keys = ['a', 'b', ...['', 'a', 'b', 'c'.repeat(1_000)].map((rest) => 'k'.repeat(1_800) + rest)];
+  const keys = [
+    'a',
+    'b',
+    ...['', 'a', 'b', 'c'.repeat(1_000)].map((rest) => 'k'.repeat(1_800) + rest),
+  ];
   const model = new Map<string, number>();
   for (let round = 0; round < 120; round++) {
     const key = keys[random.below(keys.length)]!;
@@ -31,10 +36,14 @@ it('behaves like a map through evictions and restarts, also with keys too long f
     records.save();
     records.set('a', ['unsaved']);
     records.reset();
-    expect(keys.map((each) => [records.get<number[]>(each)?.[0], records.body(each)?.[0]])).toEqual(keys.map((each) => [model.get(each), model.has(each) ? 10 : undefined]));
+    expect(keys.map((each) => [records.get<number[]>(each)?.[0], records.body(each)?.[0]])).toEqual(
+      keys.map((each) => [model.get(each), model.has(each) ? 10 : undefined]),
+    );
     expect(stored()).toEqual(keys.filter((each) => model.has(each)));
     expect(stored(keys[3], keys[5])).toEqual(keys.slice(3, 5).filter((each) => model.has(each)));
-    expect([...store.range({ from: Uint8Array.of(0), to: Uint8Array.of(255) })]).toHaveLength(model.size);
+    expect([...store.range({ from: Uint8Array.of(0), to: Uint8Array.of(255) })]).toHaveLength(
+      model.size,
+    );
   }
 });
 
@@ -48,7 +57,12 @@ it('writes changes back once they are large, and never a short-lived record', ()
   expect(stored()).toEqual([]);
   records.edit('k', 800);
   records.trim();
-  expect([stored(), put.mock.calls.length, remove.mock.calls.length, records.changes]).toEqual([['k'], 1, 0, 23]);
+  expect([stored(), put.mock.calls.length, remove.mock.calls.length, records.changes]).toEqual([
+    ['k'],
+    1,
+    0,
+    23,
+  ]);
 });
 
 it('keeps the records in use cached, and evicts the others', () => {

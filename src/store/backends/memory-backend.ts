@@ -97,12 +97,12 @@ export class MemoryBackend implements Backend {
       this.#watches.delete(end);
       receiver.ended(error);
     };
-    const watch = watchKv(kv, range, { told: receiver.told.bind(receiver), ended });
     const end = (error: QuorateError): void => {
       watch.close();
       ended(error);
     };
     this.#watches.add(end);
+    const watch = watchKv(kv, range, { told: receiver.told.bind(receiver), ended });
     const close = (): void => {
       this.#watches.delete(end);
       watch.close();

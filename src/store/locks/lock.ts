@@ -11,7 +11,7 @@ import { hasCode, isTransient } from '../runtime/failures.ts';
 import { LazySignal } from '../runtime/lazy-signal.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Fence } from '../runtime/options.ts';
-import type { Session } from '../runtime/session.ts';
+import { leaseGone, type Session } from '../runtime/session.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../tracing.ts';
 import type { Contender, Turn } from './lock-watch.ts';
@@ -192,7 +192,11 @@ function hold(core: Core, place: Place, signal: CancelSignal | undefined): HeldL
         lost = !session.alive;
         unlisten();
         lazy.abort(released);
-        const stopWaiting = whenFired([session.lost], () => resolve());
+        const stopWaiting = whenFired([session.lost], (reason) => {
+          // On plain etcd the release itself may discover that the lease was revoked.
+          lost ||= (reason as QuorateError).message === leaseGone;
+          resolve();
+        });
         void leave(core, place).then((wasGone) => {
           lost ||= wasGone;
           stopWaiting();
