@@ -8,7 +8,7 @@ const wrong: Readonly<Record<string, readonly [object, says: string]>> = {
   'texts for members': [{ peers: ['127.0.0.1:7000'] }, 'such as { name'],
   'one text for a list': [{ peers: 'a=127.0.0.1:7000' }, 'an array of members'],
   'a member without a name': [{ peers: [a, { address: b.address }] }, 'such as { name'],
-  'a member without an address': [{ peers: [a, { name: 'b' }] }, 'not {"name":"b"}'],
+  'a member without an address': [{ peers: [a, { name: 'b' }] }, 'got {"name":"b"}'],
   'two of the same name': [{ peers: [a, { ...b, name: 'a' }] }, 'duplicate member name a'],
   'two at one address': [{ peers: [a, { ...a, name: 'b' }] }, 'a and b share 127.0.0.1:7000'],
   'an address without a port': [{ peers: [a, { ...b, address: 'b' }] }, 'invalid address "b"'],
@@ -17,7 +17,10 @@ const wrong: Readonly<Record<string, readonly [object, says: string]>> = {
     { peers: [a, { ...b, address: 'b:0' }] },
     'not one that peers can connect to',
   ],
-  'any address for another': [{ peers: [a, { ...b, address: '0.0.0.0:7001' }] }, 'where b is said'],
+  'any address for another': [
+    { peers: [a, { ...b, address: '0.0.0.0:7001' }] },
+    'the address of b',
+  ],
   'one text to join': [{ join: '127.0.0.1:7000' }, '`join`: expected an array'],
   'nothing that can be joined': [{ join: [''] }, 'invalid address ""'],
 };

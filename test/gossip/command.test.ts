@@ -106,7 +106,7 @@ test('a port that is taken, nobody to join, and flags that are wrong', async () 
     [['gossip', '-encrypt=short'], 'key must be'],
     [['gossip', '-tag=role'], 'is not KEY=VALUE'],
     [['gossip', '-profile=moon'], 'is not lan, wan or local'],
-    [['gossip', 'fly'], 'what is "fly"?'],
+    [['gossip', 'fly'], 'unexpected argument "fly"'],
     [['fly'], 'Unknown command "fly"'],
     [['gossip', '-bind=10.0.0.1', '-strict-security'], 'insecure-listener'],
   ];

@@ -200,7 +200,7 @@ describe('snapshots', () => {
     const driven = new Driven(counters);
     driven.run('inc', { key: 1n, by: 1n });
     const chunks = driven.snapshot();
-    expect(() => new Driven(counters).restore(chunks.slice(0, -1))).toThrow('ends early');
+    expect(() => new Driven(counters).restore(chunks.slice(0, -1))).toThrow('is truncated');
     const bytes = chunks.map((chunk) => chunk.slice());
     const [, entries] = bytes;
     entries![entries!.length - 1]! ^= 1;

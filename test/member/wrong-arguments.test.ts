@@ -111,7 +111,7 @@ const calls: readonly (readonly [
     (s: object) => openServer({ ...settings, listenClient: undefined, ...s } as never),
     { listenClients: [] },
   ],
-  ['`dataDir` is required', openServer, {}],
+  ['`dataDir` is missing', openServer, {}],
   [
     'an endpoint as returned by `readServerSettings`',
     (s: object) => openServer({ ...settings, ...s }),
