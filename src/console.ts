@@ -1,6 +1,6 @@
 /**
- * `quorate/console`: the page that shows a cluster, in an application's own HTTP server. Servers for
- * etcd's clients have it at `/ui/` by themselves.
+ * `quorate/console`: mounts the web console in an application's HTTP server. `quorate serve` already
+ * has it at `/ui/`.
  */
 import { QuorateError } from './base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
@@ -100,11 +100,11 @@ function localConsole(
     const text =
       store === undefined
         ? 'a console needs a store or a member'
-        : 'the store is not kept by this process';
+        : 'a console needs a store from openStore(), not connectStore() or memoryStore()';
     throw new QuorateError('invalid-config', text);
   }
   if (typeof member.members !== 'function') {
-    throw wrongValue('member', member, 'what `openMember` has opened');
+    throw wrongValue('member', member, 'a member from openMember()');
   }
   return new Console({
     member,

@@ -96,7 +96,7 @@ test('is mounted in express, before or behind its parser of bodies', async () =>
 });
 
 test('a store that lives elsewhere has no console here', () => {
-  expect(() => consoleListener({ store: memoryStore() })).toThrow('not kept by this process');
+  expect(() => consoleListener({ store: memoryStore() })).toThrow('a store from openStore()');
   expect(() => consoleListener({})).toThrow('needs a store or a member');
 });
 
