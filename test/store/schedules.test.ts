@@ -3,6 +3,7 @@ import { QuorateError } from '../../src/base/errors.ts';
 import { nextTimeOf, Timetable } from '../../src/kv/store/timetable.ts';
 import type { Logger } from '../../src/ports/logger.ts';
 import { ManualClock } from '../../src/store/backends/manual-clock.ts';
+import { MemoryBackend } from '../../src/store/backends/memory-backend.ts';
 import { Executor } from '../../src/store/runtime/executor.ts';
 import { memoryStore, type ScheduledRun } from '../../src/store.ts';
 
@@ -259,4 +260,19 @@ it('deletes a pending request with its job', async () => {
   store.schedule('job', hourly, work);
   await store.advance(2_000);
   expect(work).not.toHaveBeenCalled();
+});
+
+it('shares one watch for manual runs between all jobs', async () => {
+  const { store } = setUp();
+  const watch = vi.spyOn(MemoryBackend.prototype, 'watch');
+  const ran: string[] = [];
+  const [first] = ['a', 'b/é', 'c'].map((name) =>
+    store.schedule(name, hourly, () => ran.push(name)),
+  );
+  await store.advance(100);
+  await first!.stop();
+  await store.runSchedule('b/é');
+  await store.advance(100);
+  expect(ran).toEqual(['b/é']);
+  expect(watch).toHaveBeenCalledTimes(1);
 });

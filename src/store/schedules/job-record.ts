@@ -61,10 +61,9 @@ export class JobRecord {
     });
   }
 
-  /** Replaces a "run now" request with its run in one write, and returns that write's revision. */
-  async acceptRequest(state: JobState): Promise<number> {
-    await this.save(state, [namedKey('schedule-request', this.#name)]);
-    return this.#revision;
+  /** Replaces a "run now" request with its run in one write. */
+  acceptRequest(state: JobState): Promise<void> {
+    return this.save(state, [namedKey('schedule-request', this.#name)]);
   }
 
   /** Stores the state of a run that a shutdown interrupted, unless the run has completed meanwhile. */

@@ -41,9 +41,10 @@ export class JobRunner {
           state.running?.time ??
           (await dueTimes.waitForNext(state.after, { signal, wake: requests.pending }));
         if (time === undefined) {
+          if (!(await requests.confirm(signal))) continue;
           const by = this.#core.instance;
           state = { ...state, running: { time: this.#now(), by, attempt: 0, manual: true } };
-          requests.accepted(await this.#record.acceptRequest(state));
+          await this.#record.acceptRequest(state);
         } else {
           state = await this.#runTime(state, time);
           await this.#record.trimHistory();

@@ -1,61 +1,82 @@
 /** Tells a job's leader about "run now" requests. A request is a key, so it survives a failover. */
 import { rangeRequest } from '../../mvcc/make-request.ts';
-import { namedKey } from '../key-layout.ts';
+import { keyText, namedKey, ownPrefix } from '../key-layout.ts';
 import { changesOf } from '../keys/changes.ts';
 import type { Core } from '../runtime/core.ts';
 import { hasCode } from '../runtime/failures.ts';
 
-export class RunRequests {
-  readonly #stop = new AbortController();
-  #pending = new AbortController();
-  #knownRevision = 0;
+const prefix = `${ownPrefix}schedule-request/`;
+/** All jobs of a store share one watch, because each watch occupies a call slot of a remote client. */
+const watches = new WeakMap<Core, RequestWatch>();
 
-  constructor({ client, logger }: Core, job: string) {
-    const { signal } = this.#stop;
-    const range = rangeRequest(namedKey('schedule-request', job));
-    const follow = async (): Promise<void> => {
-      const { count, revision } = await client.range(range, { signal });
-      this.#observe(count > 0, revision);
-      const watched = { key: range.key, rangeEnd: range.rangeEnd };
-      for await (const { type, kv } of changesOf(client, watched, { signal, after: revision })) {
-        this.#observe(type === 'put', kv.modRevision);
-      }
-    };
-    // A role may predate this key. The job's scheduled times must still run.
-    const isFinal = (error: unknown): boolean => hasCode(error, 'access-denied');
-    client
-      .supervise(
-        { action: 'watch for manual runs of a job', fields: { job }, signal, isFinal },
-        follow,
-      )
-      .catch((err: unknown) => {
-        if (isFinal(err)) {
-          logger.warn(
-            { err, job },
-            'a job cannot be run manually: grant this user access to quorate/schedule-request/',
-          );
-        } else logger.debug({ err, job }, 'stopped watching for manual runs of a job');
-      });
+export class RunRequests {
+  readonly #core: Core;
+  readonly #key: string;
+  readonly #watch: RequestWatch;
+  #pending = new AbortController();
+
+  constructor(core: Core, job: string) {
+    this.#core = core;
+    this.#key = namedKey('schedule-request', job);
+    this.#watch = watches.get(core) ?? new RequestWatch(core);
+    watches.set(core, this.#watch);
+    this.#watch.listeners.add(this.#update);
+    this.#update();
   }
 
-  /** Fires when a request is pending. */
+  /** Fires when a request may be pending. */
   get pending(): AbortSignal {
     return this.#pending.signal;
   }
 
-  /** The request was deleted at this revision, so earlier events that arrive late are ignored. */
-  accepted(revision: number): void {
-    this.#observe(false, revision);
+  /** Resets `pending` and reads whether the request exists, because the watch can lag. */
+  async confirm(signal: AbortSignal): Promise<boolean> {
+    this.#pending = new AbortController();
+    return (await this.#core.client.range(rangeRequest(this.#key), { signal })).count > 0;
   }
 
   close(): void {
-    this.#stop.abort();
+    this.#watch.listeners.delete(this.#update);
+    if (this.#watch.listeners.size > 0) return;
+    this.#watch.stop.abort();
+    watches.delete(this.#core);
   }
 
-  #observe(isRequested: boolean, revision: number): void {
-    if (revision < this.#knownRevision) return;
-    this.#knownRevision = revision;
-    if (isRequested) this.#pending.abort();
-    else if (this.pending.aborted) this.#pending = new AbortController();
+  readonly #update = (): void => {
+    if (this.#watch.keys.has(this.#key)) this.#pending.abort();
+  };
+}
+
+/** Mirrors the keys of all pending requests. */
+class RequestWatch {
+  readonly listeners = new Set<() => void>();
+  readonly stop = new AbortController();
+  keys = new Set<string>();
+
+  constructor({ client, logger }: Core) {
+    // A role may predate this prefix. Scheduled times must still run.
+    const isFinal = (error: unknown): boolean => hasCode(error, 'access-denied');
+    const task = { action: 'watch for manual runs of jobs', signal: this.stop.signal, isFinal };
+    client
+      .supervise(task, () => this.#follow(client))
+      .catch((err: unknown) => {
+        if (isFinal(err))
+          logger.warn({ err }, `jobs cannot be run manually: grant this user access to ${prefix}`);
+        else logger.debug({ err }, 'stopped watching for manual runs of jobs');
+      });
+  }
+
+  async #follow(client: Core['client']): Promise<void> {
+    const { signal } = this.stop;
+    const request = rangeRequest(prefix, { prefix: true });
+    const { kvs, revision } = await client.range(request, { signal });
+    this.keys = new Set(kvs.map(({ key }) => keyText(key)));
+    for (const listener of this.listeners) listener();
+    const range = { key: request.key, rangeEnd: request.rangeEnd };
+    for await (const { type, kv } of changesOf(client, range, { signal, after: revision })) {
+      if (type === 'put') this.keys.add(keyText(kv.key));
+      else this.keys.delete(keyText(kv.key));
+      for (const listener of this.listeners) listener();
+    }
   }
 }
