@@ -1,7 +1,7 @@
 /** Holds a lock in a session that would outlast any test. Arguments: directory, thread. */
 import { openStore } from 'quorate/store';
 
-const [dataDir, thread] = process.argv.slice(2);
+const [dataDir = '', thread] = process.argv.slice(2);
 const store = await openStore({
   name: 'a',
   dataDir,
