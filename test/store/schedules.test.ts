@@ -276,3 +276,33 @@ it('shares one watch for manual runs between all jobs', async () => {
   expect(ran).toEqual(['b/é']);
   expect(watch).toHaveBeenCalledTimes(1);
 });
+
+it.each([
+  ['none', 59_999, 1],
+  ['none', 60_000, 0],
+  [undefined, 2 * hourMs, 1],
+  [undefined, 1.5 * hourMs, 1],
+] as const)(
+  'with missed: %s, a time that is %i ms late leads to %i runs',
+  async (missed, lateMs, runs) => {
+    const { store } = setUp();
+    const work = vi.fn();
+    store.schedule('job', hourly, work, missed && { missed });
+    await store.advance(500);
+    shiftClock(lateMs);
+    await store.advance(500);
+    expect(work).toHaveBeenCalledTimes(runs);
+  },
+);
+
+it('tolerates five seconds of skew, and warns once of a clock that went back further', async () => {
+  const { store, warnings } = setUp();
+  store.schedule('job', hourly, () => {});
+  await store.advance(1_000);
+  shiftClock(5_000);
+  await store.advance(30_000);
+  expect(warnings).toEqual([]);
+  shiftClock(-hourMs);
+  await store.advance(90_000);
+  expect(warnings).toHaveLength(2);
+});

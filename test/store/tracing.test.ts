@@ -83,3 +83,62 @@ it('starts a trace for each scheduled run, and traces lock waits', async () => {
     'lock-taken',
   ]);
 });
+
+it('sets the documented attributes, and records errors', async () => {
+  const { store, spans } = setUp();
+  await store.queue('a').push(1, { id: 'i' });
+  void store
+    .queue('a')
+    .work((_, run) => run.step('s', () => Promise.reject(new RangeError('bad'))));
+  store.schedule('job', '* * * * * *', () => store.lock('l', () => Promise.reject('text')));
+  await store.advance(1_000);
+  const messaging = (operation: string) => ({
+    'messaging.system': 'quorate',
+    'messaging.operation.name': operation,
+    'messaging.operation.type': operation,
+    'messaging.destination.name': 'a',
+  });
+  expect(
+    ['send a', 'process a', 'step s', 'schedule job', 'lock wait'].map(
+      (name) => spans(name)[0]!.attributes,
+    ),
+  ).toEqual([
+    messaging('send'),
+    {
+      ...messaging('process'),
+      'messaging.message.id': 'i',
+      'quorate.attempt': 1,
+      'error.type': 'RangeError',
+    },
+    { 'quorate.step.name': 's', 'quorate.step.occurrence': 0, 'error.type': 'RangeError' },
+    {
+      'quorate.schedule.name': 'job',
+      'quorate.schedule.time': '2027-01-01T00:00:31.000Z',
+      'quorate.attempt': 1,
+      'error.type': '_OTHER',
+    },
+    { 'quorate.lock.key': 'quorate/lock/l' },
+  ]);
+  expect(spans('step s')[0]).toMatchObject({
+    status: { message: 'bad' },
+    events: [{ name: 'exception' }],
+    instrumentationScope: { name: 'quorate' },
+  });
+});
+
+it('drops large baggage, and links nothing to a push outside a trace', async () => {
+  const { store, spans, ids, parents } = setUp();
+  const queue = store.queue('a');
+  const baggage = propagation.createBaggage({ large: { value: 'x'.repeat(1_024) } });
+  const id = await context.with(propagation.setBaggage(context.active(), baggage), () =>
+    queue.push(1),
+  );
+  await store.transaction((txn) => txn.push(queue, 2));
+  void queue.work(() => propagation.getActiveBaggage() === undefined);
+  await store.advance(0);
+  expect(await queue.result(id)).toBe(true);
+  expect([parents('process a'), spans('process a')[1]!.links]).toEqual([
+    [ids('send a')[0], undefined],
+    [],
+  ]);
+});

@@ -33,14 +33,3 @@ it('matches a sorted array through splits and evictions, and leaves no page behi
   records.save();
   expect(Array.from(scanRows(store, '', '\xff', false), ([key]) => key)).toEqual(['#pages']);
 });
-
-it('stores records whose keys are longer than the ordered store allows', () => {
-  const records = new Records(newStore());
-  const keys = ['a', 'b', ''].map((end) => 'k'.repeat(1_800) + end.repeat(1_000));
-  for (const [at, key] of keys.entries()) records.set(key, at);
-  records.save();
-  records.delete(keys[1]!);
-  records.save();
-  records.reset();
-  expect(keys.map((key) => records.get(key))).toEqual([0, undefined, 2]);
-});

@@ -345,3 +345,20 @@ it("frees its predecessor's locks, and warns if the session file fails", async (
   expect([write.mock.calls, t.sent('revokeLease')]).toEqual([[[2n]], 2]);
   expect(t.logged()).toMatchObject(Array(2).fill({ err: { name: 'SyntaxError' } }));
 });
+
+it('keeps a schedule running if its user may not read requests for manual runs', async () => {
+  const t = rig();
+  const { backend } = t.store.core.client;
+  const { range } = backend;
+  backend.range = (request, limits) =>
+    Buffer.from(request.key).includes('schedule-request')
+      ? failing('access-denied')()
+      : range(request, limits);
+  t.store.schedule('s', '* * * * * *', () => t.seen.push(t.now()));
+  await t.pass(2_000);
+  expect([t.seen, t.logged()]).toMatchObject([
+    [1_000, 2_000],
+    [{ err: { code: 'access-denied' } }],
+  ]);
+  await expect(t.other.runSchedule('unknown')).rejects.toThrow('unknown');
+});
