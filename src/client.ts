@@ -1,6 +1,4 @@
-/**
- * `quorate/client`: uses a cluster's groups from a process that is not one of its members.
- */
+/** `quorate/client`: access to a cluster's groups from a process that is not a member. */
 
 import { QuorateError } from './base/errors.ts';
 import type { NamesOf } from './base/known-options.ts';
@@ -37,13 +35,15 @@ export type { BackupAsked } from './member/backup/backup-calls.ts';
 export type { QueryOptions } from './member/groups/typed-group.ts';
 export type { RequestOptions } from './member/requests.ts';
 
-/** Files with what members ask of whoever comes; see {@link readAccess}. */
+/** Paths of credential files for {@link readAccess}. Setting any PEM file enables TLS. */
 export interface AccessFiles {
-  /** Holds the members' secret; space around it does not count. */
+  /** The file with the shared secret. Surrounding whitespace is ignored. Default: none. */
   readonly secretFile?: string;
-  /** PEM: the authorities of the members' certificates. Any of these three means TLS. */
+  /** The PEM file with the CAs that signed the members' certificates. Default: none. */
   readonly caFile?: string;
+  /** The PEM file with the client certificate. Default: none. */
   readonly certFile?: string;
+  /** The PEM file with the client's private key. Default: none. */
   readonly keyFile?: string;
 }
 
@@ -55,7 +55,7 @@ const accessFileNames: NamesOf<AccessFiles> = {
 };
 
 /**
- * Reads from files what {@link connect} is to be given, so that no secret stands in a command line.
+ * Reads credentials for {@link connect} from files, which keeps secrets off the command line.
  * @throws QuorateError `file-not-found`, `file-too-large`, `permission-denied`, `disk-failed`
  */
 export async function readAccess(
@@ -86,9 +86,9 @@ export async function readAccess(
 }
 
 /**
- * Makes a client of a cluster. It connects when something is asked, to any of the endpoints; that
- * member passes commands on to the leader. A command is sent again after lost connections and
- * changes of leader, and takes effect once.
+ * Creates a cluster client. On the first request it connects to one of the endpoints, which
+ * forwards commands to the leader. Commands are retried after lost connections and leader changes,
+ * and take effect only once.
  *
  * @throws QuorateError `invalid-config`
  *

@@ -18,29 +18,29 @@ import { consoleProxies } from './store/thread/console-proxy.ts';
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { Rights } from './console/protocol.ts';
 
-/** What a console needs of a request: one of `node:http`, express's, or fastify's `request.raw`. */
+/** An HTTP request from `node:http` or Express, or Fastify's `request.raw`. */
 export interface ConsoleRequest {
   readonly method?: string | undefined;
   readonly url?: string | undefined;
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
 }
 
-/** What a console shows, and to whom. */
+/** Options of `consoleListener()`. Either `store` or `member` is required. */
 export interface ConsoleListenerOptions<Request extends ConsoleRequest = ConsoleRequest> {
-  /** A store of `openStore`; or else a member. */
+  /** A store from `openStore()`. Default: none. */
   readonly store?: Store;
-  /** A member of `openMember`. */
+  /** A member from `openMember()`. Default: the member of `store`. */
   readonly member?: Member;
-  /** The key-value service on that member, if it has one. */
+  /** The member's key-value service. Default: that of `store`, or none. */
   readonly kv?: Kv;
   /**
-   * The rights of a request: `none` (the default), `read` or `write`. Called again with the same request
-   * about once a second while a stream or download is open.
+   * Returns the access level of a request: `none`, `read` or `write`. Called again with the same
+   * request about once a second while a stream or download is open. Default: always `none`.
    */
   readonly authorize?: (request: Request) => Rights | Promise<Rights>;
   /**
-   * Names under which browsers reach this server, beside loopback and addresses, in lower case. Others
-   * are refused: a foreign page could have bound its own name to this address.
+   * Allowed host names in lower case, in addition to loopback names and IP addresses. Other hosts
+   * are rejected to prevent DNS rebinding. Default: none.
    */
   readonly hostNames?: readonly string[];
 }
@@ -49,17 +49,18 @@ const listenerOptionNames: NamesOf<ConsoleListenerOptions> = {
   ...{ store: 'object', member: 'object', kv: 'object', authorize: 'function', hostNames: 'list' },
 };
 
-/** Answers requests; to be mounted at a path of its own. */
+/** An HTTP request listener. Mount it on a dedicated path. */
 export interface ConsoleListener<Request extends ConsoleRequest = ConsoleRequest> {
   (request: Request, response: object): void;
-  /** Ends what viewers are being sent. Call it before the server is closed. */
+  /** Closes the streams to connected browsers. Call it before closing the HTTP server. */
   close(): void;
 }
 
 /**
- * Makes a listener that shows a member of this process, its cluster and its store.
+ * Creates a request listener that serves the web console for an embedded member, its cluster and
+ * its store.
  *
- * @throws QuorateError `invalid-config` without a member, or for a store that lives elsewhere
+ * @throws QuorateError `invalid-config` without a member, or if the store is not embedded
  *
  * @example
  * ```ts

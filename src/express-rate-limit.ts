@@ -1,18 +1,18 @@
-/** `quorate/express-rate-limit`: limits that hold for all instances of a service together. */
+/** `quorate/express-rate-limit`: rate limits shared by all instances of a service. */
 import { checkOptions } from './base/known-options.ts';
 import { callOptionsOf } from './store/adapters/options.ts';
 import type { CallOptions } from './store/runtime/options.ts';
 import type { Store } from './store/store.ts';
 
-/** How a {@link RateLimitStore} is made. */
+/** Options of {@link RateLimitStore}. */
 export interface RateLimitStoreOptions {
-  /** Keeps the limits of one limiter apart from those of others. Default `rate/`. */
+  /** The key prefix, which separates this limiter from others. Default `rate/`. */
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
 }
 
-/** What a client has used, and until when that counts. */
+/** A client's hit count and the time at which it resets. */
 export interface ClientHits {
   readonly totalHits: number;
   readonly resetTime: Date;
@@ -21,8 +21,8 @@ export interface ClientHits {
 const windowMsDefault = 60_000;
 
 /**
- * A store for express-rate-limit: each request is counted once, on whichever instance it comes in. Limiters
- * with different windows need a `prefix` each.
+ * A store for express-rate-limit that counts each request once across all instances. Limiters with
+ * different windows need different prefixes.
  *
  * @example
  * ```ts
@@ -34,15 +34,15 @@ const windowMsDefault = 60_000;
  * ```
  */
 export class RateLimitStore {
-  /** For the library, which warns where a request is counted twice. */
+  /** Read by express-rate-limit to detect double counting. */
   readonly prefix: string;
-  /** The hits are not this instance's alone. */
+  /** False, because hit counts are shared between instances. */
   readonly localKeys = false;
   readonly #store: Store;
   readonly #call: CallOptions;
   #windowMs = windowMsDefault;
 
-  /** @param store stays yours */
+  /** @param store the backing store, which the caller must close */
   constructor(store: Store, options: RateLimitStoreOptions = {}) {
     checkOptions(options, { prefix: true, timeoutMs: true });
     const { prefix = 'rate/' } = options;
@@ -56,7 +56,7 @@ export class RateLimitStore {
     this.#windowMs = windowMs;
   }
 
-  /** What a client has used, without counting this. */
+  /** Returns a client's hit count without incrementing it. */
   get(key: string): Promise<ClientHits> {
     return this.#count(key, 0);
   }
@@ -66,12 +66,12 @@ export class RateLimitStore {
     return this.#count(key, 1);
   }
 
-  /** Takes one back, for requests that shall not count. */
+  /** Undoes one hit, for requests that should not count. */
   async decrement(key: string): Promise<void> {
     await this.#count(key, -1);
   }
 
-  /** Forgets what a client has used. */
+  /** Resets a client's hit count. */
   resetKey(key: string): Promise<void> {
     return this.#store.resetLimit(this.prefix + key, this.#call);
   }

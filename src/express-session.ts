@@ -1,27 +1,27 @@
-/** `quorate/express-session`: sessions that every instance of a service knows. */
+/** `quorate/express-session`: sessions shared by all instances of a service. */
 import { checkOptions } from './base/known-options.ts';
 import { callOptionsOf } from './store/adapters/options.ts';
 import { TtlMap } from './store/adapters/ttl-map.ts';
 import type { Store } from './store/store.ts';
 
-/** How {@link sessionStore} makes its store. */
+/** Options of {@link sessionStore}. */
 export interface SessionStoreOptions {
-  /** What the keys begin with in the store. Default `sessions/`. */
+  /** The key prefix. Default `sessions/`. */
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
-  /** How long sessions live whose cookies name no end, in ms. Default: a day. */
+  /** The TTL of sessions whose cookie has no expiry. Default one day. */
   readonly ttlMs?: number;
 }
 
-/** What a session is to its store. */
+/** The session fields that the store reads. */
 export interface SessionContent {
   readonly cookie?: { readonly expires?: Date | string | null | undefined };
 }
 
 type Answer<Value> = (error: unknown, value?: Value) => void;
 
-/** What {@link sessionStore} adds to the library's own class. */
+/** The methods that {@link sessionStore} adds to express-session's `Store` class. */
 export interface SessionMethods {
   get(id: string, answer: Answer<SessionContent | null>): void;
   set(id: string, session: SessionContent, answer?: Answer<never>): void;
@@ -35,9 +35,9 @@ export interface SessionMethods {
 const dayMs = 86_400_000;
 
 /**
- * A store for express-session. The library is handed in, since its stores are a class of its own.
+ * Creates a store for express-session. Pass in the library, because stores must extend its class.
  *
- * @param store stays yours
+ * @param store the backing store, which the caller must close
  *
  * @example
  * ```ts

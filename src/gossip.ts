@@ -1,6 +1,6 @@
 /**
- * `quorate/gossip`: membership, failure detection, events, queries and eventually consistent values
- * on HashiCorp Serf's wire. A real `serf agent` and one of these are members of one cluster.
+ * `quorate/gossip`: membership, failure detection, events, queries and eventually consistent
+ * values. It uses HashiCorp Serf's wire protocol, so it can share a cluster with `serf agent`.
  */
 
 import type { NamesOf } from './base/known-options.ts';
@@ -45,9 +45,9 @@ export type {
 export type { Coordinate } from './swim/coordinate.ts';
 export type { GossipSettings, LifeguardSettings } from './swim/settings.ts';
 
-/** How an agent is opened in this process. */
+/** Options of `openGossip()`. */
 export interface OpenGossipOptions extends GossipConfig {
-  /** A logger in the shape of pino; by default warnings and errors go to the standard error output. */
+  /** A pino-style logger. Default: warnings and errors on stderr. */
   readonly logger?: Logger;
 }
 
@@ -88,11 +88,11 @@ const valuesNames: NamesOf<ValuesConfig> = {
 };
 
 /**
- * Opens a gossip agent: binds its port (UDP and TCP), and joins where it is told to.
+ * Starts a gossip agent: binds its UDP and TCP port and joins the configured members.
  *
- * Errors: `invalid-config`, `insecure-listener`, `address-in-use`, `address-unavailable`,
- * `name-not-resolved`, `gossip-join-failed`, `gossip-snapshot-damaged`, and those of the disk. After
- * an error nothing is left open.
+ * Throws `invalid-config`, `insecure-listener`, `address-in-use`, `address-unavailable`,
+ * `name-not-resolved`, `gossip-join-failed`, `gossip-snapshot-damaged` or a disk error. All
+ * resources are released on failure.
  *
  * @example
  * ```ts

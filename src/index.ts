@@ -1,6 +1,4 @@
-/**
- * The main door: a replicated machine inside your own application.
- */
+/** `quorate`: replicated state machines embedded in an application. */
 
 import { wrongValue } from './base/known-options.ts';
 import { readOptions } from './base/lenient-options.ts';
@@ -124,13 +122,14 @@ export type { Logger } from './ports/logger.ts';
 export type { Stream, StreamEvents } from './ports/streams.ts';
 
 /**
- * Opens a member: recovers its directory, or founds or joins a cluster if that is empty, and takes
- * part from then on, until it is closed or removed.
+ * Starts a cluster member. It recovers from its data directory, or bootstraps or joins a cluster if
+ * the directory is empty, and runs until it is closed or removed.
  *
- * With `peers` several members found a cluster together; alone, without `peers` and `join`, a member
- * founds a cluster of one, which others may join.
+ * With `peers`, several members bootstrap a cluster together. Without `peers` or `join`, the member
+ * bootstraps a single-member cluster that others can join.
  *
- * @returns the member, once its own state is recovered; its groups answer when a quorum is there
+ * @returns the member, once its local state is recovered; its groups need a quorum to serve
+ *   requests
  * @throws QuorateError `directory-locked`, `address-in-use`, `address-unavailable`,
  *   `invalid-config`, `name-taken`, `wrong-secret`, `log-damaged`, `vote-damaged`,
  *   `identity-damaged`, `format-too-new`, `wrong-directory`, `disk-failed`, `closing`
@@ -154,12 +153,12 @@ export async function openMember(options: MemberOptions): Promise<Member> {
 }
 
 /**
- * The last resort where most members are gone for good: makes the member of a directory, which must
- * not run, the only one of its cluster. What was acknowledged and is not on it is lost, and what it
- * holds uncommitted takes effect. The others are removed; one that comes back is refused as
- * `removed-member`, and stops.
+ * Recovers from a permanent loss of quorum by making a stopped member the only member of its
+ * cluster. Use it as a last resort: acknowledged writes that this member lacks are lost, and its
+ * uncommitted entries are applied. All other members are removed; one that returns is rejected with
+ * `removed-member` and stops.
  *
- * @returns what counts from now on
+ * @returns a summary of the recovered state
  * @throws QuorateError `directory-locked`, `not-a-member`, `log-damaged` and `vote-damaged` (unless
  *   `repair` accepts what is intact), `identity-damaged`, `format-too-new`, `disk-failed`
  *
@@ -173,7 +172,7 @@ export async function openMember(options: MemberOptions): Promise<Member> {
  */
 export async function recoverLostMajority(options: {
   readonly dataDir: string;
-  /** Accept a damaged log: what is intact counts. Default false. */
+  /** Accepts a corrupt log and keeps its intact entries. Default false. */
   readonly repair?: boolean;
 }): Promise<LostMajorityReport> {
   options = readOptions(options, { dataDir: true, repair: true });
@@ -185,8 +184,8 @@ export async function recoverLostMajority(options: {
 }
 
 /**
- * A file for a backup: to be written once, as a whole, and read as often as need be. The file is
- * readable by this user only, and gets its name when all of it is durable.
+ * Returns a handle to a backup file, which is written once and can be read many times. The file is
+ * readable only by its owner, and appears at `path` only when it is complete and durable.
  *
  * @example
  * ```ts
@@ -210,15 +209,14 @@ export function backupFile(path: string): BackupFile {
 }
 
 /**
- * Makes the directory of a member from a backup: the first member of a new cluster, or one of
- * several that all restore the same backup with the same `peers`. It is then opened as usual; its
- * groups begin with the state, the sessions and the indexes of the backup. The cluster's id is new:
- * members of the old cluster are refused as `wrong-cluster`.
+ * Creates a data directory from a backup, for an initial member of a new cluster. With several
+ * members, restore the same backup with the same `peers` on each, then open them as usual. Groups
+ * keep their state, sessions and indexes. The cluster gets a new id, so members of the old one are
+ * rejected with `wrong-cluster`.
  *
- * @param options.dataDir the new directory, which must not be there; only this user may read it
+ * @param options.dataDir the directory to create, readable only by its owner; it must not exist
  * @throws QuorateError `file-exists`, `backup-damaged`, `format-too-new`, `unknown-group`,
- *   `group-exists`, `invalid-name`, `invalid-config`, or what the disk failed with; there is no
- *   directory then
+ *   `group-exists`, `invalid-name`, `invalid-config`, or a disk error; no directory is created then
  *
  * @example
  * ```ts
@@ -242,14 +240,14 @@ export async function restoreMember(
 }
 
 /**
- * The bytes of a backup of a member that does not run, from its directory: each group as the newest
- * state that its files hold, and the entries of its log behind that. All that the log holds counts,
- * as in {@link recoverLostMajority}. It is restored with {@link restoreMember} only.
+ * Streams a backup from the data directory of a stopped member: each group's latest stored state
+ * and the log entries after it. Uncommitted entries are included, as in
+ * {@link recoverLostMajority}. Only {@link restoreMember} can restore it.
  *
- * @param options.groups only these
- * @throws QuorateError while it is read: `directory-locked` where the member runs (then
- *   `Member.backup` is the way), `not-a-member`, `unknown-group`, `log-damaged`,
- *   `snapshot-damaged`, `store-damaged`, `format-too-new`, `disk-failed`
+ * @param options.groups the groups to include. Default: all.
+ * @throws QuorateError while iterating: `directory-locked` if the member is running (use
+ *   `Member.backup` instead), `not-a-member`, `unknown-group`, `log-damaged`, `snapshot-damaged`,
+ *   `store-damaged`, `format-too-new`, `disk-failed`
  */
 export function backupDirectory(
   options: { readonly dataDir: string } & DirectoryBackupOptions,
@@ -259,12 +257,12 @@ export function backupDirectory(
 }
 
 /**
- * The state of a typed machine out of a backup, as lines of JSON without their ends, in the form
- * that `TypedGroup.export` has; the machine's definition is not needed.
+ * Exports a typed machine's state from a backup, in the format of `TypedGroup.export`: JSON lines
+ * without line terminators. It does not need the machine's definition.
  *
- * @param options.group which of the backup's groups, where it has several
- * @throws QuorateError while it is read: `unknown-group`, `backup-damaged`, `format-too-new`,
- *   `wrong-machine` where the state is not that of a typed machine
+ * @param options.group the group to export, if the backup has several
+ * @throws QuorateError while iterating: `unknown-group`, `backup-damaged`, `format-too-new`,
+ *   `wrong-machine` if the group is not a typed machine
  */
 export function exportBackup(
   source: BackupSource | AsyncIterable<Uint8Array>,
@@ -275,8 +273,8 @@ export function exportBackup(
 }
 
 /**
- * Opens a cluster of real members in this process, for an application's own tests: in a temporary
- * directory, on free ports of the loopback interface, with short times. `close()` removes all of it.
+ * Starts a cluster of real members in this process, for application tests. It uses a temporary
+ * directory, free loopback ports and short timeouts. `close()` cleans up.
  *
  * @throws QuorateError as {@link openMember}
  *

@@ -1,12 +1,12 @@
-/** `quorate/keyv`: Keyv on a store, so that all instances of a service have one cache. */
+/** `quorate/keyv`: a Keyv adapter, for a cache shared by all instances of a service. */
 import { checkOptions } from './base/known-options.ts';
 import { callOptionsOf } from './store/adapters/options.ts';
 import { TtlMap } from './store/adapters/ttl-map.ts';
 import type { Store } from './store/store.ts';
 
-/** How a {@link KeyvStorage} is made. */
+/** Options of {@link KeyvStorage}. */
 export interface KeyvStorageOptions {
-  /** What the keys begin with in the store. Default `keyv/`. */
+  /** The key prefix. Default `keyv/`. */
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
@@ -15,17 +15,17 @@ export interface KeyvStorageOptions {
 /** Follows a namespace that the adapter added, so that iteration can remove it. */
 const unprefixedMark = '\u001f';
 
-/** One of several entries that are written together. */
+/** An entry for `setMany()`. */
 export interface KeyvEntry {
   readonly key: string;
   readonly value: unknown;
-  /** How long it shall live, in ms; by default for good. */
+  /** The TTL in milliseconds. Default: no expiry. */
   readonly ttl?: number | undefined;
 }
 
 /**
- * A storage adapter for Keyv, from version 5 on. Give each Keyv one of its own: version 5 clears the
- * namespace that it was told last.
+ * A storage adapter for Keyv 5 and later. Create one for each Keyv instance: with Keyv 5, `clear()`
+ * affects the namespace that was assigned last.
  *
  * @example
  * ```ts
@@ -38,25 +38,25 @@ export interface KeyvEntry {
  * ```
  */
 export class KeyvStorage {
-  /** Keyv 5 says here which namespace is meant; for Keyv 6 it must not be there. */
+  /** Set by Keyv 5. For Keyv 6 the property must be absent. */
   declare namespace?: string | undefined;
-  /** Keyv 5 calls only those iterable that have options. */
+  /** Keyv 5 enables iteration only for adapters that have these options. */
   readonly opts = { dialect: 'etcd', url: '' };
   readonly #values: TtlMap<unknown>;
 
-  /** @param store stays yours: Keyv's `disconnect` does not close it */
+  /** @param store the backing store; Keyv's `disconnect()` does not close it */
   constructor(store: Store, options: KeyvStorageOptions = {}) {
     checkOptions(options, { prefix: true, timeoutMs: true });
     const { prefix = 'keyv/' } = options;
     this.#values = new TtlMap(store, prefix, callOptionsOf(options));
   }
 
-  /** For Keyv's sake: what fails rejects the call that it belongs to, and is told by no event. */
+  /** Required by Keyv. No events are emitted: an error rejects the call that caused it. */
   on(): this {
     return this;
   }
 
-  /** The value, or undefined where there is none whose time is not up. */
+  /** Returns the value, or undefined if the key is missing or expired. */
   async get<Value>(key: string): Promise<Value | undefined> {
     for (const place of this.#placesOf(key)) {
       const value = await this.#values.get(place);
@@ -70,7 +70,7 @@ export class KeyvStorage {
     return Promise.all(keys.map((key) => this.get<Value>(key)));
   }
 
-  /** Writes a value. @param ttlMs how long it shall live; by default for good */
+  /** Writes a value. @param ttlMs the TTL. Default: no expiry. */
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
     const [place, legacy] = this.#placesOf(key);
     await this.#values.put(place, value, ttlMs || undefined);
@@ -78,38 +78,38 @@ export class KeyvStorage {
     return true;
   }
 
-  /** Writes several, each for itself. */
+  /** Writes several entries, not atomically. */
   async setMany(entries: readonly KeyvEntry[]): Promise<boolean[]> {
     return Promise.all(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)));
   }
 
-  /** Deletes a key. @returns whether there was one */
+  /** Deletes a key. @returns whether it existed */
   async delete(key: string): Promise<boolean> {
     const deletes = this.#placesOf(key).map((place) => this.#values.delete(place));
     return (await Promise.all(deletes)).includes(true);
   }
 
-  /** Deletes several. @returns whether there was any of them */
+  /** Deletes several keys. @returns whether any of them existed */
   async deleteMany(keys: readonly string[]): Promise<boolean> {
     return (await Promise.all(keys.map((key) => this.delete(key)))).includes(true);
   }
 
-  /** Whether there is a value whose time is not up. */
+  /** Whether the key exists and has not expired. */
   async has(key: string): Promise<boolean> {
     return (await this.get(key)) !== undefined;
   }
 
-  /** The same of several. */
+  /** Like `has()`, for several keys. */
   async hasMany(keys: readonly string[]): Promise<boolean[]> {
     return Promise.all(keys.map((key) => this.has(key)));
   }
 
-  /** Deletes all of the namespace, or all there is. */
+  /** Deletes the namespace's entries, or all of the adapter's entries if no namespace is set. */
   async clear(): Promise<void> {
     await this.#values.clear(beginningOf(this.namespace));
   }
 
-  /** All keys and values of a namespace, or of all. */
+  /** Iterates over the entries of one namespace, or of all namespaces. */
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: unknown], void> {
     const added = beginningOf(namespace) + unprefixedMark;
     for await (const [key, value] of this.#values.entries(beginningOf(namespace))) {

@@ -1,35 +1,35 @@
-/** `quorate/node-cron`: each time of a job is run by one instance of all. */
+/** `quorate/node-cron`: runs each scheduled execution of a job on only one instance. */
 import { checkOptions } from './base/known-options.ts';
 import { callOptionsOf } from './store/adapters/options.ts';
 import { text } from './store/keys/formats.ts';
 import type { Store } from './store/store.ts';
 
-/** How {@link runCoordinator} makes its coordinator. */
+/** Options of {@link runCoordinator}. */
 export interface RunCoordinatorOptions {
-  /** What the keys begin with in the store. Default `node-cron/`. */
+  /** The key prefix. Default `node-cron/`. */
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
   /**
-   * For how long a time counts as taken, in ms: an instance whose clock is behind, or that stood still,
-   * must not run it again. Default: a day.
+   * How long an execution stays claimed, so that a paused instance or one with a slow clock does
+   * not repeat it. Default one day.
    */
   readonly keepMs?: number;
 }
 
-/** What node-cron asks. */
+/** The coordinator interface that node-cron calls. */
 export interface RunCoordinator {
-  /** Whether this instance is to run what is due: one of all is told so. */
+  /** Claims an execution. Resolves to true on only one instance. */
   shouldRun(key: string, ttlMs: number): Promise<boolean>;
 }
 
 const dayMs = 86_400_000;
 
 /**
- * A run coordinator for node-cron, for jobs that are `distributed` and have a `name`. Who is told to run and
- * dies has run: `schedule` of the store lets another take over.
+ * Creates a run coordinator for node-cron jobs that are `distributed` and have a `name`. Jobs run
+ * at most once: a run is not retried if its instance crashes. Use `store.schedule()` for failover.
  *
- * @param store stays yours
+ * @param store the backing store, which the caller must close
  *
  * @example
  * ```ts

@@ -1,6 +1,6 @@
 /**
- * The door to the core: Raft as a pure function, for hosts that bring their own disk, network and
- * clock. Applications want the package's main door instead.
+ * `quorate/raft`: the Raft core without I/O, for hosts that provide their own storage, network and
+ * clock. Most applications should import `quorate` instead.
  */
 export { AssertionError } from './base/assert.ts';
 export { ByteReader, ByteWriter } from './base/binary.ts';

@@ -1,6 +1,6 @@
 /**
- * `quorate/server`: a highly available key-value store that any client of etcd v3 can use, in an
- * application's own process. The same as the command `quorate serve`.
+ * `quorate/server`: an embeddable, highly available key-value server for etcd v3 clients. It is the
+ * server that `quorate serve` runs.
  */
 
 import { QuorateError } from './base/errors.ts';
@@ -58,15 +58,15 @@ export type { Server } from './server/open-server.ts';
 export type { SavedSnapshot } from './server/save-snapshot.ts';
 export type { ServerSettings, TlsFiles } from './server/settings/settings.ts';
 
-/** What a server in this process may be given beside its settings. */
+/** Options of `openServer()`. */
 export interface OpenServerOptions {
-  /** Pino-shaped. By default etcd's lines of JSON on the standard error output, from `logLevel` on. */
+  /** A pino-style logger. Default: etcd-style JSON lines on stderr, at `logLevel` and above. */
   readonly logger?: Logger;
-  /** Gives up opening when it fires: `aborted`. */
+  /** Aborts startup, which then rejects with code `aborted`. Default: none. */
   readonly signal?: AbortSignal;
   /**
-   * Called once, when clients are listened to: as soon as the server serves, or before, after
-   * `clusterWaitMs` without a majority. Who starts one server after the other may go on then.
+   * Called once the client listeners are open: when the server is ready, or after `clusterWaitMs`
+   * without a quorum. Use it to start servers in sequence. Default: none.
    */
   readonly listening?: () => void;
 }
@@ -93,8 +93,8 @@ export function readServerSettings(
 }
 
 /**
- * Opens a server: a member of a cluster, the key-value service on it, and the listeners for its
- * clients. It serves as soon as this returns; with several members, once a majority is there.
+ * Starts a server: a cluster member, its key-value service and its client listeners. Resolves when
+ * it is ready to serve, which requires a quorum.
  *
  * @throws QuorateError `invalid-config`, `insecure-listener`, `address-in-use`, `tls-failed`,
  *   `file-not-found`, `aborted`, and those of `openMember`
@@ -136,8 +136,8 @@ export async function openServer(
 }
 
 /**
- * Tells the service manager that started this process, which is mostly systemd, how it is: `READY=1`,
- * `STOPPING=1`, or a sentence after `STATUS=`. Does nothing where none wants to know.
+ * Sends `READY=1`, `STOPPING=1` or `STATUS=…` to the service manager, usually systemd. Does nothing
+ * if no service manager expects notifications.
  *
  * @throws QuorateError `unreachable`
  */
@@ -173,19 +173,18 @@ const restoreOptionNames = {
 };
 
 /**
- * Makes the directory of a member, `settings.dataDir`, from an etcd snapshot: one that `etcdctl
- * snapshot save` has written, of an etcd or of Quorate. All keys, revisions, leases, users and roles
- * are kept. Each first member of the new cluster restores the same file; they then start as usual.
+ * Creates the data directory `settings.dataDir` from a snapshot that `etcdctl snapshot save` took
+ * of etcd or Quorate. Keys, revisions, leases, users and roles are preserved. Restore the same file
+ * on each initial member of the new cluster, then start them as usual.
  *
- * @param options.skipHashCheck take a plain database, without its checksum. Default false.
- * @param options.bumpRevision by how much revisions shall be higher, for clients that remember some
- *   which the snapshot does not have. Default 0.
- * @param options.markCompacted let nothing before that revision be readable. Default false.
- * @param options.withoutAuth turn access control off; needed where passwords are hashed at a cost
- *   that is not checked here, and have to be given anew. Default false.
- * @throws QuorateError `snapshot-damaged`, `file-exists` where the directory is there already,
- *   `file-not-found`, `invalid-config`, `invalid-auth-management`, or what the disk failed with;
- *   there is no directory then
+ * @param options.skipHashCheck accepts a database file without a checksum. Default false.
+ * @param options.bumpRevision added to the revision, for clients that have seen revisions newer
+ *   than the snapshot. Default 0.
+ * @param options.markCompacted marks all earlier revisions as compacted. Default false.
+ * @param options.withoutAuth disables authentication. Required if passwords were hashed with an
+ *   unsupported cost and must be reset. Default false.
+ * @throws QuorateError `snapshot-damaged`, `file-exists` if the directory exists, `file-not-found`,
+ *   `invalid-config`, `invalid-auth-management`, or a disk error; no directory is created then
  */
 export async function restoreSnapshot(
   file: string,
@@ -231,11 +230,11 @@ const saveOptionNames = {
 };
 
 /**
- * Saves what a running server holds, of Quorate or etcd, as an etcd snapshot in a file. The file is
- * there when it is whole, checked and durable, and not before; one of that name is replaced.
+ * Saves an etcd snapshot of a running Quorate or etcd server. The file appears only once it is
+ * complete, verified and durable, and replaces any existing file.
  *
  * @throws QuorateError `invalid-config`, `connection-refused`, `timeout`, `tls-failed`,
- *   `rpc-failed`, `rpc-unavailable`, `snapshot-damaged`, `file-not-found`, or what the disk failed with
+ *   `rpc-failed`, `rpc-unavailable`, `snapshot-damaged`, `file-not-found`, or a disk error
  */
 export async function saveSnapshot(
   file: string,
@@ -243,10 +242,11 @@ export async function saveSnapshot(
     /** `http://HOST:PORT`, or `https://`. */
     readonly url: string;
     readonly user?: { readonly name: string; readonly password: string };
-    /** For `https`: whom to believe, in place of the system's authorities. */
+    /** The CA file for `https`. Default: the system's CAs. */
     readonly authorityPath?: string | undefined;
-    /** This side's certificate, where the server wants one. */
+    /** The client certificate file. Default: none. */
     readonly certificatePath?: string | undefined;
+    /** The client's private key file. Default: none. */
     readonly keyPath?: string | undefined;
   },
 ): Promise<SavedSnapshot> {
@@ -275,8 +275,8 @@ export async function saveSnapshot(
 }
 
 /**
- * Looks through an etcd snapshot.
- * @throws QuorateError `snapshot-damaged`, `file-not-found`, or what the disk failed with
+ * Reads an etcd snapshot and returns a summary.
+ * @throws QuorateError `snapshot-damaged`, `file-not-found`, or a disk error
  */
 export function readSnapshotStatus(
   file: string,

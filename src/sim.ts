@@ -1,6 +1,6 @@
 /**
- * The door to the simulated world: nodes with clocks, disks and a network that belong to a test,
- * and every fault that reliability can be tested with. A run is repeated from its seed.
+ * `quorate/sim`: deterministic simulation testing with virtual clocks, disks and network, and fault
+ * injection. Every run can be reproduced from its seed.
  */
 
 import { crc32c } from './base/crc32c.ts';
@@ -58,29 +58,28 @@ export {
 export { trapNondeterminism } from './sim/trap.ts';
 export { World, type WorldOptions } from './sim/world.ts';
 
-/** For the `quorate sim` command: what running many simulations needs of the system. */
+/** The platform functions that `quorate sim` needs to run simulations. */
 export const simulationHost = {
   coreCount,
   runSelf,
   tellParent,
   readText,
   writeText,
-  /** The page that plays failed runs; undefined in a build without it. */
+  /** Reads the HTML player for failed runs. Undefined if the build does not include it. */
   async readPlayer(): Promise<string | undefined> {
     return (await readConsolePage()).get('lab.html')?.text;
   },
 } as const;
 
 /**
- * Runs your own machine on real members through faults drawn from seeds, with your workload, and
- * checks all that replication promises, and what you demand yourself. The environment variable
- * `QUORATE_SEED` asks for one seed alone: so a failure is repeated. `QUORATE_PAGES` names a folder in
- * which each failure leaves a page that plays it.
+ * Runs a state machine and workload on real members under seeded fault injection, and verifies the
+ * replication guarantees and your own checks. Set the environment variable `QUORATE_SEED` to
+ * reproduce one seed, and `QUORATE_PAGES` to a directory to save an HTML replay of each failure.
  *
- * @param machine the machine as `machine()` states it, or what makes one that has the interface
- *   `Machine`, as each member would have it
- * @throws SimulationFailure with seed, shortest failing schedule and timeline; its `report` has the
- *   same as a page of HTML
+ * @param machine a definition from `machine()`, or a function that creates a `Machine` for each
+ *   member
+ * @throws SimulationFailure with the seed, shortest failing schedule and timeline; its `report`
+ *   includes an HTML version
  *
  * @example
  * ```ts
@@ -99,12 +98,12 @@ export function simulate<Definition extends AnyDefinition>(
   machine: Definition,
   options: TypedSimulateOptions<Definition>,
 ): Promise<SimulationSummary>;
-/** The same for a machine with the interface `Machine`: its proposals and answers are its own. */
+/** Simulates a custom `Machine`, which encodes its own commands and results. */
 export function simulate<State extends Machine>(
   machine: () => State,
   options: SimulateOptions<Group<State>>,
 ): Promise<SimulationSummary>;
-/** Both of these. */
+/** Implements both overloads. */
 export async function simulate(
   machine: AnyDefinition | (() => Machine),
   options: SimulateOptions<Group> | TypedSimulateOptions<AnyDefinition>,

@@ -1,6 +1,6 @@
 /**
- * `quorate/store`: what the instances of a service share. One interface with three backends: a member in
- * this very process, any etcd v3 cluster, or memory for tests.
+ * `quorate/store`: shared state for the instances of a service. One interface covers three
+ * backends: an embedded member, any etcd v3 cluster, and memory for tests.
  */
 
 import { checkOptions, checkOptionValues, type NamesOf, wrongValue } from './base/known-options.ts';
@@ -103,12 +103,12 @@ export type {
 lockScopes.storage = new AsyncLocalStorage();
 
 /**
- * Opens a store whose backend is this process: it becomes a member of the cluster that keeps it, on its
- * own disk. No other program is needed; with three such processes one may be lost.
+ * Opens an embedded store: this process becomes a cluster member and keeps a replica on its disk.
+ * No separate server is needed. A cluster of three tolerates the loss of one member.
  *
- * @param options those of `openMember`, and those of stores
- * @throws QuorateError `insecure-listener` where other machines could reach it without a secret or
- *   TLS, `aborted` once the signal has fired, and those of `openMember`
+ * @param options the options of `openMember()` plus the store options
+ * @throws QuorateError `insecure-listener` if other machines could connect without a secret or TLS,
+ *   `aborted` if the signal fires, and the errors of `openMember()`
  *
  * @example
  * ```ts
@@ -146,12 +146,11 @@ async function openEmbedded(options: OpenStoreOptions): Promise<Store> {
 }
 
 /**
- * Makes a store that is kept elsewhere: by an etcd v3 cluster, `quorate serve` included, or by
- * instances that have opened it with {@link openStore}. It connects when something is asked, to any of
- * the endpoints, and to another when that fails. This process holds nothing and has no vote: it may
- * come and go, under any name.
+ * Creates a client of a remote store: an etcd v3 cluster (including `quorate serve`), or instances
+ * that called {@link openStore}. It connects on the first request and fails over between endpoints.
+ * The process stores no data and does not vote, so it can start and stop freely under any name.
  *
- * @throws QuorateError `invalid-config`, `insecure-listener` where the way to an etcd leaves this
+ * @throws QuorateError `invalid-config`, or `insecure-listener` for an etcd endpoint on another
  *   machine without TLS or a user
  *
  * @example
@@ -184,15 +183,18 @@ const operatorOptionNames: NamesOf<OperatedServers & OperatedEmbedded> = {
   client: 'object',
 };
 
-/** Embedded members to be operated. */
+/** Options of `connectOperator()` for embedded members. */
 export interface OperatedEmbedded extends StoreOptions {
-  /** Made by `connect` of `quorate/client`, with their secret; closed with the operator. */
+  /**
+   * A client from `connect()` of `quorate/client`, configured with the members' secret. It is
+   * closed with the operator.
+   */
   readonly client: Client;
 }
 
 /**
- * Makes an operator of a cluster: who its members are and how they do, changes of that, and its keys.
- * `quorate status` and `quorate members` are made of it.
+ * Creates an administration client that reports member status, changes membership and accesses
+ * keys. `quorate status` and `quorate members` are built on it.
  *
  * @throws QuorateError `invalid-config`
  *
@@ -218,8 +220,8 @@ export function connectOperator(
 }
 
 /**
- * Runs another program while a lock is held, with this process's streams. It is told to end (SIGTERM)
- * before the lock is lost, and finds the fencing token in `QUORATE_FENCING_TOKEN`.
+ * Runs a child process under a held lock, with inherited stdio. The child gets the fencing token in
+ * `QUORATE_FENCING_TOKEN`, and receives SIGTERM before the lock is lost.
  *
  * @returns its exit code
  * @throws QuorateError `file-not-found`, `permission-denied`
@@ -234,7 +236,7 @@ export function runHolding(
 }
 
 /**
- * Makes a store in memory, for tests: the same semantics, at once, on a clock that the test moves.
+ * Creates an in-memory store for tests, with the same semantics, no latency and a virtual clock.
  *
  * @example
  * ```ts

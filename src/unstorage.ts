@@ -1,4 +1,4 @@
-/** `quorate/unstorage`: a driver for unstorage, and so for Nitro and Nuxt, on a store. */
+/** `quorate/unstorage`: a driver for unstorage, the storage layer of Nitro and Nuxt. */
 import { QuorateError } from './base/errors.ts';
 import { checkOptions } from './base/known-options.ts';
 import { callOptionsOf } from './store/adapters/options.ts';
@@ -6,28 +6,28 @@ import { bytes } from './store/keys/formats.ts';
 import type { Keyspace, PutOptions } from './store/keys/keyspace.ts';
 import type { Store } from './store/store.ts';
 
-/** How {@link storageDriver} makes its driver. */
+/** Options of {@link storageDriver}. */
 export interface StorageDriverOptions {
-  /** What the keys begin with in the store. Default `unstorage/`. */
+  /** The key prefix. Default `unstorage/`. */
   readonly prefix?: string;
   /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number;
-  /** How long items live that do not say so themselves, in seconds. Default: for good. */
+  /** The TTL, in seconds, of items that do not set their own. Default: no expiry. */
   readonly ttl?: number;
-  /** Told why a watch has ended, if nobody ended it: the store refuses it, or the watcher has thrown. */
+  /** Called when a watch ends because the store rejected it or the watcher threw. Default: none. */
   readonly watchFailed?: (error: unknown) => void;
 }
 
-/** What may be said of an item that is written. */
+/** Options for writing an item. */
 export interface StorageItemOptions {
-  /** How long it shall live, in seconds. 0 means no expiry. */
+  /** The TTL in seconds; 0 means no expiry. Default: the driver's `ttl`. */
   readonly ttl?: number;
 }
 
-/** Told of an item that has changed. */
+/** Called when an item changes. */
 export type StorageWatcher = (event: 'update' | 'remove', key: string) => unknown;
 
-/** The driver, as unstorage calls it. */
+/** The driver interface that unstorage calls. */
 export interface StorageDriver {
   readonly name: string;
   readonly flags: { readonly ttl: true };
@@ -37,14 +37,14 @@ export interface StorageDriver {
   getItem(key: string): Promise<string | null>;
   getItemRaw(key: string): Promise<Uint8Array | null>;
   setItem(key: string, value: string, options?: StorageItemOptions): Promise<void>;
-  /** Takes bytes and text. */
+  /** Accepts bytes or a string. */
   setItemRaw(key: string, value: unknown, options?: StorageItemOptions): Promise<void>;
   removeItem(key: string): Promise<void>;
   getKeys(base?: string): Promise<string[]>;
   clear(base?: string): Promise<void>;
-  /** Tells of changes by whichever instance, until the function is called that this gives. */
+  /** Reports changes made by any instance. Resolves to a function that stops watching. */
   watch(watcher: StorageWatcher): Promise<() => void>;
-  /** Ends what was watched; the store stays open. */
+  /** Stops all watches. The store stays open. */
   dispose(): void;
 }
 
@@ -52,9 +52,10 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
- * A driver for unstorage. Items are plain text or bytes in the store, where other programs can read them.
+ * Creates an unstorage driver. Items are stored as plain text or bytes, so other programs can read
+ * them.
  *
- * @param store stays yours: unstorage's `dispose` does not close it
+ * @param store the backing store; unstorage's `dispose()` does not close it
  *
  * @example
  * ```ts

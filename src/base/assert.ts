@@ -1,8 +1,7 @@
 /**
- * Assertions. They state what must hold for the protocol to be safe, and they stay on in
- * production: a member that no longer understands its own state must stop before it persists
- * or sends anything more. Operating errors (bad input, a full disk, no leader) are never
- * assertions; they are {@link file://./errors.ts coded errors}.
+ * Assertions check safety invariants and stay enabled in production: a member with inconsistent
+ * state must stop before it persists or sends anything else. Operational errors (bad input, a full
+ * disk, no leader) are {@link file://./errors.ts coded errors} instead.
  */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError';

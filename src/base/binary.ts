@@ -38,12 +38,12 @@ export class ByteWriter {
     return this;
   }
 
-  /** A byte that says no (0) or yes (1). */
+  /** A boolean, encoded as one byte: 0 or 1. */
   flag(value: boolean): this {
     return this.byte(value ? 1 : 0);
   }
 
-  /** A whole number in 0 … 2^53 − 1. */
+  /** An integer in 0 … 2^53 − 1. */
   number(value: number): this {
     this.#reserve(8);
     let rest = value;
@@ -56,12 +56,12 @@ export class ByteWriter {
     return this;
   }
 
-  /** A byte string with its length before it. */
+  /** A length-prefixed byte string. */
   bytes(value: Uint8Array): this {
     return this.number(value.length).raw(value);
   }
 
-  /** A text in UTF-8 with its length before it. */
+  /** A length-prefixed UTF-8 string. */
   text(value: string): this {
     return this.bytes(textEncoder.encode(value));
   }
@@ -74,7 +74,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** Bytes as they are. */
+  /** Raw bytes, without a length prefix. */
   raw(value: Uint8Array): this {
     this.#reserve(value.length);
     this.#buffer.set(value, this.#length);
@@ -82,13 +82,13 @@ export class ByteWriter {
     return this;
   }
 
-  /** Begins anew in the same buffer: what {@link finish} gave must not be needed any more. */
+  /** Resets the writer and reuses its buffer, which invalidates the result of {@link finish}. */
   clear(): this {
     this.#length = 0;
     return this;
   }
 
-  /** What was written. The writer must not be used any more: the bytes may be its own. */
+  /** Returns the written bytes. Do not write afterwards: they may share the writer's buffer. */
   finish(): Uint8Array {
     if (this.#buffer.length <= inHeapBytesMax) return this.#buffer.slice(0, this.#length);
     return this.#buffer.subarray(0, this.#length);
@@ -103,7 +103,7 @@ export class ByteWriter {
   }
 }
 
-/** Reads what a {@link ByteWriter} wrote; every fault is a `malformed-message`. */
+/** Decodes the output of a {@link ByteWriter}. Invalid input throws `malformed-message`. */
 export class ByteReader {
   readonly #buffer: Uint8Array;
   #offset = 0;
@@ -128,14 +128,14 @@ export class ByteReader {
     return value;
   }
 
-  /** A byte that says no (0) or yes (1). */
+  /** A boolean, encoded as one byte: 0 or 1. */
   flag(): boolean {
     const value = this.byte();
     if (value > 1) throw this.#fault(`invalid boolean byte ${value}`);
     return value === 1;
   }
 
-  /** A whole number in 0 … 2^53 − 1, in its shortest form. */
+  /** An integer in 0 … 2^53 − 1, which must use its shortest encoding. */
   number(): number {
     let value = 0;
     for (let scale = 1; ; scale *= 128) {
@@ -151,7 +151,7 @@ export class ByteReader {
     }
   }
 
-  /** A byte string with its length before it: a view, not a copy. */
+  /** A length-prefixed byte string, as a view rather than a copy. */
   bytes(): Uint8Array {
     return this.raw(this.number());
   }
@@ -179,13 +179,13 @@ export class ByteReader {
     return this.#buffer.subarray(from, this.#offset);
   }
 
-  /** Passes over the next `length` bytes. */
+  /** Skips `length` bytes. */
   skip(length: number): void {
     if (length > this.remaining) throw this.#fault('a length prefix exceeds the remaining data');
     this.#offset += length;
   }
 
-  /** A count of things that take at least `bytesEach`: it cannot be more than what is left. */
+  /** Reads an item count, and checks that the remaining input has `bytesEach` bytes per item. */
   count(bytesEach: number): number {
     const count = this.number();
     if (count * bytesEach > this.remaining)
@@ -193,14 +193,14 @@ export class ByteReader {
     return count;
   }
 
-  /** A count, and as many things that take at least `bytesEach`. */
+  /** Reads a count-prefixed list whose items take at least `bytesEach` bytes each. */
   list<Item>(bytesEach: number, read: () => Item): Item[] {
     const items: Item[] = [];
     for (let left = this.count(bytesEach); left > 0; left--) items.push(read());
     return items;
   }
 
-  /** Nothing may follow. */
+  /** Throws if unread bytes remain. */
   end(): void {
     if (this.remaining > 0) throw this.#fault(`${this.remaining} unexpected trailing bytes`);
   }

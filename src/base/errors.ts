@@ -404,7 +404,7 @@ export const refusalCodes = {
   },
 } as const satisfies Record<string, { retryable: boolean; meaning: string }>;
 
-/** A stable name of an operating error. */
+/** The stable code of an operational error. */
 export type ErrorCode = keyof typeof errorCodes;
 
 /** What may be said about an error beside its code and message. */
@@ -417,7 +417,7 @@ export interface ErrorFacts {
 }
 
 /**
- * The one class of operating errors.
+ * The class of all operational errors.
  *
  * @example
  * ```ts
@@ -435,7 +435,7 @@ export interface ErrorFacts {
 export class QuorateError extends Error {
   override readonly name = 'QuorateError';
   readonly code: ErrorCode;
-  /** True where the same request may succeed later, unchanged. */
+  /** Whether retrying the same request may succeed. */
   readonly retryable: boolean;
   readonly maybeApplied: boolean;
   readonly details: Readonly<Record<string, unknown>>;

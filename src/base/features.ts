@@ -21,7 +21,7 @@ export const knownFeatures = [
 /** The name of a feature. */
 export type Feature = (typeof knownFeatures)[number];
 
-/** Features that are in force. */
+/** The set of active features. */
 export type Features = ReadonlySet<Feature>;
 
 /** Where nothing but the rules of the first release holds. */

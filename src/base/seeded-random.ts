@@ -8,7 +8,7 @@ export class SeededRandom {
   #c: number;
   #counter = 1;
 
-  /** @param seed any whole number in 0 … 2^53 − 1. */
+  /** @param seed an integer in 0 … 2^53 − 1 */
   constructor(seed: number) {
     this.#a = seed >>> 0;
     this.#b = Math.floor(seed / 2 ** 32) >>> 0;
@@ -38,7 +38,7 @@ export class SeededRandom {
     return (high * 2 ** 26 + low) / 2 ** 53;
   }
 
-  /** A generator of its own for a subsystem: drawing from it leaves this one's sequence alone. */
+  /** Creates an independent generator. Using it does not affect this generator's sequence. */
   fork(): SeededRandom {
     return new SeededRandom(this.uint32() * 2 ** 21 + (this.uint32() >>> 11));
   }

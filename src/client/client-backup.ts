@@ -7,9 +7,9 @@ import type { ClientRequests } from './requests.ts';
 /** Fetching waits for a majority, for an index, for the member's disk. */
 const timeoutMsDefault = 30_000;
 
-/** See `Client.backup`. */
+/** A backup stream from `Client.backup`. */
 export class ClientBackup implements AsyncIterable<Uint8Array> {
-  /** Groups of the cluster that are not open on that member, and so not in it. */
+  /** Groups that are omitted because they are not open on the member that takes the backup. */
   readonly missing: readonly string[];
   readonly #requests: ClientRequests;
   readonly #options: RequestOptions;
@@ -26,7 +26,7 @@ export class ClientBackup implements AsyncIterable<Uint8Array> {
     this.missing = missing;
   }
 
-  /** For the client. */
+  /** Use `Client.backup`. */
   static async begin(
     requests: ClientRequests,
     { signal, timeoutMs = timeoutMsDefault, ...asked }: BackupAsked & RequestOptions,
@@ -41,7 +41,7 @@ export class ClientBackup implements AsyncIterable<Uint8Array> {
     return new ClientBackup(requests, options, begun);
   }
 
-  /** @throws QuorateError what the member ended it with, or that no answer came */
+  /** @throws QuorateError if the member aborts the backup or does not respond */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void> {
     for (let offset = 0; ; ) {
       const call: BackupCall = { type: 'next', name: this.#name, offset };

@@ -21,7 +21,7 @@ import { type RequestOptions, requestOptionNames } from '../member/requests.ts';
 import type { ClientRequests, Request } from './requests.ts';
 import { ClientSession } from './session.ts';
 
-/** How a client proposes; without a session of the caller's it takes one of its own. */
+/** Options of a client's commands. Without `session`, the client uses its own session. */
 export type ClientProposeOptions = Omit<ProposeOptions, 'requiredTerm'>;
 
 /** What a group needs of its client. */
@@ -31,7 +31,7 @@ export interface ClientGroupHost {
   newClientName(): string;
 }
 
-/** A group, as a client reaches it. Made by `Client.group`. */
+/** A remote group. Created by `Client.group`. */
 export class ClientGroup {
   readonly name: string;
   readonly #host: ClientGroupHost;
@@ -50,14 +50,13 @@ export class ClientGroup {
   }
 
   /**
-   * Has a command replicated and applied. It is sent again, to one member after the other, after
-   * lost connections and changes of leader, and takes effect once. Commands that are on their way at
-   * the same time may take effect in any order.
+   * Replicates and applies a command. After a lost connection or leader change it is retried on
+   * other members, and takes effect only once. Concurrent commands may be applied in any order.
    *
-   * @returns the machine's answer
-   * @throws QuorateError the machine's own refusal; `timeout`, `aborted` and `closing`, with
-   *   `maybeApplied` where the command may take effect all the same; `session-expired` and
-   *   `answer-not-kept`, where it has but the answer is not known; `wrong-secret`, `over-quota`,
+   * @returns the state machine's result
+   * @throws QuorateError the state machine's rejection; `timeout`, `aborted` or `closing`, with
+   *   `maybeApplied` if the command may still take effect; `session-expired` or `answer-not-kept`
+   *   if it was applied but its result is unavailable; `wrong-secret`, `over-quota`,
    *   `unknown-group`
    */
   propose(command: Uint8Array, options: ClientProposeOptions = {}): Promise<unknown> {
@@ -89,10 +88,10 @@ export class ClientGroup {
   }
 
   /**
-   * Asks the machine, which must have a `query`: linearizably, unless said otherwise.
+   * Calls the state machine's `query` method. The read is linearizable by default.
    *
-   * @returns its answer
-   * @throws QuorateError the machine's own refusal; `timeout`, `aborted`, `closing`,
+   * @returns the query's result
+   * @throws QuorateError the state machine's rejection; `timeout`, `aborted`, `closing`,
    *   `unknown-group`, `unknown-command`, `wrong-secret`, `over-quota`
    */
   query(question: Uint8Array, options: QueryOptions = {}): Promise<unknown> {
@@ -109,8 +108,8 @@ export class ClientGroup {
   }
 
   /**
-   * Asks what the group's leader has set to answer with `Group.onLeaderCall`.
-   * @throws QuorateError as {@link query}; not sent again where it may have been heard
+   * Calls the leader's `Group.onLeaderCall` handler. A call that may have arrived is not retried.
+   * @throws QuorateError as {@link query}
    */
   async callLeader(payload: Uint8Array, options: RequestOptions = {}): Promise<Uint8Array> {
     checkBytes('a query', payload);
@@ -147,11 +146,13 @@ export class ClientGroup {
   }
 }
 
-/** A group of a typed machine, as a client reaches it: the calls of its definition. */
+/** A remote group with the typed commands and queries of its definition. */
 export class TypedClientGroup<Definition extends AnyDefinition> extends ClientGroup {
-  /** A call for each command, answered once it has taken effect: once, however often it is sent. */
+  /**
+   * One method for each command. It resolves once the command is applied; retries are deduplicated.
+   */
   readonly commands: CommandCalls<Definition, ClientProposeOptions>;
-  /** A call for each query: linearizable, unless said otherwise. */
+  /** One method for each query. Reads are linearizable by default. */
   readonly queries: QueryCalls<Definition, QueryOptions>;
 
   constructor(name: string, host: ClientGroupHost, definition: Definition) {

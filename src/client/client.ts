@@ -16,22 +16,22 @@ import { ClientGroup, type ClientGroupHost, TypedClientGroup } from './client-gr
 import { type ClientPorts, Connection } from './connection.ts';
 import { ClientRequests } from './requests.ts';
 
-/** The machines of groups, by the groups' names. */
+/** State machine definitions by group name. */
 export type ClientMachines = Readonly<Record<string, AnyDefinition>>;
 
-/** How a client reaches its cluster. */
+/** Options of `connect()`. */
 export interface ConnectOptions<Machines extends ClientMachines = ClientMachines> {
-  /** Where members listen: `host:port` each. Any of them will do, so name several. */
+  /** The `host:port` addresses of any members. List several for failover. */
   readonly endpoints: readonly string[];
-  /** The members' secret, if they have one. */
+  /** The cluster's shared secret. Default: none. */
   readonly secret?: string;
-  /** TLS as the members use it; the client shows a certificate too. */
+  /** Mutual TLS, configured as for members, including a client certificate. Default: none. */
   readonly tls?: LinkTls;
-  /** What was stated with `machine()`, by the names of its groups: each becomes typed calls. */
+  /** Definitions from `machine()` by group name. Each becomes a typed group. Default: none. */
   readonly machines?: Machines;
-  /** How long a request may take if it does not say so itself. Default 5,000. */
+  /** The timeout of requests that do not set their own. Default 5,000. */
   readonly requestTimeoutMs?: number;
-  /** Pino-shaped. Default: warnings and errors as JSON lines to standard error. */
+  /** A pino-style logger. Default: warnings and errors as JSON lines on stderr. */
   readonly logger?: Logger;
 }
 
@@ -44,7 +44,7 @@ const connectOptionNames: NamesOf<ConnectOptions> = {
   logger: 'logger',
 };
 
-/** What `connect` gives: a client, with a typed group for each machine that was named. */
+/** The result of `connect()`: a client with a typed group for each entry of `machines`. */
 export type ConnectedClient<Machines extends ClientMachines> = Client & {
   readonly [Name in keyof Machines]: TypedClientGroup<Machines[Name]>;
 };
@@ -54,7 +54,7 @@ const NAME_BYTES = 16;
 
 /** A client of a cluster; it keeps the process alive until it is closed. */
 export class Client implements ClientGroupHost {
-  /** For groups. */
+  /** Used internally. */
   readonly requests: ClientRequests;
   readonly #ports: ClientPorts;
   readonly #connection: Connection;
@@ -76,8 +76,8 @@ export class Client implements ClientGroupHost {
   }
 
   /**
-   * A group of any machine, in bytes. It is not asked whether there is one.
-   * @param machine whose answers have a form of their own brings what reads them
+   * Returns an untyped handle to a group, without checking that the group exists.
+   * @param machine provides the decoder, if the machine has a custom result encoding
    */
   group(name: string, machine: Pick<Machine, 'decodeOutcome'> = {}): ClientGroup {
     const known = this.#groups.get(name);
@@ -88,9 +88,8 @@ export class Client implements ClientGroupHost {
   }
 
   /**
-   * A backup of groups that are open on a member, through its listener: the bytes are taken with
-   * `for await`, in order, once. It is taken by one member from the first byte to the last, so a
-   * client for it best names one endpoint.
+   * Streams a backup of the groups open on a member. Consume it once with `for await`. One member
+   * serves the entire backup, so use a client with a single endpoint.
    *
    * @returns the backup, with the names of groups that are not open there
    * @throws QuorateError as `Member.backup`; `timeout`, `closing`, `over-quota`, `wrong-secret`
@@ -100,13 +99,13 @@ export class Client implements ClientGroupHost {
     return ClientBackup.begin(this.requests, options);
   }
 
-  /** Ends all requests as `closing`, and all connections. */
+  /** Closes all connections. Pending requests reject with code `closing`. */
   async close(): Promise<void> {
     this.requests.close();
     await this.#connection.close();
   }
 
-  /** For groups. */
+  /** Used internally. */
   newClientName(): string {
     const bytes = this.#ports.crypto.randomBytes(NAME_BYTES);
     return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');

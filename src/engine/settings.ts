@@ -15,33 +15,39 @@ export interface ReplicaLimits {
 }
 
 export interface EngineSettings {
-  /** The pace of the cores' clock. 50 ms: 20 ticks are an election timeout of 1 to 2 s. */
+  /** The Raft tick interval. Default 50. */
   readonly tickMs: number;
+  /** The minimum election timeout in ticks. Default 20, for a timeout of 1 to 2 s. */
   readonly electionTicks: number;
+  /** Ticks between heartbeats. Default 2. */
   readonly heartbeatTicks: number;
-  /** Ticks without work after which a group falls quiet. */
+  /** Idle ticks after which a group quiesces. Default 100. */
   readonly quiesceAfterTicks: number;
-  /** Bytes of entries applied since the last snapshot after which another is made. */
+  /** Takes a snapshot after applying this many bytes of entries. Default 64 MiB. */
   readonly snapshotAfterBytes: number;
-  /** The rate of each snapshot on its way to a member. */
+  /** The rate limit of each snapshot transfer. Default 64 MiB per second. */
   readonly snapshotBytesPerSecondMax: number;
-  /** Entries that stay in the log behind a snapshot, for followers that are only a little behind. */
+  /** Entries retained after a snapshot, for slightly lagging followers. Default 10,000. */
   readonly keptEntries: number;
-  /** What those may take: large ones would fill the disk, and all are read at the next start. */
+  /** Limits the size of those entries, which are all read at startup. Default 256 MiB. */
   readonly keptBytes: number;
+  /** The maximum size of an entry. Default 8 MiB. */
   readonly entryBytesMax: number;
-  /** A group's replicas compare their states after so many entries, and after this time at work. */
+  /** Replicas compare state hashes after this many entries. Default 100,000. */
   readonly hashCheckEntries: number;
+  /** Replicas of an active group also compare hashes at this interval. Default 10,000. */
   readonly hashCheckMs: number;
-  /** How often a member that leads more groups than others hands a few over; infinity for never. */
+  /** The interval of leader rebalancing; Infinity disables it. Default 5,000. */
   readonly spreadLeadersMs: number;
+  /** Per-group limits. Default 65,536 proposals and reads, 256 KiB a turn, 1 MiB a batch. */
   readonly replica: ReplicaLimits;
+  /** Timeouts and limits of peer connections. Default: `peerDefaults`. */
   readonly peers: PeerSettings;
-  /** How long a closing member waits for others to take over what it leads. */
+  /** How long a closing member waits for leadership transfers. Default 3,000. */
   readonly handOverMsMax: number;
-  /** How long a question to another member may take. */
+  /** The timeout of a call to another member. Default 5,000. */
   readonly callMsMax: number;
-  /** How long a member whose disk is lost must have been silent before another takes its place. */
+  /** How long a member must be unresponsive before it can be replaced. Default 10,000. */
   readonly replaceAfterMs: number;
 }
 

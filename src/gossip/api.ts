@@ -11,136 +11,149 @@ import type { MemberEvent, ReceivedQuery, UserEvent } from './events.ts';
 import type { KeysOutcome } from './rpc/reply.ts';
 import type { SharedMap, SharedValue } from './values/shared.ts';
 
-/** For which kind of network timers are set. */
+/** The network type that the timers are tuned for. */
 export type PresetName = 'lan' | 'wan' | 'local';
 
-/** What an agent may be told; everything but nothing is optional. */
+/** The configuration of a gossip agent. Every field is optional. */
 export interface GossipConfig {
-  /** 1 … 128 characters, unique in the cluster; the host's name by default. */
+  /** A name of 1 … 128 characters, unique in the cluster. Default: the host name. */
   readonly name?: string;
-  /** `host:port` to listen on, UDP and TCP alike; `127.0.0.1:7946` by default. Port 0: any. */
+  /** The `host:port` for UDP and TCP; port 0 picks a free port. Default `127.0.0.1:7946`. */
   readonly bind?: string;
-  /** `host:port` under which the others reach this member; by default as bound. */
+  /** The `host:port` that other members connect to. Default: the bound address. */
   readonly advertise?: string;
-  /** Members to join at once; `openGossip` fails with `gossip-join-failed` if none can be. */
+  /**
+   * Members to join at startup. `openGossip` rejects with `gossip-join-failed` if all fail.
+   * Default: none.
+   */
   readonly join?: readonly string[];
-  /** Members to join in the background, again and again until one is. */
+  /** Members to join in the background, retrying until one succeeds. Default: none. */
   readonly retryJoin?: RetryJoin;
   /**
-   * Whether events of before the join are kept back; true by default, as in Serf. If false, those
-   * that the others still know are delivered (after a restart with `snapshotPath` only those that
-   * this member has missed), and wait for the first reader of `events()`.
+   * Skips events sent before the join. If false, the events that peers still retain are buffered
+   * for the first reader of `events()`; after a restart with `snapshotPath`, only the missed ones.
+   * Default true, as in Serf.
    */
   readonly ignoreOldEvents?: boolean;
+  /** Metadata that other members can read. Default: none. */
   readonly tags?: Readonly<Record<string, string>>;
-  /** The key of 16, 24 or 32 bytes, or base64 of it, with which all traffic is encrypted. */
+  /**
+   * The encryption key for all traffic: 16, 24 or 32 bytes, raw or base64. Default: no encryption.
+   */
   readonly key?: Uint8Array | string;
   /**
-   * A file in Serf's form that keeps the keys across key rotation; wins over `key`, with which it
-   * begins if it does not exist yet.
+   * A keyring file in Serf's format, which persists key rotations. It overrides `key`, and is
+   * initialized from `key` if missing. Default: none.
    */
   readonly keyringPath?: string;
-  /** Timers for a kind of network; `lan` by default. */
+  /** The timer preset. Default `lan`. */
   readonly preset?: PresetName;
-  /** Single settings in place of the preset's. */
+  /** Overrides of individual preset values. Default: none. */
   readonly settings?: Partial<GossipSettings>;
-  /** `host:port` for Serf's agent RPC; none by default. */
+  /** The `host:port` on which to serve Serf's agent RPC. Default: none. */
   readonly rpc?: string | undefined;
-  /** The key that clients of the RPC must show. */
+  /** The key that RPC clients must authenticate with. Default: none. */
   readonly rpcAuthKey?: string;
-  /** A file from which the agent rejoins after a restart. */
+  /** A state file that lets the agent rejoin after a restart. Default: none. */
   readonly snapshotPath?: string;
-  /** Whether to rejoin also after a graceful leave; false by default. */
+  /** Rejoins on restart even after a graceful leave. Default false. */
   readonly rejoinAfterLeave?: boolean;
-  /** Refuses addresses beyond loopback without encryption, rather than warn. */
+  /** Rejects unencrypted non-loopback addresses instead of warning. Default false. */
   readonly strictSecurity?: boolean;
-  /** Limits of the shared values. */
+  /** Limits of the shared values. Default: see {@link ValuesConfig}. */
   readonly values?: ValuesConfig;
-  /** Ends the opening; an agent that is open is closed by `close` or `leave`. */
+  /** Aborts startup. Use `close()` or `leave()` to stop a running agent. Default: none. */
   readonly signal?: AbortSignal;
 }
 
-/** How joining is tried again. */
+/** Options for joining in the background. */
 export interface RetryJoin {
   readonly addresses: readonly string[];
-  /** Between attempts; 30,000 by default. */
+  /** The delay between attempts. Default 30,000. */
   readonly intervalMs?: number;
-  /** After how many attempts to give up; 0, the default: never. */
+  /** The maximum number of attempts; 0 means no limit. Default 0. */
   readonly attemptsMax?: number;
 }
 
-/** Limits of the shared values; equal on all members, if they are to be of use. */
+/** Limits of the shared values. Use the same limits on all members. */
 export interface ValuesConfig {
-  /** Keys of all values and maps together, deleted ones included: 10,000 by default. */
+  /** The maximum number of keys in all values and maps, including tombstones. Default 10,000. */
   readonly entriesMax?: number;
-  /** Bytes of all entries: 4 MiB by default, at most 8 MiB. */
+  /** The maximum total size of all entries, up to 8 MiB. Default 4 MiB. */
   readonly bytesMax?: number;
-  /** Bytes of one value, encoded: 64 KiB by default. */
+  /** The maximum encoded size of one value. Default 64 KiB. */
   readonly valueBytesMax?: number;
-  /** How long a deleted key is remembered: 24 hours by default. */
+  /** How long the tombstone of a deleted key is retained. Default 24 hours. */
   readonly tombstoneMs?: number;
-  /** How far ahead of this member's clock another's may be: 5 minutes by default. */
+  /** How far another member's clock may be ahead of the local one. Default 5 minutes. */
   readonly driftMaxMs?: number;
-  /** How often stores are compared with a random member: by preset 10 s, 20 s (WAN), 5 s (local). */
+  /**
+   * The interval of anti-entropy with a random member. Default 10 s (`lan`), 20 s (`wan`) or 5 s
+   * (`local`).
+   */
   readonly compareIntervalMs?: number;
 }
 
-/** The members, as this one sees them now: a live view. */
+/** A live view of the members known to this agent. */
 export interface Members extends Iterable<Member> {
-  /** How many are known, this one and those that failed or left included. */
+  /** The number of known members, including this one and those that failed or left. */
   readonly size: number;
   get(name: string): Member | undefined;
-  /** Those that are alive, this one included. */
+  /** Returns the live members, including this one. */
   alive(): Member[];
-  /** Changes from now on. Fails with `gossip-slow-consumer` if 10,000 wait to be read. */
+  /** Yields future changes. Throws `gossip-slow-consumer` if 10,000 are unread. */
   changes(options?: { readonly signal?: AbortSignal }): AsyncIterableIterator<MemberEvent>;
 }
 
-/** How a query is asked. */
+/** Options of `query()`. */
 export interface QueryOptions {
+  /** Selects the members that handle the query. Default: all members. */
   readonly filter?: QueryFilter;
-  /** How long answers are taken; by default 16 rounds of gossip · ⌈log10(n + 1)⌉, 3.2 s on a LAN. */
+  /**
+   * How long to collect responses. Default 16 gossip rounds · ⌈log10(n + 1)⌉: 3.2 s on a small LAN.
+   */
   readonly timeoutMs?: number;
-  /** Whether every member that gets the query says so; false by default. */
+  /** Requests an acknowledgement from every member that receives the query. Default false. */
   readonly acknowledge?: boolean;
-  /** Answers come through this many other members too, against loss: 0 … 5. */
+  /** How many other members relay each response, to tolerate packet loss: 0 … 5. Default 0. */
   readonly relayFactor?: number;
+  /** Stops collecting responses. Default: none. */
   readonly signal?: AbortSignal;
 }
 
-/** What comes back from a query; acknowledgements only where asked for. */
+/** A response to a query, or an acknowledgement if those were requested. */
 export type QueryAnswer =
   | { readonly type: 'ack'; readonly from: string }
   | { readonly type: 'response'; readonly from: string; readonly payload: Uint8Array };
 
-/** Answers a query; no answer is given for undefined. */
+/** Handles a query. Return undefined to send no response. */
 export type QueryHandler = (
   query: ReceivedQuery,
 ) => Uint8Array | string | undefined | Promise<Uint8Array | string | undefined>;
 
-/** What became of joining. */
+/** The result of `join()`. */
 export interface JoinResult {
   /** How many of the addresses were joined, at least one. */
   readonly joined: number;
   readonly failures: readonly { readonly address: string; readonly reason: string }[];
 }
 
-/** The keys of the cluster. Operations reach all members; each may be repeated. */
+/** Manages the cluster's encryption keys. Operations apply to all members and are idempotent. */
 export interface ClusterKeys {
   /** Lets every member decrypt with this key. */
   install(key: Uint8Array | string): Promise<KeysOutcome>;
   /** Makes every member encrypt with this key, which must be installed. */
   use(key: Uint8Array | string): Promise<KeysOutcome>;
-  /** Makes every member forget this key, which must not be in use. */
+  /** Removes a key from every member. It must not be the active key. */
   remove(key: Uint8Array | string): Promise<KeysOutcome>;
-  /** Which keys are installed, and on how many members each. */
+  /** Lists the installed keys, with the number of members that have each. */
   list(): Promise<KeysOutcome>;
 }
 
 /** Why an agent is no longer running. */
 export interface CloseReason {
   readonly reason: 'left' | 'closed' | 'failed';
-  /** With `failed`: `gossip-name-conflict`, or what the network reported. */
+  /** Set for `failed`: `gossip-name-conflict` or a network error. */
   readonly error?: Error;
 }
 
@@ -151,20 +164,22 @@ export interface CloseReason {
  */
 export interface Gossip {
   readonly name: string;
-  /** Where the others reach this member. */
+  /** The advertised address. */
   readonly address: Address;
-  /** Where the agent RPC listens, if it does. */
+  /** The address of the agent RPC listener, if enabled. */
   readonly rpcAddress: Address | undefined;
   readonly members: Members;
   readonly keys: ClusterKeys;
-  /** Resolves, never rejects, when the agent has stopped, by whatever cause. */
+  /** Resolves when the agent stops for any reason. It never rejects. */
   readonly closed: Promise<CloseReason>;
 
-  /** Joins by `host:port`; names are resolved. `gossip-join-failed` if none could be. */
+  /**
+   * Joins through `host:port` addresses, resolving names. Throws `gossip-join-failed` if all fail.
+   */
   join(addresses: readonly string[], options?: JoinOptions): Promise<JoinResult>;
   /** Leaves gracefully, so that the others see `left` and not `failed`; then closes. */
   leave(): Promise<void>;
-  /** Stops at once: the others will see this member fail. Leaves nothing open. */
+  /** Stops immediately and releases all resources. Other members will see this one as failed. */
   close(): Promise<void>;
   /** {@link Gossip.leave}, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
@@ -173,17 +188,19 @@ export interface Gossip {
   setTags(tags: Readonly<Record<string, string>>): void;
   /** Sends an event to all members; name and payload together at most 512 bytes. */
   event(name: string, payload?: Uint8Array | string, options?: { coalesce?: boolean }): void;
-  /** Events from now on, this member's own too; of one name only, if one is given. */
+  /** Yields future events, including this member's own, optionally filtered by name. */
   events(options?: EventsOptions): AsyncIterableIterator<UserEvent>;
-  /** Asks all members, this one too. Ends when the time is over or the reader stops. */
+  /**
+   * Queries all members, including this one. Ends on timeout or when the consumer stops iterating.
+   */
   query(
     name: string,
     payload?: Uint8Array | string,
     options?: QueryOptions,
   ): AsyncIterableIterator<QueryAnswer>;
-  /** Answers queries of that name until the function returned is called. */
+  /** Registers a handler for queries with this name. Returns a function that removes it. */
   answer(name: string, handler: QueryHandler): () => void;
-  /** Turns a failed member into one that left; with `prune` it is also forgotten. */
+  /** Marks a failed member as left. With `prune`, also removes it from the member list. */
   forceLeave(name: string, options?: { prune?: boolean }): Promise<void>;
 
   /** A value shared by all members that open it. */
@@ -191,8 +208,8 @@ export interface Gossip {
   /** A map shared by all members that open it. */
   map<T>(name: string): SharedMap<T>;
   /**
-   * Compares the shared values with one living member and takes over what is newer there.
-   * Resolves with its name, or undefined when there is no such member.
+   * Pulls newer shared values from one live member. Resolves with that member's name, or undefined
+   * if there is none.
    */
   pullValues(options?: { signal?: AbortSignal }): Promise<string | undefined>;
 
@@ -202,15 +219,18 @@ export interface Gossip {
   statistics(): GossipStatistics;
 }
 
-/** How events are read. */
+/** Options of `events()`. */
 export interface EventsOptions {
+  /** Yields only events with this name. Default: all events. */
   readonly name?: string;
+  /** Ends the iteration. Default: none. */
   readonly signal?: AbortSignal;
 }
 
-/** How joining is done. */
+/** Options of `join()`. */
 export interface JoinOptions {
-  /** Whether events of before the join are kept back; true by default. */
+  /** Skips events sent before the join. Default true. */
   readonly ignoreOldEvents?: boolean;
+  /** Aborts the join. Default: none. */
   readonly signal?: AbortSignal;
 }

@@ -7,7 +7,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { Member } from '../swim/api.ts';
 import type { Gossip } from './api.ts';
 
-/** What a member is told; see `Discovery` of the package's main door. */
+/** A gossip-based implementation of the `discovery` option of `openMember()`. */
 export interface GossipDiscovery {
   announce(self: { readonly name: string; readonly address: string }): void;
   addresses(): readonly string[];

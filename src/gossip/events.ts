@@ -3,31 +3,31 @@
  */
 import type { Member, MemberChange, QueryKey } from '../swim/api.ts';
 
-/** An event that some member sent to all. */
+/** A user event broadcast to all members. */
 export interface UserEvent {
   readonly name: string;
   readonly payload: Uint8Array;
-  /** Serf's logical time of the event; events of one time have no order. */
+  /** The event's Lamport time. Events with the same time are unordered. */
   readonly lamportTime: number;
-  /** Whether the sender allows that only the newest of this name is handled. */
+  /** Whether receivers may handle only the newest event with this name. */
   readonly coalesce: boolean;
 }
 
-/** A query of some member that waits for answers. */
+/** An incoming query. */
 export interface ReceivedQuery {
   readonly key: QueryKey;
   readonly name: string;
   readonly payload: Uint8Array;
-  /** The asking member's name. */
+  /** The sender's name. */
   readonly from: string;
-  /** How long answers are still taken, in milliseconds from now. */
+  /** The time left to respond. */
   readonly timeLeftMs: number;
 }
 
 /** A change of a member. */
 export interface MemberEvent {
   readonly change: MemberChange;
-  /** The member after the change; as it last was, if it was reaped. */
+  /** The member after the change, or its last known state if it was reaped. */
   readonly member: Member;
 }
 

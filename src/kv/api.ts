@@ -46,18 +46,21 @@ export interface Credentials {
   readonly certificateName?: string | undefined;
 }
 
-/** What goes with every call. */
+/** Options of every call. */
 export interface CallOptions {
-  /** Undefined: nobody, who may do nothing while access control is on. */
+  /** The authenticated caller. Default: anonymous, which is denied if authentication is enabled. */
   readonly caller?: Caller | undefined;
-  /** The client gave up: the call fails as `request-canceled`. */
+  /** Cancels the call, which then rejects with code `request-canceled`. Default: none. */
   readonly signal?: CancelSignal | undefined;
-  /** Less than the service's own limit (5 s and two election timeouts); beyond: `request-timed-out`. */
+  /**
+   * Rejects with code `request-timed-out` after this time. Default and maximum: 5 s plus two
+   * election timeouts.
+   */
   readonly timeoutMs?: number | undefined;
 }
 
 export interface ReadOptions extends CallOptions {
-  /** Answer from what this member has applied, without asking the others. */
+  /** Reads local state without contacting peers, so the result may be stale. Default false. */
   readonly serializable?: boolean | undefined;
 }
 
@@ -131,10 +134,13 @@ export interface WatchSink {
 }
 
 export interface WatchStreamOptions {
+  /** The authenticated caller. Default: anonymous, which is denied if authentication is enabled. */
   readonly caller?: Caller | undefined;
-  /** End the stream as `no-leader` after three election timeouts without one. */
+  /**
+   * Ends the stream with `no-leader` after three election timeouts without a leader. Default false.
+   */
   readonly requireLeader?: boolean | undefined;
-  /** Where responses of watches with `fragment` are split. Default 2 MiB + 512 KiB. */
+  /** The size at which responses of `fragment` watches are split. Default 2 MiB + 512 KiB. */
   readonly fragmentBytesMax?: number | undefined;
 }
 
@@ -258,17 +264,17 @@ export interface UserAddRequest {
 /** Keys, transactions and history. */
 export interface KvKeys {
   range(request: RangeRequest, options?: ReadOptions): Promise<RangeResponse>;
-  /** A large range in parts that all show one revision; `more` and `count` are in the last. */
+  /** Streams a large range in chunks at one revision. The last chunk has `more` and `count`. */
   rangeStream(request: RangeRequest, options?: ReadOptions): AsyncIterable<RangeResponse>;
-  /** What one key has been, the latest first, as far back as nothing was compacted. */
+  /** Returns the versions of a key since the last compaction, newest first. */
   keyHistory(request: KeyHistoryRequest, options?: ReadOptions): Promise<KeyHistoryPart>;
   put(request: PutRequest, options?: CallOptions): Promise<PutResponse>;
   deleteRange(request: DeleteRangeRequest, options?: CallOptions): Promise<DeleteRangeResponse>;
-  /** `serializable` holds where nothing is written, as etcd has it for transactions of such ranges. */
+  /** Runs a transaction. As in etcd, `serializable` applies only if it is read-only. */
   txn(request: TxnRequest, options?: ReadOptions): Promise<TxnResponse>;
   compact(
     request: CompactRequest & {
-      /** Answer only when the space is free. */
+      /** Waits until the space has been freed. */
       readonly physical: boolean;
     },
     options?: CallOptions,
@@ -277,14 +283,17 @@ export interface KvKeys {
 }
 
 export interface KvLeases {
-  /** `id` 0n: the service chooses. @throws `lease-exists`, `lease-ttl-too-large`, `no-space` */
+  /**
+   * Grants a lease. An `id` of 0n generates one.
+   * @throws `lease-exists`, `lease-ttl-too-large`, `no-space`
+   */
   leaseGrant(
     request: { readonly id: bigint; readonly ttlSeconds: number },
     options?: CallOptions,
   ): Promise<LeaseGranted>;
   /** @throws `lease-not-found` */
   leaseRevoke(id: bigint, options?: CallOptions): Promise<{ readonly revision: number }>;
-  /** A TTL of 0 says that there is no such lease. */
+  /** Renews a lease. A TTL of 0 in the response means that it does not exist. */
   leaseKeepAlive(id: bigint, options?: CallOptions): Promise<LeaseGranted>;
   leaseTimeToLive(
     request: { readonly id: bigint; readonly keys: boolean },
@@ -293,9 +302,9 @@ export interface KvLeases {
   leases(options?: CallOptions): Promise<readonly bigint[]>;
 }
 
-/** Locks and elections, as etcd's v3lock and v3election do them. */
+/** Locks and elections, compatible with etcd's v3lock and v3election. */
 export interface KvElections {
-  /** Waits until the lock is held; a `signal` withdraws. The lease must live. */
+  /** Waits until the lock is acquired or `signal` fires. The lease must stay alive. */
   lock(
     request: { readonly name: Uint8Array; readonly lease: bigint },
     options?: CallOptions,
@@ -316,7 +325,7 @@ export interface KvElections {
     name: Uint8Array,
     options?: CallOptions,
   ): Promise<{ readonly kv: KeyValue; readonly revision: number }>;
-  /** Each leader and each of its proclamations, from the present one on; ends with `signal`. */
+  /** Yields the current leader, then each new leader and proclamation, until `signal` fires. */
   observe(
     name: Uint8Array,
     options?: CallOptions & Pick<WatchStreamOptions, 'requireLeader'>,
@@ -327,17 +336,17 @@ export interface KvElections {
   ): Promise<{ readonly revision: number }>;
 }
 
-/** Users, roles and who may do what. */
+/** Users, roles and permissions. */
 export interface KvAuth {
   /**
-   * Finds out who sends a request; undefined for nobody, or while access control is off. A promise
-   * only where this member has yet to learn of a token.
+   * Identifies the caller. Returns undefined if it is anonymous or authentication is disabled.
+   * Returns a promise only if the token has not reached this member yet.
    * @throws (or rejects with) QuorateError `invalid-auth-token`
    */
   identify(credentials: Credentials): Caller | undefined | Promise<Caller | undefined>;
-  /** Whether access control is on, as far as this member knows. */
+  /** Whether authentication is enabled, according to local state. */
   readonly accessControl: boolean;
-  /** Whether a caller may do what is root's alone, as far as this member knows. */
+  /** Whether the caller has root privileges, according to local state. */
   mayAdminister(caller: Caller | undefined): boolean;
   authEnable(options?: CallOptions): Promise<void>;
   authDisable(options?: CallOptions): Promise<void>;
@@ -369,7 +378,7 @@ export interface KvAuth {
   roleGet(name: string, options?: CallOptions): Promise<readonly Permission[]>;
   roleList(options?: CallOptions): Promise<readonly string[]>;
   roleDelete(name: string, options?: CallOptions): Promise<void>;
-  /** `permission` undefined: `permission-not-given`. */
+  /** Grants a permission. Throws `permission-not-given` if `permission` is undefined. */
   roleGrantPermission(
     request: { readonly role: string; readonly permission: Permission | undefined },
     options?: CallOptions,
@@ -384,7 +393,10 @@ export interface KvCluster {
   memberList(
     options?: CallOptions & { readonly linearizable?: boolean | undefined },
   ): Promise<readonly ClusterMember[]>;
-  /** Announces a member, which then starts with `join`. @throws `invalid-peer-urls`, `peer-urls-exist` */
+  /**
+   * Registers a new member, which then starts with `join`.
+   * @throws `invalid-peer-urls`, `peer-urls-exist`
+   */
   memberAdd(
     request: { readonly peerUrls: readonly string[]; readonly isLearner: boolean },
     options?: CallOptions,
@@ -401,17 +413,18 @@ export interface KvMaintenance {
   status(options?: CallOptions): Promise<KvStatus>;
   alarm(request: AlarmRequest, options?: CallOptions): Promise<readonly Alarm[]>;
   /**
-   * Gives back to the disk what this member's store holds for nothing; it is used meanwhile.
-   * @throws `no-space` if there is no room for the copy that this takes
+   * Reclaims unused disk space in this member's store, which stays online.
+   * @throws `no-space` if the disk cannot hold the temporary copy
    */
   defragment(options?: CallOptions): Promise<void>;
   hash(options?: CallOptions): Promise<number>;
-  /** `revision` 0: the latest. @throws `compacted`, `future-revision` */
+  /** Hashes the store at `revision`; 0 means the latest. @throws `compacted`, `future-revision` */
   hashKv(revision: number, options?: CallOptions): Promise<HashKvResponse>;
   snapshot(options?: CallOptions): Promise<SnapshotStream>;
   /**
-   * @param options.passOn ask the leader where this member does not lead; without, as etcd,
-   *   `not-leader`
+   * Transfers leadership.
+   * @param options.passOn forwards the request from a follower. Default false, which throws
+   *   `not-leader` as etcd does.
    * @throws `not-leader`, `bad-leader-transferee`
    */
   moveLeader(
@@ -425,20 +438,24 @@ export interface KvMaintenance {
   ): Promise<string>;
 }
 
-/** What is of interest to whoever embeds or measures the service. */
+/** Local status and metrics, for applications that embed the service. */
 export interface KvLocal {
   header(): HeaderFacts;
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Whether a member was announced, and has not come yet, that is reached there: `host:port`. */
+  /** Whether a member with this `host:port` was added but has not joined yet. */
   isAnnounced(address: string): boolean;
-  /** Whether this member counts towards a majority: a newcomer does once it has caught up. */
+  /** Whether this member counts towards a quorum. A new member does once it has caught up. */
   readonly isVoter: boolean;
-  /** Whether this member awaits its promotion, and so shall not serve what learners do not. */
+  /**
+   * Whether this member awaits promotion, and so may serve only the requests allowed on learners.
+   */
   readonly isLearner: boolean;
   readonly isLeader: boolean;
   readonly leaderId: bigint;
-  /** Fires at once when leadership changes, and once now; returns how to stop that. */
+  /**
+   * Calls the listener now and on every leadership change. Returns a function that unsubscribes.
+   */
   onLeadership(
     listener: (leadership: {
       readonly isLeader: boolean;
@@ -446,17 +463,17 @@ export interface KvLocal {
       readonly term: number;
     }) => void,
   ): () => void;
-  /** For `/health`: why this member cannot serve, or nothing. */
+  /** Returns the reason why this member cannot serve requests, if any. Used by `/health`. */
   health(options?: {
     readonly serializable?: boolean;
-    /** Alarms that shall not count, or whether none does. */
+    /** The alarms to ignore, or true to ignore all. Default: none. */
     readonly excludeAlarms?: boolean | readonly AlarmType[] | undefined;
   }): Promise<'healthy' | 'no-leader' | 'no-space' | 'corrupt' | 'read-failed' | 'auth-failed'>;
   /** Counters and sizes for metrics, by name. */
   readonly figures: KvFigures;
-  /** The links to the other members. */
+  /** Returns statistics for each peer connection. */
   peers(): readonly PeerFigures[];
-  /** What this member tells the others of itself, for member lists; settles when they know. */
+  /** Publishes this member's client URLs for member lists. Resolves once they are replicated. */
   setClientUrls(urls: readonly string[]): Promise<void>;
   close(): Promise<void>;
 }
@@ -504,7 +521,7 @@ export interface KvFigures {
   readonly isLearner: boolean;
 }
 
-/** The running service on one member. Made by `openKv`. */
+/** The key-value service of one member. Created by `openKv`. */
 export interface Kv
   extends KvKeys,
     KvLeases,

@@ -30,18 +30,18 @@ export interface RestoreOptions extends ImportOptions {
   readonly skipHashCheck: boolean;
 }
 
-/** What was restored, into which cluster. */
+/** The result of `restoreSnapshot()`, including the new cluster's identity. */
 export interface RestoreReport extends ImportReport {
   readonly clusterId: number;
   readonly memberId: number;
 }
 
-/** What a snapshot holds. */
+/** A summary of an etcd snapshot. */
 export interface SnapshotStatus {
-  /** CRC32C over all buckets' names and entries, in hex, as etcdctl has it. */
+  /** The CRC32C of all bucket names and entries, in hexadecimal, as etcdctl reports it. */
   readonly hash: string;
   readonly revision: number;
-  /** Entries of all buckets. */
+  /** The number of entries in all buckets. */
   readonly totalKeys: number;
   readonly totalSizeBytes: number;
 }

@@ -2,7 +2,7 @@
 import type { AnyDefinition } from './definition.ts';
 import type { StandardSchema } from './standard-schema.ts';
 
-/** What a command or query takes. */
+/** The input type of a command or query. */
 export type InputOf<Function_> = Function_ extends (
   state: never,
   input: infer Input,
@@ -11,24 +11,24 @@ export type InputOf<Function_> = Function_ extends (
   ? Input
   : never;
 
-/** What a command or query answers. */
+/** The result type of a command or query. */
 export type OutputOf<Function_> = Function_ extends (...args: never[]) => infer Output
   ? Output
   : never;
 
-/** What a command's caller gives: what its schema takes, or else what the command takes. */
+/** A command's argument type: its schema's input, or the handler's input if it has no schema. */
 export type GivenOf<Schemas, Name, Function_> = Name extends keyof Schemas
   ? Schemas[Name] extends StandardSchema<infer Given, infer _Output>
     ? Given
     : never
   : InputOf<Function_>;
 
-/** A call: its input may be left out where undefined would do. */
+/** A command or query method. The input is optional if its type accepts undefined. */
 export type Call<Input, Output, Options> = undefined extends Input
   ? (input?: Input, options?: Options) => Promise<Output>
   : (input: Input, options?: Options) => Promise<Output>;
 
-/** A call for each of a definition's commands. */
+/** One method for each command of a definition. */
 export type CommandCalls<Definition extends AnyDefinition, Options> = {
   readonly [Name in keyof Definition['types']['commands']]: Call<
     GivenOf<Definition['types']['inputs'], Name, Definition['types']['commands'][Name]>,
@@ -37,7 +37,7 @@ export type CommandCalls<Definition extends AnyDefinition, Options> = {
   >;
 };
 
-/** A call for each of a definition's queries. */
+/** One method for each query of a definition. */
 export type QueryCalls<Definition extends AnyDefinition, Options> = {
   readonly [Name in keyof Definition['types']['queries']]: Call<
     InputOf<Definition['types']['queries'][Name]>,

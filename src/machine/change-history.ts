@@ -18,15 +18,15 @@ import {
 } from './journal.ts';
 import type { Key } from './key.ts';
 
-/** What one command has changed. */
+/** The changes made by one command. */
 export interface Changes {
-  /** The command's place in the log: to go on behind it, ask for `changes({ after: index })`. */
+  /** The command's log index. Resume with `changes({ after: index })`. */
   readonly index: number;
   readonly term: number;
   readonly timeMs: number;
-  /** The command's name; `migrate` where a version became active. */
+  /** The command's name, or `migrate` for the activation of a version. */
   readonly command: string;
-  /** In the order in which they were made; the last one of each key. */
+  /** The last change to each key, in order. */
   readonly changes: readonly Change[];
 }
 

@@ -8,25 +8,27 @@ import type { Key } from './key.ts';
 import { absent } from './page-tree.ts';
 import type { Table } from './table.ts';
 
-/** Where keys are lists, a bound may be the beginning of one: it stands before all that begin so. */
+/** A range bound. For array keys it may be a prefix, which sorts before all keys that extend it. */
 export type BoundOf<K> = K extends readonly Key[] ? readonly Key[] : K;
 
-/** Which keys of an ordered map: from the first that is not before `from`, up to but without `to`. */
+/** A key range of an ordered map. */
 export interface RangeOf<K> {
+  /** The inclusive start. Default: the first key. */
   readonly from?: BoundOf<K>;
+  /** The exclusive end. Default: no upper bound. */
   readonly to?: BoundOf<K>;
-  /** From the last to the first. */
+  /** Iterates in descending key order. Default false. */
   readonly reverse?: boolean;
-  /** At most so many. */
+  /** The maximum number of entries. Default: no limit. */
   readonly limit?: number;
 }
 
-/** A map in a machine's state; `map()` makes it. */
+/** A map in a machine's state. Declare it with `map()`. */
 export class StateMap<K extends Key, V> {
-  /** For the library. */
+  /** Used internally. */
   protected readonly table: Table;
 
-  /** For the library: `map()` says that a state has one. */
+  /** Use `map()`. */
   constructor(table: Table) {
     this.table = table;
   }
@@ -50,7 +52,7 @@ export class StateMap<K extends Key, V> {
     return this;
   }
 
-  /** Whether there was such a key. */
+  /** Deletes a key. Returns whether it existed. */
   delete(key: K): boolean {
     return this.table.delete(key);
   }
@@ -76,7 +78,7 @@ export class StateMap<K extends Key, V> {
   }
 }
 
-/** A map whose order is part of what it is for; `orderedMap()` makes it. */
+/** A sorted map with range queries. Declare it with `orderedMap()`. */
 export class StateOrderedMap<K extends Key, V> extends StateMap<K, V> {
   /** Entries of a range, in order. */
   *range({
@@ -100,11 +102,11 @@ export class StateOrderedMap<K extends Key, V> extends StateMap<K, V> {
   }
 }
 
-/** A set in a machine's state; `set()` makes it. */
+/** A set in a machine's state. Declare it with `set()`. */
 export class StateSet<E extends Key> {
   readonly #table: Table;
 
-  /** For the library: `set()` says that a state has one. */
+  /** Use `set()`. */
   constructor(table: Table) {
     this.#table = table;
   }
@@ -123,7 +125,7 @@ export class StateSet<E extends Key> {
     return this;
   }
 
-  /** Whether there was such an element. */
+  /** Deletes an element. Returns whether it existed. */
   delete(element: E): boolean {
     return this.#table.delete(element);
   }
@@ -142,13 +144,13 @@ export class StateSet<E extends Key> {
 }
 
 /**
- * A list in a machine's state, open at both ends; `list()` makes it. Elements stand at places that
- * are counted on for ever, so that taking from the front moves nothing.
+ * A double-ended list in a machine's state. Declare it with `list()`. Elements keep their internal
+ * positions, so removing the first one does not move the others.
  */
 export class StateList<V> {
   readonly #table: Table;
 
-  /** For the library: `list()` says that a state has one. */
+  /** Use `list()`. */
   constructor(table: Table) {
     this.#table = table;
   }
@@ -157,13 +159,13 @@ export class StateList<V> {
     return this.#table.size;
   }
 
-  /** The element at an index; from the end if that is negative. */
+  /** Returns the element at an index. A negative index counts from the end. */
   at(index: number): V | undefined {
     const place = this.#place(index);
     return place === undefined ? undefined : (this.#table.get(place) as V);
   }
 
-  /** Replaces the element at an index; whether there was one. */
+  /** Replaces the element at an index. Returns whether it existed. */
   set(index: number, value: V): boolean {
     const place = this.#place(index);
     if (place === undefined) return false;
@@ -180,17 +182,17 @@ export class StateList<V> {
     return this.length;
   }
 
-  /** Takes the last. */
+  /** Removes and returns the last element. */
   pop(): V | undefined {
     return this.#take(true);
   }
 
-  /** Takes the first. */
+  /** Removes and returns the first element. */
   shift(): V | undefined {
     return this.#take(false);
   }
 
-  /** Adds at the front, the last of them first; returns the new length. */
+  /** Prepends the values, starting with the last argument. Returns the new length. */
   unshift(...values: readonly V[]): number {
     for (const value of values.toReversed()) {
       const first = this.#table.end(false);
@@ -226,12 +228,12 @@ export class StateList<V> {
   }
 }
 
-/** One value in a machine's state; `cell()` makes it. */
+/** A single value in a machine's state. Declare it with `cell()`. */
 export class StateCell<V> {
   readonly #table: Table;
   readonly #initial: V;
 
-  /** For the library: `cell()` says that a state has one. */
+  /** Use `cell()`. */
   constructor(table: Table, initial: V) {
     this.#table = table;
     this.#initial = initial;

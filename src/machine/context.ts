@@ -5,31 +5,33 @@ import { SeededRandom } from '../base/seeded-random.ts';
 import type { CommandContext } from '../engine/group/machine.ts';
 
 /**
- * Where and when a command takes effect. Commands read no clock and roll no dice but these. All of it
- * may be taken apart: `{ time, id, random: { below } }`.
+ * The context of a command, and its only permitted source of time and randomness. It can be
+ * destructured: `{ time, id, random: { below } }`.
  */
 export interface MachineContext {
-  /** The command's place in the log. */
+  /** The command's log index. */
   readonly index: number;
   /** The term of the leader that appended it. */
   readonly term: number;
-  /** When it was proposed, by the clock of the member that took it; within a group it never goes back. */
+  /**
+   * When the command was proposed, on the accepting member's clock. Never decreases within a group.
+   */
   readonly timeMs: number;
-  /** The same as a date. */
+  /** `timeMs` as a `Date`. */
   readonly time: Date;
-  /** Numbers that nobody chose; not for secrets, for whoever reads the log can know them. */
+  /** Deterministic random numbers. Not for secrets: anyone who can read the log can derive them. */
   readonly random: MachineRandom;
-  /** An id that no other call in this group gives: 26 letters and digits, sorted by time (a ULID). */
+  /** Returns a ULID (26 characters, sortable by time) that is unique within the group. */
   readonly id: () => string;
 }
 
-/** A generator that every replica draws the same numbers from. */
+/** A random number generator that yields the same sequence on every replica. */
 export interface MachineRandom {
-  /** A number in 0 … 1, without 1. */
+  /** Returns a number in [0, 1). */
   readonly fraction: () => number;
-  /** A whole number in 0 … limit − 1. */
+  /** Returns an integer in 0 … limit − 1. */
   readonly below: (limit: number) => number;
-  /** A whole number in 0 … 2^32 − 1. */
+  /** Returns an integer in 0 … 2^32 − 1. */
   readonly uint32: () => number;
 }
 

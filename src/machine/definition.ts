@@ -21,10 +21,10 @@ import type {
 } from './shape.ts';
 import { TypedMachine, type TypedMachineOptions } from './typed-machine.ts';
 
-/** A definition of whatever types. */
+/** Any state machine definition. */
 export type AnyDefinition = MachineDefinition<StateShape, CommandTable, QueryTable, SchemaTable>;
 
-/** What {@link machine} is given. */
+/** The argument of {@link machine}. */
 export interface MachineInit<
   Shape extends StateShape,
   Commands,
@@ -34,20 +34,21 @@ export interface MachineInit<
 > {
   readonly state: Shape;
   /**
-   * Schemas for the inputs of commands, by the commands' names: of valibot, zod, arktype, whatever
-   * keeps to Standard Schema. An input is checked where it is proposed, before it is replicated;
-   * what the schema makes of it is what the command gets, on every replica.
+   * Input schemas by command name. Any Standard Schema works, such as valibot, zod or arktype. The
+   * proposer validates the input before replication, and the command receives the schema's output
+   * on every replica. Default: no validation.
    */
   readonly inputs?: Schemas;
   readonly commands: Commands;
+  /** Read-only query handlers, by name. Default: none. */
   readonly queries?: Queries & QueryTable<StateOf<Shape>>;
   /** 1 … 2^31; larger than that of `from`. Default 1. */
   readonly version?: number;
-  /** The version before this one, which members that are not upgraded yet still run. */
+  /** The previous version, which members run until they are upgraded. Default: none. */
   readonly from?: MachineDefinition<Before, CommandTable, QueryTable, SchemaTable>;
   /**
-   * Makes this version's state from the one before it. Collections of the same name and kind are in
-   * both, the very same ones, and need nothing done. It is deterministic like a command.
+   * Builds this version's state from the previous one, and must be deterministic. Collections with
+   * the same name and kind are shared by both states and need no migration. Default: none.
    */
   readonly migrate?: (before: StateOf<Before>, state: StateOf<Shape>) => void;
   /**
@@ -56,9 +57,9 @@ export interface MachineInit<
    * a warning if `migrate` modifies such a value. Does not affect a migration that has already run.
    */
   readonly prefill?: boolean;
-  /** Commands that take another input than in the version before, under the same name. */
+  /** Commands whose input differs from that of the previous version. Default: none. */
   readonly changed?: readonly (keyof Commands & string)[];
-  /** How many of the last commands `changes()` can still tell. Default 1000. */
+  /** How many recent commands are retained for `changes()`. Default 1,000. */
   readonly changesKeptMax?: number;
 }
 
@@ -71,11 +72,11 @@ type AnyInit<Shape extends StateShape, Commands, Queries, Schemas> = Omit<
 /** Until a definition says otherwise, for `changes()`. */
 export const changesKeptMaxDefault = 1000;
 
-/** A machine's definition; {@link machine} makes it. */
+/** A state machine definition, created by {@link machine}. */
 export class MachineDefinition<out Shape extends StateShape, out Commands, out Queries, out Schemas>
   implements DefinitionFacts
 {
-  /** Only for types: what calls there are. */
+  /** Carries the command and query types. It does not exist at run time. */
   declare readonly types: {
     readonly state: Shape;
     readonly commands: Commands;
@@ -83,7 +84,7 @@ export class MachineDefinition<out Shape extends StateShape, out Commands, out Q
     readonly inputs: Schemas;
   };
   readonly version: number;
-  /** The oldest version that this definition still knows. */
+  /** The oldest version that this definition supports. */
   readonly base: number;
   readonly state: Shape;
   readonly commands: DefinitionFacts['commands'];
@@ -152,12 +153,12 @@ export class MachineDefinition<out Shape extends StateShape, out Commands, out Q
       throw invalid('inputs', `the machine does not define the command ${stray}`);
   }
 
-  /** This definition, the one before it, and so on. */
+  /** This definition and its predecessors, newest first. */
   get chain(): readonly DefinitionFacts[] {
     return [this, ...(this.from?.chain ?? [])];
   }
 
-  /** A replica's machine: what the engine, or a simulation, drives. */
+  /** Creates the state machine of one replica, for the engine or a simulation to run. */
   create(options: TypedMachineOptions = {}): TypedMachine<Shape, Commands, Queries, Schemas> {
     return new TypedMachine(this, options);
   }
@@ -166,7 +167,7 @@ export class MachineDefinition<out Shape extends StateShape, out Commands, out Q
 type DefinedQuery = (state: unknown, input: unknown) => unknown;
 
 /**
- * States a replicated machine.
+ * Defines a replicated state machine.
  *
  * @throws QuorateError `invalid-config`
  *

@@ -30,11 +30,13 @@ export interface Recorded {
   after: unknown;
 }
 
-/** One change that a command made. A `value` of undefined may be a value; `removed` says if not. */
+/**
+ * One change made by a command. Check `removed` to detect a deletion: undefined is a valid value.
+ */
 export interface Change {
-  /** The part of the state, by the name that the definition gives it. */
+  /** The name of the state field. */
   readonly part: string;
-  /** Undefined where all of the part was emptied, and for parts without keys. */
+  /** Undefined if the field was cleared or has no keys. */
   readonly key: unknown;
   readonly value: unknown;
   readonly removed: boolean;

@@ -7,7 +7,7 @@
  */
 import { QuorateError } from '../base/errors.ts';
 
-/** What may be a key: compared by content, never by identity. */
+/** A collection key. Keys are compared by value, not by identity. */
 export type Key = string | number | bigint | boolean | Uint8Array | readonly Key[];
 
 /** How deep lists of keys may nest. */

@@ -12,26 +12,26 @@ export const entriesMaxDefault = 2 ** 24;
 
 /** Settings of a collection. */
 export interface PartOptions {
-  /** More entries are refused as `over-quota`. Default 2^24. */
+  /** The maximum number of entries. Adding more throws `over-quota`. Default 2^24. */
   readonly entriesMax?: number;
   /**
-   * Where it lives: in `memory`, the default, or on `disk`, in a store of the machine's own, for
-   * state that is larger than memory. If one part of a state is on disk, all of it is.
+   * Where the collection is stored. Use `disk` for state larger than memory. If one field is on
+   * disk, the entire state is. Default `memory`.
    */
   readonly on?: 'memory' | 'disk';
 }
 
 const partOptionNames: NamesOf<PartOptions> = { entriesMax: 'number', on: ['memory', 'disk'] };
 
-/** A part of a machine's state, in its definition; `Collection` is what commands see of it. */
+/** The declaration of a state field. `Collection` is the type that commands see. */
 export class Part<Collection> {
   readonly kind: 'map' | 'ordered-map' | 'set' | 'list' | 'cell';
   readonly entriesMax: number;
   readonly on: 'memory' | 'disk';
-  /** For the library. */
+  /** Used internally. */
   readonly over: (table: Table) => Collection;
 
-  /** For the library: `map()` and its like make parts. */
+  /** Use `map()`, `list()` or another collection function. */
   constructor(
     kind: Part<unknown>['kind'],
     options: PartOptions,
@@ -46,7 +46,7 @@ export class Part<Collection> {
 }
 
 /**
- * A map.
+ * Declares a map.
  *
  * @example
  * ```ts
@@ -63,24 +63,24 @@ export function map<K extends Key, V>(options: PartOptions = {}): Part<StateMap<
   return new Part('map', options, (table) => new StateMap<K, V>(table));
 }
 
-/** A map with ranges, a first and a last entry. */
+/** Declares a sorted map with range queries and access to its first and last entries. */
 export function orderedMap<K extends Key, V>(
   options: PartOptions = {},
 ): Part<StateOrderedMap<K, V>> {
   return new Part('ordered-map', options, (table) => new StateOrderedMap<K, V>(table));
 }
 
-/** A set. */
+/** Declares a set. */
 export function set<E extends Key>(options: PartOptions = {}): Part<StateSet<E>> {
   return new Part('set', options, (table) => new StateSet<E>(table));
 }
 
-/** A list that is open at both ends. */
+/** Declares a double-ended list. */
 export function list<V>(options: PartOptions = {}): Part<StateList<V>> {
   return new Part('list', options, (table) => new StateList<V>(table));
 }
 
-/** One value, at first `initial`. */
+/** Declares a single value that starts as `initial`. */
 export function cell<V>(initial: V): Part<StateCell<V>> {
   const kept = freezeValue(initial);
   return new Part('cell', {}, (table) => new StateCell<V>(table, thawValue(kept) as V));

@@ -1,16 +1,17 @@
 /** How a command refuses: an error with one of the application's own codes. */
 
-/** What a {@link Refusal} may say beside its code and message. */
+/** Options of the {@link Refusal} constructor. */
 export interface RefusalFacts {
-  /** Facts for programs; they travel to the caller, so they must have a wire form. */
+  /** Structured data that is sent to the caller and must be serializable. Default: none. */
   readonly details?: Readonly<Record<string, unknown>>;
-  /** What led to it, for whoever reads the error where the command ran: it does not travel. */
+  /** The underlying error. It is visible only where the command ran. Default: none. */
   readonly cause?: unknown;
 }
 
 /**
- * A command that throws changes nothing, and its caller gets this, wherever it is: what was thrown
- * if that was a refusal, else one with the code of what was thrown, or `command-failed`.
+ * The error with which a command is rejected. A command that throws is rolled back, and its local
+ * or remote caller receives a `Refusal`. Other errors are converted to one that has their code, or
+ * `command-failed`.
  *
  * @example
  * ```ts
@@ -24,7 +25,7 @@ export interface RefusalFacts {
  */
 export class Refusal extends Error {
   override readonly name = 'Refusal';
-  /** Stable, for programs. */
+  /** A stable, machine-readable code. */
   readonly code: string;
   readonly details: Readonly<Record<string, unknown>>;
 

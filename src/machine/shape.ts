@@ -6,7 +6,7 @@ import type { MachineContext } from './context.ts';
 import type { Part } from './parts.ts';
 import type { StandardSchema } from './standard-schema.ts';
 
-/** What a state is made of: collections, and plain values that together stay small. */
+/** The fields of a state: collections, and plain values whose total size must stay small. */
 export type StateShape = Readonly<Record<string, unknown>>;
 
 /** A state as commands and queries see it. */
@@ -14,26 +14,26 @@ export type StateOf<Shape> = {
   [Name in keyof Shape]: Shape[Name] extends Part<infer Collection> ? Collection : Shape[Name];
 };
 
-/** What runs a command: it changes the state and answers, or throws and has changed nothing. */
+/** A command handler. It modifies the state and returns a result, or throws and is rolled back. */
 export type CommandFunction<State = never, Input = never, Output = unknown> = (
   state: State,
   input: Input,
   context: MachineContext,
 ) => Output;
 
-/** Schemas of commands' inputs, by the commands' names. */
+/** Input schemas by command name. */
 export type SchemaTable = Readonly<Record<string, StandardSchema<unknown, unknown>>>;
 
-/** What a schema makes of an input. */
+/** The output type of a schema. */
 export type SchemaOutput<Schema> =
   Schema extends StandardSchema<infer _Given, infer Output> ? Output : never;
 
-/** Commands by name; those that have a schema take what it makes of their input. */
+/** Command handlers by name. A command with a schema receives the schema's output. */
 export type CommandTable<State = never, Schemas = Record<never, never>> = {
   readonly [Name in keyof Schemas]?: CommandFunction<State, SchemaOutput<Schemas[Name]>>;
 } & { readonly [Name in string]: CommandFunction<State> | undefined };
 
-/** What answers a query: it reads the state, and cannot change it. */
+/** A query handler, which has read-only access to the state. */
 export type QueryFunction<State = never> = (state: State, input: never) => unknown;
 
 /** Queries by name. */

@@ -4,7 +4,7 @@
  */
 import { QuorateError } from '../base/errors.ts';
 
-/** A schema that turns an `Input` into an `Output`, or says what is wrong with it. */
+/** A schema that validates an `Input` and returns an `Output` or a list of issues. */
 export interface StandardSchema<Input = unknown, Output = Input> {
   readonly '~standard': {
     readonly version: 1;
@@ -14,12 +14,12 @@ export interface StandardSchema<Input = unknown, Output = Input> {
   };
 }
 
-/** What a schema answers. */
+/** The result of schema validation. */
 export type SchemaResult<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly SchemaIssue[] };
 
-/** What is wrong with an input, and where in it. */
+/** A validation error and its path in the input. */
 export interface SchemaIssue {
   readonly message: string;
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;

@@ -47,15 +47,18 @@ import { addHash, entryHash, textHash } from './value-hash.ts';
 import { decodeValue } from './value-reader.ts';
 import { VersionRecord } from './version-record.ts';
 
-/** What a replica is made with. */
+/** Options of `definition.create()`. */
 export interface TypedMachineOptions {
-  /** The group's name: the same on all replicas, so that they draw the same random numbers. */
+  /**
+   * The group's name. It seeds the random numbers, so it must match on all replicas. Default:
+   * empty.
+   */
   readonly name?: string;
-  /** Where the state lives, for a definition that is `onDisk`: an open store, for it alone. */
+  /** An open, dedicated store for the state of an `onDisk` definition. Default: none. */
   readonly store?: OrderedStore;
   /** Receives warnings about migrations and skipped commands. Default: process warnings. */
   readonly logger?: WarningLogger;
-  /** Whether 0.1 may have written the start of the log. */
+  /** Whether 0.1 may have written the start of the log. Default: assumes that it did not. */
   readonly isLegacy?: () => boolean;
 }
 
@@ -67,7 +70,7 @@ type MachineTypes<Shape extends StateShape, Commands, Queries, Schemas> = {
   readonly inputs: Schemas;
 };
 
-/** A replica's machine; `definition.create()` makes it. */
+/** The state machine of one replica, created by `definition.create()`. */
 export class TypedMachine<
   out Shape extends StateShape = StateShape,
   out Commands = unknown,
@@ -75,7 +78,7 @@ export class TypedMachine<
   out Schemas = unknown,
 > implements Machine
 {
-  /** Only for types: what calls there are. */
+  /** Carries the command and query types. It does not exist at run time. */
   declare readonly types: MachineTypes<Shape, Commands, Queries, Schemas>;
   readonly definition: DefinitionFacts;
   readonly history: ChangeHistory;
@@ -85,7 +88,7 @@ export class TypedMachine<
   readonly #warnings: UpgradeWarnings;
   #state: MachineState;
   #lastIndex = 0;
-  /** For the engine, where the state lives in a store. */
+  /** Used by the engine if the state is stored on disk. */
   readonly kept?: StoredState;
 
   /** Use {@link MachineDefinition.create}. */
@@ -116,12 +119,12 @@ export class TypedMachine<
     return this.#versions.active;
   }
 
-  /** Why the next version could not become active, when that was last tried. */
+  /** The error from the last failed attempt to activate the next version. */
   get failedMigration(): Error | undefined {
     return this.#versions.failure;
   }
 
-  /** Programs that do not know the version before cannot read the log up to here. */
+  /** Reading the log up to this index requires the previous version's definition. */
   get outdatedUpTo(): number {
     return this.#versions.raisedAt;
   }
@@ -131,8 +134,8 @@ export class TypedMachine<
   }
 
   /**
-   * Whether a later version could become active as the state is now: tries it, and takes all back.
-   * @returns why not; also {@link failedMigration}
+   * Dry-runs the migration to a later version on the current state, then rolls it back.
+   * @returns the error, if any; also available as {@link failedMigration}
    */
   tryVersion(target: MigrationTarget): Error | undefined {
     this.#journal.begin();
@@ -147,28 +150,31 @@ export class TypedMachine<
     return this.#versions.failure;
   }
 
-  /** The last entry that this machine was given. */
+  /** The index of the last entry applied to this machine. */
   get lastIndex(): number {
     return this.#lastIndex;
   }
 
-  /** The state as it is on this replica, for those who only look. */
+  /** A read-only view of this replica's state. */
   get state(): Pick<MachineState, 'definition' | 'forQueries' | 'part'> {
     return this.#state;
   }
 
-  /** The version that a member last said it can run. */
+  /** Returns the version that a member last announced support for. */
   announced(member: number): number | undefined {
     return this.#versions.announced.get(member);
   }
 
-  /** Calls `listener` when versions are announced or become active; returns how to stop that. */
+  /**
+   * Calls `listener` when a version is announced or activated. Returns a function that
+   * unsubscribes.
+   */
   onVersion(listener: () => void): () => void {
     return this.#versions.onChange(listener);
   }
 
   /**
-   * A command's wire form, once its input is checked: a promise only if its schema is asynchronous.
+   * Validates and encodes a command. Returns a promise only if its schema is asynchronous.
    * @throws QuorateError `unknown-command`, `invalid-input`, `unsupported-value`, `value-too-large`
    */
   encode(name: string, input: unknown): Uint8Array | Promise<Uint8Array> {
@@ -176,7 +182,7 @@ export class TypedMachine<
   }
 
   /**
-   * Answers from the state as it is on this replica.
+   * Runs a query against this replica's state.
    * @throws QuorateError `unknown-command`, `version-not-active`; what the query throws
    */
   ask(name: string, input: unknown): unknown {
@@ -206,7 +212,7 @@ export class TypedMachine<
     return foreignCommand(this.definition, command);
   }
 
-  /** A question's wire form, for {@link query}. */
+  /** Encodes a query for {@link query}. */
   encodeQuery(name: string, input: unknown): Uint8Array {
     return encodeQuery(this.definition, name, input);
   }
@@ -265,7 +271,7 @@ export class TypedMachine<
   }
 
   /**
-   * Whether a state of those facts could be taken, before it comes.
+   * Checks that a state with this metadata can be restored, before its data arrives.
    * @throws QuorateError `wrong-machine`, `machine-too-old`, `machine-too-new`
    */
   check(facts: MachineFacts): void {

@@ -67,19 +67,19 @@ import { startupOptions, type Tuning } from './startup-options.ts';
 const DEFAULT_TIMEOUT_MS = 5000;
 const GRACE_MS = 5000;
 
-/** This process's part in a cluster. Made by `openMember`. */
+/** A cluster member running in this process. Created by `openMember()`. */
 export class Member implements TypedGroupHost {
   readonly requests: Requests;
-  /** For groups. */
+  /** Used internally. */
   readonly backups: Backups;
-  /** For groups. */
+  /** Used internally. */
   readonly jobs = new Jobs();
   readonly #backupCalls: BackupCalls;
   readonly #operatorCalls: OperatorCalls;
-  /** For members that shall not vote before they are told to. */
+  /** Manages learners, which do not vote until they are promoted. */
   readonly learners = new Learners((command, options) => this.#proposeSystem(command, options));
   readonly electionTimeoutMs: number;
-  /** Where this member listens for others. */
+  /** The address of the peer listener. */
   readonly address: Address;
   readonly defaultTimeoutMs: number;
   readonly #ports: Ports;
@@ -105,14 +105,14 @@ export class Member implements TypedGroupHost {
   #memberHandler: ((payload: Uint8Array) => Promise<Uint8Array>) | undefined;
 
   /**
-   * Settles when the member has ended, however that came: with null after {@link Member.close},
-   * with `removed-member` once the cluster has let it go, else with what made it stop.
+   * Resolves when the member stops: with null after {@link Member.close}, with `removed-member`
+   * after its removal from the cluster, or else with the fatal error.
    */
   readonly closed: Promise<QuorateError | null>;
 
   /**
-   * Settles when the member is part of a cluster. It is when `openMember` returns, except where it was
-   * opened with `peers` and an empty directory: then the others may still be waited for.
+   * Settles when the member has joined a cluster. This happens before `openMember` resolves, unless
+   * the member has `peers` and an empty directory and is still waiting for them.
    */
   readonly joined: Promise<void>;
 
@@ -122,7 +122,7 @@ export class Member implements TypedGroupHost {
     readonly options: MemberOptions;
     readonly lock: DirectoryLock;
     readonly links: LinkDriver;
-    /** Where the links' driver listens. */
+    /** The address of the peer listener. */
     readonly address: Address;
     readonly advertise: string;
     readonly tuning: Tuning;
@@ -171,7 +171,7 @@ export class Member implements TypedGroupHost {
     });
   }
 
-  /** For {@link openMember}: begins, and settles when requests may come. */
+  /** Called by {@link openMember}. Starts the member and resolves when it accepts requests. */
   open(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#settleOpened = (error) => (error === null ? resolve() : reject(error));
@@ -179,7 +179,7 @@ export class Member implements TypedGroupHost {
     });
   }
 
-  /** This member's directory, as it was opened with. */
+  /** The data directory, as passed to `openMember()`. */
   get dataDir(): string {
     return this.#options.dataDir;
   }
@@ -195,7 +195,7 @@ export class Member implements TypedGroupHost {
     return this.#startup.engine === undefined && this.#ended === undefined;
   }
 
-  /** Connections of this member's: one for each other member it talks to, and what it serves. */
+  /** The number of open connections: one for each connected peer, plus those of clients. */
   get openConnections(): number {
     return this.#links.openConnections;
   }
@@ -207,7 +207,7 @@ export class Member implements TypedGroupHost {
     throw new QuorateError('no-leader', 'this member is not part of a cluster yet');
   }
 
-  /** For groups. */
+  /** Used internally. */
   get isClosing(): boolean {
     return this.#ended !== undefined;
   }
@@ -221,7 +221,7 @@ export class Member implements TypedGroupHost {
     throw new QuorateError('closing', why, { cause: this.#ended ?? undefined });
   }
 
-  /** For groups. */
+  /** Used internally. */
   get logger(): Logger {
     return this.#options.logger ?? this.#ports.logger;
   }
@@ -231,12 +231,12 @@ export class Member implements TypedGroupHost {
     return this.#ports.random;
   }
 
-  /** For the driver of links. */
+  /** Called by the peer transport. */
   deliver(event: Event): void {
     this.#driver.dispatch(event);
   }
 
-  /** For groups. */
+  /** Used internally. */
   after(delayMs: number, callback: () => void): Cancel {
     return this.#ports.clock.after(delayMs, callback);
   }
@@ -260,9 +260,9 @@ export class Member implements TypedGroupHost {
   }
 
   /**
-   * Takes part in a group with this machine; the group is created if no member has yet. Every
-   * member opens its groups each time it starts. That takes a majority of the members: without a
-   * timeout, here or as `requestTimeoutMs`, it is waited for, and the log says for whom.
+   * Opens a group with this state machine, creating the group if needed. Every member must open its
+   * groups on each start. This needs a quorum: unless `timeoutMs` or `requestTimeoutMs` is set, the
+   * call waits indefinitely and logs which members are missing.
    *
    * @throws QuorateError `invalid-name`, `group-open`, `timeout`, `aborted`, `over-quota`, `closing`
    */
@@ -286,14 +286,14 @@ export class Member implements TypedGroupHost {
     return this.#groups.open(name, stated, enter);
   }
 
-  /** The cluster's groups, as far as this member knows. */
+  /** Lists the groups known to this member. */
   groups(): readonly GroupInfo[] {
     return this.#isAwaited ? [] : groupInfos(this.engine);
   }
 
   /**
-   * Deletes a group on all members, with everything that it holds: who is away does it when it is
-   * back. Nothing brings it back but a backup; another group may have the name.
+   * Permanently deletes a group and its data on all members. Offline members delete it when they
+   * return. The name can be reused.
    * @throws QuorateError `unknown-group`, `invalid-name`, `timeout`, `aborted`
    */
   async deleteGroup(name: string, options: RequestOptions = {}): Promise<void> {
@@ -307,11 +307,10 @@ export class Member implements TypedGroupHost {
   }
 
   /**
-   * A backup of all groups that are open here, one after the other: each as it stands at one applied
-   * index of its own, which `groups` tells once it has come to that; `missing` names those that are
-   * not open on this member.
-   * @param options.groups only these
-   * @throws QuorateError `unknown-group`, `closing`; the rest, while it is taken, as `Group.backup`
+   * Backs up the groups open on this member in sequence, each at its own applied index. The
+   * result's `groups` lists those captured so far, and `missing` those that are not open here.
+   * @param options.groups the groups to include. Default: all.
+   * @throws QuorateError `unknown-group`, `closing`; while iterating, the errors of `Group.backup`
    */
   backup(options: BackupOptions & { readonly groups?: readonly string[] } = {}): Backup {
     options = readOptions(options, { ...backupOptionNames, groups: 'list' }, ['groups']);
@@ -319,12 +318,11 @@ export class Member implements TypedGroupHost {
   }
 
   /**
-   * Restores a group from a backup, under a name that no group has, and opens it here: with its
-   * state, sessions and time, its indexes and terms going on from where they were. The other members
-   * are brought in as they open it. A backup of an earlier version of the machine is migrated as a
-   * running group would be.
+   * Restores a group from a backup under an unused name, and opens it. Its state, sessions and time
+   * are preserved, and indexes and terms continue from the backup. Other members join as they open
+   * the group. A backup of an earlier machine version is migrated like a running group.
    *
-   * @param options.group which of the backup's groups, where it has several
+   * @param options.group the group to restore, if the backup has several
    * @throws QuorateError `group-exists`, `backup-damaged`, `format-too-new`, `wrong-machine`,
    *   `machine-too-old`, `machine-too-new`, `unknown-group`: then nothing was written; and as
    *   {@link Member.group}
@@ -374,20 +372,20 @@ export class Member implements TypedGroupHost {
     );
   }
 
-  /** The cluster's members, as far as this one knows. */
+  /** Lists the members known to this member. */
   members(): readonly MemberInfo[] {
     return this.#isAwaited ? awaitedMembers(this.#options) : memberInfos(this.engine);
   }
 
   /**
-   * This member's figures as Prometheus reads them; docs/operate.md lists them.
+   * Returns this member's metrics in Prometheus format; docs/operate.md lists them.
    * @throws QuorateError `closing`
    */
   metrics(): Promise<string> {
     return this.metricsRegistry.metrics();
   }
 
-  /** The same as a registry of prom-client's, to be merged with an application's own. */
+  /** The metrics as a prom-client registry, which an application can merge with its own. */
   get metricsRegistry(): Registry {
     const { requests } = this;
     const parts = { requests, leaderChanges: this.#leaderChanges };
@@ -404,14 +402,14 @@ export class Member implements TypedGroupHost {
     return () => this.#membershipListeners.delete(listener);
   }
 
-  /** Sets who answers what processes that are no members ask this application's store. */
+  /** Sets the handler for store requests from remote clients. */
   onStoreCall(answer: OperatorAnswer): void {
     this.#operatorCalls.application = answer;
   }
 
   /**
-   * Calls `listener` with what Raft does on this member, in all its groups: roles, terms, votes,
-   * appends, commits, applies, configurations; returns how to stop that.
+   * Calls `listener` with the Raft events of all local groups: roles, terms, votes, appends,
+   * commits, applies and configurations. Returns a function that unsubscribes.
    * @throws QuorateError `closing`
    */
   onRaft(listener: (event: RaftEvent) => void, options: RaftEventOptions = {}): () => void {
@@ -422,7 +420,7 @@ export class Member implements TypedGroupHost {
   }
 
   /**
-   * Asks another member's application, beside all groups: its {@link Member.onAsked} handler answers.
+   * Calls another member's {@link Member.onAsked} handler, independently of any group.
    * @throws QuorateError `unreachable`, `timeout`, `aborted`, or what the handler throws
    */
   async ask(
@@ -440,14 +438,14 @@ export class Member implements TypedGroupHost {
     );
   }
 
-  /** Sets who answers {@link Member.ask} of other members. */
+  /** Sets the handler for {@link Member.ask} requests from other members. */
   onAsked(handler: (payload: Uint8Array) => Promise<Uint8Array>): void {
     this.#memberHandler = handler;
   }
 
   /**
-   * Removes a member from the cluster, for good: its id is never used again, and it ends by itself.
-   * Resolves when no group that this member has counts it any more, so that another one may be stopped.
+   * Permanently removes a member, which then shuts down. Its id is never reused. Resolves once it
+   * has left every group open on this member, so that it is safe to stop another member.
    * @throws QuorateError `unknown-member`, `unsafe-change`, `timeout`, `aborted`
    */
   async removeMember(id: MemberId, options: RequestOptions = {}): Promise<void> {
@@ -466,7 +464,7 @@ export class Member implements TypedGroupHost {
   }
 
   /**
-   * Says where a member is reached now, for one that cannot say so itself any more.
+   * Updates the address of a member that cannot announce the change itself.
    * @throws QuorateError `unknown-member`, `timeout`, `aborted`
    */
   async setMemberAddress(
@@ -478,7 +476,7 @@ export class Member implements TypedGroupHost {
   }
 
   /**
-   * Takes new certificates for all connections from now on, of a member that was opened with TLS.
+   * Replaces the TLS certificates for new connections. The member must have been opened with TLS.
    * @throws QuorateError `tls-failed`; then the old ones stay in use
    */
   reload(credentials: Credentials): void {
@@ -486,10 +484,10 @@ export class Member implements TypedGroupHost {
   }
 
   /**
-   * Tells jobs of `lead()` to end and waits for them; then hands leadership over, lets others know,
-   * seals the log and ends. Requests that are under way then fail as `closing`.
+   * Signals `lead()` jobs to stop and waits for them, then transfers leadership, notifies peers,
+   * seals the log and stops. Pending requests reject with code `closing`.
    *
-   * @param options.graceMs how long jobs may take to end. Default 5,000.
+   * @param options.graceMs how long to wait for jobs. Default 5,000.
    */
   close(options: { readonly graceMs?: number } = {}): Promise<void> {
     this.#handOver ??= this.#close(readGraceMs(options) ?? GRACE_MS);

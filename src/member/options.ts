@@ -7,115 +7,118 @@ import type { Stream } from '../ports/streams.ts';
 import type { DeadMemberPolicy, Discovery } from './cluster/discovery.ts';
 import type { LinkTls } from './drivers/link-driver.ts';
 
-/** A member of a new cluster, as all its first members are told alike. */
+/** An initial member of a cluster. All initial members must use the same list. */
 export interface PeerOption {
   readonly name: string;
-  /** Where the others reach it: `host:port`. */
+  /** The member's peer address, as `host:port`. */
   readonly address: string;
 }
 
-/** Sizes and times for those who have measured that they need others. */
+/** Advanced limits and timings. Change them only after measuring. */
 export interface MemberSettings extends Partial<EngineSettings> {
-  /** The files of the log. */
+  /** Options of the write-ahead log. Default: no overrides. */
   readonly log?: LogOptions;
 }
 
-/** How a member is opened. */
+/** Options of `openMember()`. */
 export interface MemberOptions {
   /** Unique among the cluster's members; at most 256 bytes of UTF-8. */
   readonly name: string;
-  /** This member's directory. It is made if it is not there, and belongs to it alone. */
+  /** The data directory, created if missing. It must not be shared. */
   readonly dataDir: string;
   /**
-   * The members, this one included: the same for each of them, at the first start, at a restart, and
-   * when there are to be more. With an empty directory they found a cluster once all of them are there
-   * and have nothing either, or join the cluster that is there. Who has a directory goes on with that,
-   * and looks here for the others if they have moved.
+   * All members, including this one. Use the same list on every member: at first start, on restart
+   * and when adding members. Members with empty directories join the existing cluster, or bootstrap
+   * one once all peers are up and empty. A member with data uses the list only to find peers whose
+   * address has changed. Default: none.
    */
   readonly peers?: readonly PeerOption[];
   /**
-   * Members of an existing cluster, any of which may be asked to be let in: `host:port`. Later they
-   * help to find those that have moved.
+   * `host:port` addresses through which to join an existing cluster. Later they are used to find
+   * members whose address has changed. Default: none.
    */
   readonly join?: readonly string[];
   /**
-   * With an empty directory, come back in the place of the member of this name that has lost its own:
-   * under a new id, once the old one has been silent for 10 s, and without a vote until all is caught
-   * up. Beyond the loopback interface that takes a `secret` or `tls`. Default false.
+   * If the directory is empty, replaces the member of the same name, which has lost its disk. The
+   * replacement gets a new id after the old member has been unresponsive for 10 s, and does not
+   * vote until it has caught up. Requires `secret` or `tls` except on loopback. Default false.
    */
   readonly replaceLostDisk?: boolean;
   /**
-   * Finds members to join through where neither `peers` nor `join` is given, and tells the others
-   * where this one is. It never changes who votes.
+   * Finds members to join if neither `peers` nor `join` is set, and advertises this member's
+   * address. It never changes the set of voters. Default: none.
    */
   readonly discovery?: Discovery;
-  /** What becomes of members that `discovery` has not seen for long: by default a warning. */
+  /**
+   * How to handle members that `discovery` has not seen for a long time. Default: log a warning.
+   */
   readonly deadMembers?: DeadMemberPolicy;
   /**
-   * Tells clusters apart that were founded with the same names. A member that gives one is refused as
-   * `wrong-cluster` by a cluster that was founded with another.
+   * Distinguishes clusters that were bootstrapped with the same member names. If set, a cluster
+   * with a different token rejects this member with `wrong-cluster`. Default: none.
    */
   readonly clusterToken?: string;
   /**
-   * Where to listen for other members: `host:port`, port 0 for a free one. Default: the address
-   * among `peers`, else a free port of the loopback interface.
+   * The `host:port` to listen on for peers; port 0 picks a free port. Default: this member's
+   * address in `peers`, or else a free loopback port.
    */
   readonly listen?: string;
-  /** Further addresses to listen on: another network's, for instance. */
+  /** Additional addresses to listen on, for example on another network. Default: none. */
   readonly listenAlso?: readonly string[];
-  /** Where others reach this member, if not where it listens. */
+  /** The address that peers connect to. Default: the one in `peers`, or else the listen address. */
   readonly advertise?: string;
   /**
-   * Whether a member that is started again under another address tells the others. Default true.
-   * Otherwise they know the first one, until `Member.setMemberAddress` says another.
+   * Whether a member that restarts with a new address announces it. If false, peers use the old
+   * address until `Member.setMemberAddress` changes it. Default true.
    */
   readonly moves?: boolean;
   /**
-   * Whether to let a process join that says that it is reached there. By default whoever reaches this
-   * member may join, if it knows the secret or has a certificate, where there is one.
+   * Decides whether a process that advertises this address may join. Default: any process may join
+   * that passes the `secret` or `tls` check, if one is configured.
    */
   readonly admits?: (address: string) => boolean;
   /**
-   * Whether a process that is no member, but knows the secret or has a certificate, may remove and
-   * promote members, as `quorate members` does. Default true.
+   * Whether non-members that have the secret or a certificate may remove and promote members, as
+   * `quorate members` does. Default true.
    */
   readonly changesFromOutside?: boolean;
-  /** What others may know of this member: where its own clients reach it, for instance. */
+  /** Metadata that other members can read, such as this member's client URL. Default: none. */
   readonly tags?: Readonly<Record<string, string>>;
   /**
-   * A secret that all members share, where there is no TLS: who does not know it is refused. It is
-   * proven, never sent; what follows is not encrypted.
+   * A shared secret that authenticates peers without TLS. The secret is never transmitted, but
+   * traffic is not encrypted. Default: none.
    */
   readonly secret?: string;
-  /** TLS with certificates of both sides; `Member.reload` takes new ones without a restart. */
+  /** Mutual TLS. `Member.reload` replaces the certificates without a restart. Default: none. */
   readonly tls?: LinkTls;
   /**
-   * Takes connections to this member's listener that speak another protocol than members do, with
-   * what they have sent first still to be received.
+   * Handles connections to the peer listener that use another protocol. The stream still delivers
+   * the first bytes that the client sent. Default: none.
    */
   readonly service?: (stream: Stream) => void;
-  /** Pino-shaped. Default: warnings and errors as JSON lines to standard error. */
+  /** A pino-style logger. Default: warnings and errors as JSON lines on stderr. */
   readonly logger?: Logger;
   /**
-   * How long a request may take if it does not say so itself. Default 5,000; opening a group has no
-   * limit then.
+   * The timeout of requests that do not set their own. Default 5,000, and no timeout for opening a
+   * group.
    */
   readonly requestTimeoutMs?: number;
-  /** A request that takes longer is logged as a warning. Default 1,000; infinity for none. */
+  /** Requests that take longer are logged as warnings; Infinity disables this. Default 1,000. */
   readonly slowRequestMs?: number;
-  /** Gives up opening, or closes the member, when it fires. */
+  /** Aborts opening, or closes the member once it is open. Default: none. */
   readonly signal?: AbortSignal;
   /**
-   * Start all the same where the log is damaged (`log-damaged`, `vote-damaged`), and get back from
-   * the other members what is lost. Until that is done this member neither votes nor counts towards
-   * a majority, which the others must have without it; so of two members neither can be repaired.
-   * What is intact is kept. A group whose state was found to differ from the others'
-   * (`replica-diverged`) is begun anew in the same way. Default false.
+   * Starts despite a corrupt log (`log-damaged`, `vote-damaged`), keeps the intact data and
+   * recovers the rest from peers. Until then this member neither votes nor counts towards a quorum.
+   * The others need a quorum without it, so a two-member cluster cannot be repaired. A group that
+   * has diverged (`replica-diverged`) is rebuilt in the same way. Default false.
    */
   readonly repair?: boolean;
-  /** Pace of heartbeats and elections, in ms. Default 50: elections after 1 to 2 s of silence. */
+  /** The Raft tick interval. Default 50, which gives an election timeout of 1 to 2 s. */
   readonly tickMs?: number;
-  /** Tuning: the defaults suit almost everybody. All members of a cluster shall have the same. */
+  /**
+   * Advanced tuning, rarely needed. Use the same settings on all members. Default: no overrides.
+   */
   readonly settings?: MemberSettings;
 }
 

@@ -9,11 +9,11 @@ import type { Outcome } from '../engine/group/machine.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { RequestFacts, RequestWatch } from './request-watch.ts';
 
-/** How long to wait for an answer. */
+/** Options of every request. */
 export interface RequestOptions {
-  /** After this the request fails as `timeout`. */
+  /** Rejects with code `timeout` after this time. Default: `requestTimeoutMs`. */
   readonly timeoutMs?: number;
-  /** Stops waiting, as `aborted`; what is under way may still take effect. */
+  /** Rejects with code `aborted`. A request in flight may still take effect. Default: none. */
   readonly signal?: CancelSignal;
 }
 

@@ -11,11 +11,11 @@ import type { TypedGroup } from './groups/typed-group.ts';
 import type { Member } from './member.ts';
 import type { MemberOptions, MemberSettings } from './options.ts';
 
-/** What a test wants of its cluster. */
+/** Options of `testCluster()`. */
 export interface TestClusterOptions {
-  /** How many members. Default 3. */
+  /** The number of members. Default 3. */
   readonly members?: number;
-  /** What all members are opened with, beside what the cluster itself decides. */
+  /** Options for every member, in addition to those that the test cluster sets. Default: none. */
   readonly options?: Partial<MemberOptions>;
 }
 
@@ -39,7 +39,7 @@ const settings: MemberSettings = {
   entryBytesMax: 2 ** 20,
 };
 
-/** A cluster for tests; `testCluster` opens it. */
+/** An in-process cluster for tests, created by `testCluster()`. */
 export class TestCluster {
   readonly #host: TestClusterHost;
   readonly #options: Partial<MemberOptions>;
@@ -56,7 +56,7 @@ export class TestCluster {
     this.#directory = directory;
   }
 
-  /** The door does it with the platform's host. */
+  /** Use `testCluster()`. */
   static async open(host: TestClusterHost, options: TestClusterOptions): Promise<TestCluster> {
     const cluster = new TestCluster(host, options.options ?? {}, await host.directory());
     try {
@@ -68,14 +68,16 @@ export class TestCluster {
     return cluster;
   }
 
-  /** The members, in the order of their names `a`, `b`, `c` …; the first has founded the cluster. */
+  /** The members, named `a`, `b`, `c` and so on. The first one bootstrapped the cluster. */
   get members(): readonly Member[] {
     return this.#members;
   }
 
-  /** Opens a group on every member; `machine` makes each its own. In the order of the members. */
+  /**
+   * Opens a group on every member, calling `machine` for each. Returns the groups in member order.
+   */
   group<State extends Machine>(name: string, machine: () => State): Promise<Group<State>[]>;
-  /** The same for a machine that was stated with `machine()`. */
+  /** Opens a group defined with `machine()` on every member. */
   group<Definition extends AnyDefinition>(
     name: string,
     definition: Definition,
@@ -86,13 +88,13 @@ export class TestCluster {
     return Promise.all(this.#members.map(open));
   }
 
-  /** Ends a member as if its process had stopped in good order, and opens it again. */
+  /** Closes a member gracefully and reopens it. */
   async restart(index: number): Promise<Member> {
     await this.#members[index]?.close();
     return this.#add(index);
   }
 
-  /** Ends all members and removes their directories. */
+  /** Closes all members and removes their directories. */
   async close(): Promise<void> {
     await Promise.all(this.#members.map((member) => member.close()));
     await this.#directory.remove();

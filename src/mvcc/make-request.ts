@@ -20,15 +20,16 @@ const encoder = new TextEncoder();
 /** A key or a value. */
 export type Bytes = string | Uint8Array;
 
-/** Which keys beside the first: up to `end`, which is not one of them, or all that begin like it. */
+/** Extends a request from one key to a range or a prefix. */
 export interface KeysOption {
-  /** A single byte 0: all keys from the first on. */
+  /** The exclusive end of the range. A single zero byte means no upper bound. Default: none. */
   readonly end?: Bytes;
+  /** Selects all keys that start with the key. Default false. */
   readonly prefix?: boolean;
 }
 
 /**
- * A read of one key, or of a range.
+ * Builds a request that reads a key or a range.
  *
  * @example
  * ```ts
@@ -60,7 +61,7 @@ export function rangeRequest(
   };
 }
 
-/** A write of one key. */
+/** Builds a request that writes a key. */
 export function putRequest(
   key: Bytes,
   value: Bytes,
@@ -78,7 +79,7 @@ export function putRequest(
   };
 }
 
-/** A deletion of one key, or of a range. */
+/** Builds a request that deletes a key or a range. */
 export function deleteRequest(
   key: Bytes,
   options: KeysOption & { readonly prevKv?: boolean } = {},
@@ -88,10 +89,10 @@ export function deleteRequest(
 }
 
 /**
- * A condition of a transaction on a key, or on every key of a range.
+ * Builds a transaction condition on a key, or on every key of a range.
  *
- * @param operand what is compared, and with what: `{ target: 'mod', modRevision: 7 }`; a revision of
- *   0 is that of a key that is not there
+ * @param operand the field and the value to compare, such as `{ target: 'mod', modRevision: 7 }`; a
+ *   missing key has revision 0
  */
 export function compareOf(
   key: Bytes,
@@ -103,7 +104,7 @@ export function compareOf(
 }
 
 /**
- * A transaction: `success` if all of `compare` holds, else `failure`, at one revision.
+ * Builds an atomic transaction that runs `success` if all conditions hold, or else `failure`.
  *
  * @example
  * ```ts

@@ -7,7 +7,7 @@ import type { OperatedMember } from './operation.ts';
 export interface ClusterHealth {
   /** Whether the cluster accepts writes. */
   readonly healthy: boolean;
-  /** Why it does not. */
+  /** The reasons why the cluster is unhealthy. */
   readonly problems: readonly string[];
   readonly members: readonly OperatedMember[];
 }

@@ -1,39 +1,41 @@
 /** What operators know of a cluster's members, and may do to them, whatever the cluster is made of. */
 import type { TxnRequest } from '../mvcc/request.ts';
 
-/** A member of a cluster, as its operators see it. */
+/** The status of a cluster member. */
 export interface OperatedMember {
-  /** As the cluster's other tools write it: hexadecimal for servers, a number for embedded members. */
+  /** The member id: hexadecimal for servers, decimal for embedded members. */
   readonly id: string;
-  /** Empty for one that was announced and has not come yet. */
+  /** Empty if the member was added but has not started yet. */
   readonly name: string;
-  /** Where the other members reach it. */
+  /** The member's peer addresses. */
   readonly addresses: readonly string[];
-  /** Where clients of etcd's protocol do. */
+  /** The URLs on which it serves etcd clients. */
   readonly clientUrls: readonly string[];
-  /** Whether its vote counts, it only follows, or it has not come yet. */
+  /** A `learner` replicates but does not vote. An `announced` member has not joined yet. */
   readonly role: 'voter' | 'learner' | 'announced';
   readonly leader: boolean;
   /** Whether it responded, or is connected to a member that did. */
   readonly reachable: boolean;
-  /** Of servers that answer: their release, as etcd's clients know it, and the size of their store. */
+  /**
+   * The etcd version that the server reports. Like the store size, set only for reachable servers.
+   */
   readonly version?: string;
   readonly sizeBytes?: number;
-  /** What the member reports as wrong. */
+  /** The problems that the member reports. */
   readonly problems: readonly string[];
 }
 
-/** Who belongs to a cluster, and changes of that. */
+/** Lists and changes the members of a cluster. */
 export interface Operation {
   members(): Promise<readonly OperatedMember[]>;
   /**
-   * Announces a member that is to come. Servers let nobody else in. Embedded members join by
-   * themselves; one that is announced as a learner stays one.
+   * Registers a new member. Servers admit only registered members. Embedded members can join
+   * without this call; one that is registered as a learner is not promoted automatically.
    * @param address a URL for servers, else `host:port`
    */
   add(address: string, options: { readonly learner: boolean }): Promise<void>;
   remove(id: string): Promise<void>;
-  /** Lets a learner vote. */
+  /** Promotes a learner to a voter. */
   promote(id: string): Promise<void>;
   /** Runs an idempotent transaction, for health checks. */
   transact(request: TxnRequest, timeoutMs: number): Promise<unknown>;

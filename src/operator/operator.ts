@@ -14,20 +14,23 @@ import { type ClusterHealth, checkHealth } from './health.ts';
 import type { Operation } from './operation.ts';
 import { RemoteOperation } from './remote-operation.ts';
 
-/** A cluster in the hands of an operator. Made by `connectOperator`. */
+/** The administration API of a cluster. Created by `connectOperator()`. */
 export interface Operator extends Omit<Operation, 'close' | 'transact'> {
   /** Checks whether the cluster accepts writes, without changing any key. */
   health(): Promise<ClusterHealth>;
-  /** The keys that it keeps. Embedded members have some where `openStore` has opened them. */
+  /** The cluster's store. Embedded members have one only if they were opened with `openStore()`. */
   readonly store: Store;
   close(): Promise<void>;
 }
 
-/** Servers to be operated. */
+/** Options of `connectOperator()` for a cluster of servers. */
 export interface OperatedServers extends StoreOptions {
-  /** `https://HOST:PORT`, or `http://`, of any members. */
+  /** Client URLs of any members: `https://HOST:PORT` or `http://HOST:PORT`. */
   readonly endpoints: readonly string[];
-  /** For `https`: authorities in place of the system's, and the own certificate, all PEM texts. */
+  /**
+   * CA certificates, client certificate and key, as PEM strings. Default: the system's CAs and no
+   * client certificate.
+   */
   readonly tls?: Credentials;
   readonly user?: { readonly name: string; readonly password: string };
 }

@@ -14,13 +14,13 @@ import type { Address, ConnectTls, Credentials, ListenerTls, PeerCertificate } f
 /** Header fields: names in lower case; a field that came twice is joined by `, `. */
 export type HttpHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
 
-/** What a request says before its body. */
+/** The metadata of an HTTP request. */
 export interface HttpRequest {
   readonly version: 1 | 2;
   readonly method: string;
-  /** With the query, as it was sent. */
+  /** The raw path, including the query string. */
   readonly path: string;
-  /** The host, and port, that the client believes to talk to; empty if it does not say. */
+  /** The host and port that the client requested; empty if it sent none. */
   readonly authority: string;
   readonly headers: HttpHeaders;
 }
@@ -44,34 +44,34 @@ export interface ExchangeEvents {
   closed(whole: boolean): void;
 }
 
-/** One request, as the server sees it, and the way to answer it. */
+/** A server-side HTTP request and its response. */
 export interface HttpExchange {
   readonly request: HttpRequest;
   readonly remote: Address;
   readonly secure: boolean;
   readonly certificate: PeerCertificate | null;
-  /** Bytes that were written and have not left yet. */
+  /** The number of bytes written but not yet sent. */
   readonly bufferedBytes: number;
   /**
-   * Only there if the client asks for a WebSocket: lets it in, in place of an answer. Its messages are the
-   * body of the exchange that this gives, whose answer goes out as a message for each line.
-   * @param protocol one of those that the client offers
+   * Accepts a WebSocket upgrade; present only if the client requested one. Incoming messages form
+   * the body of the returned exchange, and each line of its response is sent as a message.
+   * @param protocol one of the subprotocols that the client offered
    */
   openSocket?(protocol?: string): HttpExchange;
-  /** Names who gets the events; once, in the callback that brought the exchange. */
+  /** Sets the event handlers. Call it once, in the callback that provided the exchange. */
   subscribe(events: ExchangeEvents): void;
-  /** Stops `received`, so that the client has to wait (flow control). */
+  /** Suspends `received`, which applies backpressure to the client. */
   pause(): void;
   resume(): void;
-  /** Status and header fields; once, before anything else of the answer. */
+  /** Sends the status and headers. Call it once, before writing the body. */
   respond(status: number, headers: HttpHeaders): void;
-  /** Sends bytes of the answer's body; false where the writer should wait for `drained`. */
+  /** Writes to the response body. Returns false if the caller should wait for `drained`. */
   write(bytes: Uint8Array): boolean;
-  /** Ends the answer; trailers only where HTTP/2 is spoken. */
+  /** Ends the response. Trailers require HTTP/2. */
   end(trailers?: HttpHeaders): void;
-  /** The whole of an answer without a body: header fields that are trailers at once. */
+  /** Sends a complete trailers-only response, without a body. */
   respondOnly(status: number, headers: HttpHeaders): void;
-  /** Breaks the exchange off. */
+  /** Aborts the exchange. */
   reset(reason: ResetReason): void;
 }
 

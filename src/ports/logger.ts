@@ -4,20 +4,20 @@
  * searched for. Secrets (passwords, tokens, keys, values of users) are never among the facts.
  */
 
-/** Facts of a log line; an `Error` belongs under the name `err`. */
+/** The fields of a log line. Pass an `Error` as `err`. */
 export type LogFacts = Readonly<Record<string, unknown>>;
 
-/** A pino-shaped logger. None of its functions ever throws. */
+/** A pino-style logger. Its methods must not throw. */
 export interface Logger {
-  /** What helps to follow the protocol: many lines a second under load. */
+  /** Logs protocol details: many lines per second under load. */
   debug(facts: LogFacts, message: string): void;
-  /** What an operator wants to know later: elections, members that come and go. */
+  /** Logs notable events, such as elections and membership changes. */
   info(facts: LogFacts, message: string): void;
-  /** What may need attention: a slow disk, a peer that cannot be reached. */
+  /** Logs possible problems, such as a slow disk or an unreachable peer. */
   warn(facts: LogFacts, message: string): void;
-  /** What needs attention: the member stops, or refuses to serve. */
+  /** Logs failures that stop the member or prevent it from serving requests. */
   error(facts: LogFacts, message: string): void;
-  /** A logger that adds these facts to every line. */
+  /** Returns a logger that adds these fields to every line. */
   child(facts: LogFacts): Logger;
 }
 

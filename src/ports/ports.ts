@@ -11,7 +11,7 @@ import type { Random } from './random.ts';
 import type { Stores } from './store.ts';
 import type { Streams } from './streams.ts';
 
-/** The world as one process sees it. */
+/** The interfaces through which a process accesses its environment. */
 export interface Ports {
   readonly clock: Clock;
   readonly random: Random;

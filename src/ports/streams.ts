@@ -12,15 +12,12 @@
 import type { QuorateError } from '../base/errors.ts';
 import type { Answer, Cancel, Done } from './callbacks.ts';
 
-/** One end of a connection. `host` is an IP address in its usual text form, or a name to resolve. */
+/** A network address. `host` is an IP address or a host name. */
 export interface Address {
   readonly host: string;
-  /** 0 … 65,535; 0 asks the platform for a free one where something listens. */
+  /** 0 … 65,535. For a listener, 0 picks a free port. */
   readonly port: number;
-  /**
-   * A socket in the file system of this machine, in place of both, which are `localhost` and 0 then. Only
-   * HTTP is spoken there.
-   */
+  /** The path of a Unix socket, for HTTP only. If set, `host` is `localhost` and `port` is 0. */
   readonly path?: string;
 }
 
@@ -154,45 +151,44 @@ export interface Listener {
   close(done: Done): void;
 }
 
-/** What a stream tells its owner; nothing more comes after `closed`. */
+/** The event handlers of a stream. No event follows `closed`. */
 export interface StreamEvents {
-  /** Bytes in order, at least one. They are the receiver's own from now on. */
+  /** Delivers the next non-empty chunk. The receiver owns the buffer. */
   received(bytes: Uint8Array): void;
-  /** What was not sent has fallen to nothing after `write` had said that there was too much. */
+  /** The send buffer has emptied after `write()` returned false. */
   drained?(): void;
-  /** The other side will send no more; this side still may. */
+  /** The peer has finished sending. This side can still write. */
   ended?(): void;
   /**
-   * The stream is over: `null` when both sides have ended, or when this side has destroyed it;
-   * otherwise `connection-reset`, `connection-timeout` or `send-buffer-full`.
+   * The stream has closed. The error is `null` if both sides ended or this side destroyed it;
+   * otherwise it is `connection-reset`, `connection-timeout` or `send-buffer-full`.
    */
   closed(error: QuorateError | null): void;
 }
 
-/** A connection. Small writes leave at once (no Nagle). */
+/** A connection, with Nagle's algorithm disabled. */
 export interface Stream {
   readonly local: Address;
   readonly remote: Address;
-  /** The other side's certificate, if there is TLS and it has shown one. */
+  /** The peer's TLS certificate, if it presented one. */
   readonly certificate: PeerCertificate | null;
   /** The application protocol agreed on in the TLS handshake, if any. */
   readonly protocol: string | null;
   /** Bytes that were written and have not yet been handed to the system. */
   readonly bufferedBytes: number;
-  /** Names who gets the events; once, in the callback that brought the stream. */
+  /** Sets the event handlers. Call it once, in the callback that provided the stream. */
   subscribe(events: StreamEvents): void;
   /**
-   * Sends the buffers one after the other, if it can be with one system call; they must not change
-   * until they have left, so they are best never changed at all. Answers whether more is welcome:
-   * after `false` the writer should wait for `drained`. After the end, or once the stream is closed,
-   * the bytes are dropped and it answers `false`. No promise of arrival in either case.
+   * Sends the buffers in order, in one system call if possible. Do not modify them until they are
+   * sent. Returns false if the caller should wait for `drained`. After `end()` or a close, it drops
+   * the data and returns false. Neither result guarantees delivery.
    */
   write(buffers: readonly Uint8Array[]): boolean;
-  /** No more from this side, once what was written has left; receiving goes on. */
+  /** Half-closes the stream after flushing buffered data. It can still receive. */
   end(): void;
-  /** Ends both directions now, and drops what has not left; `closed(null)` follows. */
+  /** Closes both directions immediately and drops buffered data. `closed(null)` follows. */
   destroy(): void;
-  /** Stops `received` until `resume`, so that the other side's writes back up. */
+  /** Suspends `received` until `resume()`, which applies backpressure to the peer. */
   pause(): void;
   resume(): void;
 }

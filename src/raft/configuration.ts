@@ -13,7 +13,7 @@ export type MemberId = number;
 /** Stands where a member id may be absent: no leader, no vote. */
 export const NOBODY: MemberId = 0;
 
-/** A configuration as it stands in snapshots and in status: each list in ascending order. */
+/** A configuration as stored in snapshots and reported in status. Lists are sorted ascending. */
 export interface ConfigurationState {
   readonly voters: readonly MemberId[];
   /** Not empty exactly while the configuration is joint. */
@@ -25,7 +25,7 @@ export interface ConfigurationState {
   readonly autoLeave: boolean;
 }
 
-/** A configuration of nobody: where a member starts that has yet to be told. */
+/** A configuration without members: the initial state of a joining member. */
 export const emptyConfiguration: ConfigurationState = {
   voters: [],
   votersOutgoing: [],
@@ -34,7 +34,7 @@ export const emptyConfiguration: ConfigurationState = {
   autoLeave: false,
 };
 
-/** One step of a change. `update-member` changes no quorum: it carries news about a member. */
+/** One step of a configuration change. `update-member` changes only metadata, not the quorum. */
 export interface ChangeStep {
   readonly type: 'add-voter' | 'add-learner' | 'remove-member' | 'update-member';
   readonly member: MemberId;
@@ -47,10 +47,10 @@ export interface ChangeStep {
  */
 export type Transition = 'auto' | 'joint-implicit' | 'joint-explicit' | 'forced';
 
-/** A change of configuration as it stands in an entry. Without steps it leaves a joint one. */
+/** The payload of a configuration entry. A change without steps leaves a joint configuration. */
 export interface ConfigurationChange {
   readonly transition: Transition;
   readonly steps: readonly ChangeStep[];
-  /** The host's own words, carried along: the new member's address, for instance. */
+  /** Opaque data for the host, such as the new member's address. */
   readonly context: Uint8Array;
 }

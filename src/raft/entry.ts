@@ -11,14 +11,14 @@ export { type MemberId, NOBODY } from './configuration.ts';
 /** What an entry is for: the state machine, or the group's own configuration. */
 export type EntryType = 'normal' | 'configuration';
 
-/** What a proposer hands over; the leader adds term and index. */
+/** A proposed entry. The leader assigns its term and index. */
 export interface Proposal {
   readonly type: EntryType;
-  /** The command, or an encoded configuration change. Not copied: it must not change any more. */
+  /** The command or encoded configuration change. It is not copied, so do not modify it. */
   readonly data: Uint8Array;
 }
 
-/** One slot of the log (paper §5.3). It never changes once made. */
+/** An immutable log entry (paper §5.3). */
 export interface Entry extends Proposal {
   /** The term of the leader that appended it; a state machine may fence by it. */
   readonly term: number;
@@ -34,25 +34,25 @@ export interface Position {
 /** The position before the first entry. */
 export const noPosition: Position = { term: 0, index: 0 };
 
-/** What must be on disk before anything that rests on it is said (paper, figure 2). */
+/** State that must be durable before any message that depends on it is sent (paper, figure 2). */
 export interface HardState {
   readonly term: number;
   /** The member voted for in `term`, or {@link NOBODY}. */
   readonly vote: MemberId;
   /**
-   * May lag what was committed, but must be as durable as the entries it is handed out with: it
-   * says that the configuration change before another one was committed. A member that forgot this
-   * would count the votes of a configuration of long ago (see `membership.ts`).
+   * May lag the true commit index, but must be persisted with the entries that accompany it. It
+   * proves that the previous configuration change was committed; without it, a restarted member
+   * could count votes under an obsolete configuration (see `membership.ts`).
    */
   readonly commit: number;
 }
 
-/** A state machine's state after `index`, standing for the log up to there (paper §7). */
+/** The state machine's state at `index`, which replaces the log up to that index (paper §7). */
 export interface Snapshot {
   readonly term: number;
   readonly index: number;
   readonly configuration: ConfigurationState;
-  /** The state, or the host's reference to it. Raft only carries it. */
+  /** The state, or the host's reference to it. Opaque to Raft. */
   readonly data: Uint8Array;
 }
 

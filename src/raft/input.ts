@@ -64,17 +64,17 @@ export interface StorageReady {
   readonly type: 'storage-ready';
 }
 
-/** An {@link AppendTask} is durable, and so are all before it. Made by the core, passed back as is. */
+/** Reports that an {@link AppendTask} and all earlier ones are durable. Pass it back unchanged. */
 export interface Appended {
   readonly type: 'appended';
-  /** The term in which the task was made: in a later one it says nothing about entries. */
+  /** The term in which the task was created. In a later term it does not confirm any entries. */
   readonly term: number;
   /** The last entry of the log when the task was made, or undefined if all was stable. */
   readonly last: Position | undefined;
   readonly snapshotIndex: number;
 }
 
-/** An {@link ApplyTask} has been applied. Made by the core, passed back as it is. */
+/** Reports that an {@link ApplyTask} has been applied. Pass it back unchanged. */
 export interface Applied {
   readonly type: 'applied';
   readonly entries: readonly Entry[];
@@ -85,7 +85,7 @@ export interface Wake {
   readonly type: 'wake';
 }
 
-/** What a member's own host tells its core. */
+/** An input from the local host. */
 export type LocalInput =
   | Tick
   | Campaign
@@ -100,31 +100,31 @@ export type LocalInput =
   | Applied
   | Wake;
 
-/** Everything that a core can be stepped with: what comes from its peers and from its host. */
+/** An argument of `step()`: a peer message or a local input. */
 export type Input = Message | LocalInput;
 
-/** What to write, with the asynchronous mode: entries, hard state and snapshot, in one go. */
+/** In asynchronous mode, the entries, hard state and snapshot to persist together. */
 export interface AppendTask {
   readonly entries: readonly Entry[];
   readonly hardState: HardState | undefined;
   readonly snapshot: Snapshot | undefined;
   /**
-   * False where of term, vote and entries nothing changed: a commit index may be written without
-   * an fsync. A snapshot must be durable in any case.
+   * False if the term, vote and entries are unchanged: a commit index alone needs no fsync. A
+   * snapshot must always be durable.
    */
   readonly mustSync: boolean;
   /**
-   * To be delivered once this task and all before it are durable: to other members over the
-   * network, those addressed to this member by stepping them.
+   * Messages to deliver once this task and all earlier ones are durable. Pass those addressed to
+   * this member to `step()`, and send the rest.
    */
   readonly replies: readonly Message[];
-  /** To be stepped after the replies. */
+  /** Pass this to `step()` after the replies. */
   readonly done: Appended | undefined;
 }
 
-/** What to apply, with the asynchronous mode. */
+/** In asynchronous mode, the entries to apply. */
 export interface ApplyTask {
   readonly entries: readonly Entry[];
-  /** To be stepped once the entries are applied. */
+  /** Pass this to `step()` once the entries are applied. */
   readonly done: Applied;
 }

@@ -12,7 +12,7 @@ import {
 } from './entry.ts';
 import type { LogStorage } from './storage.ts';
 
-/** A log in memory. What is set or appended counts as stored at once. */
+/** An in-memory log. Writes are considered stable immediately. */
 export class MemoryStorage implements LogStorage {
   #hardState: HardState = { term: 0, vote: NOBODY, commit: 0 };
   #configuration: ConfigurationState = emptyConfiguration;
@@ -65,12 +65,12 @@ export class MemoryStorage implements LogStorage {
     this.#hardState = hardState;
   }
 
-  /** Keeps the configuration that was applied last, for a restart without a snapshot. */
+  /** Stores the last applied configuration, for a restart without a snapshot. */
   setConfiguration(configuration: ConfigurationState): void {
     this.#configuration = configuration;
   }
 
-  /** Writes entries; what stands at the first one's index and behind it is replaced. */
+  /** Appends entries, replacing any existing ones from the first entry's index onwards. */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -80,7 +80,7 @@ export class MemoryStorage implements LogStorage {
     for (const entry of entries) this.#entries.push(entry);
   }
 
-  /** A snapshot from the leader replaces everything. */
+  /** Replaces the log with a snapshot from the leader. */
   install(snapshot: Snapshot): void {
     this.#snapshot = snapshot;
     this.#configuration = snapshot.configuration;
@@ -88,13 +88,13 @@ export class MemoryStorage implements LogStorage {
     this.#entries = [];
   }
 
-  /** Keeps a snapshot that the host made of its own state at `index`. */
+  /** Stores a snapshot of the host's state at `index`. */
   createSnapshot(index: number, configuration: ConfigurationState, data: Uint8Array): Snapshot {
     this.#snapshot = { term: this.term(index), index, configuration, data };
     return this.#snapshot;
   }
 
-  /** Forgets entries up to `index`; whoever needs them gets the snapshot. */
+  /** Discards entries up to `index`. Followers that need them receive the snapshot. */
   compact(index: number): void {
     const term = this.term(index);
     this.#entries.splice(0, index - this.#compacted.index);

@@ -136,7 +136,7 @@ export interface QuiesceReply extends Envelope {
   readonly agreed: boolean;
 }
 
-/** Everything that travels between members. */
+/** A message between members. */
 export type Message =
   | Append
   | AppendReply

@@ -4,42 +4,47 @@ import type { Random } from '../ports/random.ts';
 import type { MemberId } from './entry.ts';
 import type { LogStorage } from './storage.ts';
 
-/** What a `Raft` is made from. What is left out has the default that its line states. */
+/** Options of the `Raft` constructor. */
 export interface RaftOptions {
   /** This member, 1 … 2^53 − 1. */
   readonly id: MemberId;
   readonly storage: LogStorage;
-  /** Draws the election timeouts; two members must not draw the same sequence. */
+  /** Randomizes election timeouts. Each member needs a different sequence. */
   readonly random: Random;
   /**
-   * Ticks without a word from the leader before an election, at least: the timeout is drawn anew
-   * for each wait from electionTicks … 2 × electionTicks − 1 (§5.2). More than `heartbeatTicks`.
-   * Default 10, so that a few lost heartbeats cost no election.
+   * The minimum election timeout in ticks. Each timeout is chosen at random from electionTicks … 2
+   * × electionTicks − 1 (§5.2). Must exceed `heartbeatTicks`. Default 10, which tolerates a few
+   * lost heartbeats.
    */
   readonly electionTicks?: number;
   /** Ticks between a leader's heartbeats. Default 1. */
   readonly heartbeatTicks?: number;
-  /** The index up to which the host has applied already. Default: where the storage's log begins. */
+  /** The last index that the host has applied. Default: the start of the stored log. */
   readonly applied?: number;
-  /** Ask before raising the term (thesis §9.6). Default true. */
+  /** Runs a pre-vote before incrementing the term (thesis §9.6). Default true. */
   readonly preVote?: boolean;
-  /** A leader that hears no quorum for an election timeout steps down (§6.2). Default true. */
+  /**
+   * The leader steps down after an election timeout without quorum contact (§6.2). Default true.
+   */
   readonly checkQuorum?: boolean;
   /** See `Ready`. Default false. */
   readonly asyncStorageWrites?: boolean;
-  /** Entries in one message, by bytes; one entry always fits. Default 1 MiB. */
+  /** The maximum size of the entries in a message; one entry is always allowed. Default 1 MiB. */
   readonly messageBytesMax?: number;
-  /** Entries handed out for applying and not yet reported applied, by bytes. Default 4 MiB. */
+  /** The maximum size of the entries that the host is still applying. Default 4 MiB. */
   readonly applyingBytesMax?: number;
-  /** Payload that a leader holds uncommitted before it refuses more. Default 64 MiB. */
+  /** The uncommitted payload size above which the leader rejects proposals. Default 64 MiB. */
   readonly uncommittedBytesMax?: number;
-  /** The payload of one proposal. Default 8 MiB. */
+  /** The maximum payload size of a proposal. Default 8 MiB. */
   readonly entryBytesMax?: number;
-  /** Appends on the way to one member. Default 256. */
+  /** The maximum number of in-flight appends per follower. Default 256. */
   readonly inflightMessagesMax?: number;
-  /** Entries on the way to one member, by bytes. Default 16 MiB. */
+  /** The maximum size of in-flight entries per follower. Default 16 MiB. */
   readonly inflightBytesMax?: number;
-  /** Reads that wait for the first commit of the term or for a round, before more are refused. Default 65,536. */
+  /**
+   * The maximum number of reads waiting for the term's first commit or a heartbeat round. Further
+   * reads are rejected. Default 65,536.
+   */
   readonly pendingReadsMax?: number;
   /**
    * How reads are confirmed: by a round of heartbeats, or by a lease. Default `quorum`. `lease`
@@ -52,28 +57,29 @@ export interface RaftOptions {
    */
   readonly readerConfirms?: boolean;
   /**
-   * The clock assumption of lease reads (§6.4.1): while a tick of `tickMs` passes anywhere, no
-   * other member's monotonic clock or tick timer runs ahead by more than `driftRatioMax` of it.
-   * If that is untrue, reads may be stale; nothing else breaks.
+   * The clock assumption of lease reads (§6.4.1): during a tick of `tickMs`, no member's monotonic
+   * clock or tick timer gains more than the fraction `driftRatioMax`. A violation can cause stale
+   * reads, but nothing else. Default: none.
    */
   readonly lease?: { readonly tickMs: number; readonly driftRatioMax: number };
-  /** Refuse proposals on followers, naming the leader, instead of passing them on. Default false. */
+  /** Followers reject proposals with the leader's id instead of forwarding them. Default false. */
   readonly disableProposalForwarding?: boolean;
-  /** Let any configuration change into the log. For tests of appliers that refuse by themselves. Default false. */
+  /**
+   * Appends configuration changes unchecked, to test hosts that validate on apply. Default false.
+   */
   readonly disableChangeValidation?: boolean;
   /** A leader that is removed or made a learner steps down when it applies that. Default true. */
   readonly stepDownOnRemoval?: boolean;
   /**
-   * Among members with equally good logs the one of higher priority should lead: a member refuses
-   * its vote to a candidate of lower priority than its own whose log is not better. A whole
-   * number in 0 … 2^31 − 1, default 0 for all.
+   * The election priority, an integer in 0 … 2^31 − 1. A member does not vote for a lower-priority
+   * candidate unless the candidate's log is more up to date. Default 0.
    */
   readonly priority?: number;
-  /** Ticks without work after which a leader proposes to fall quiet; 0 never does. Default 0. */
+  /** Idle ticks after which the leader proposes to quiesce; 0 disables this. Default 0. */
   readonly quiesceAfterTicks?: number;
   /**
-   * This member has lost a part of its log, and perhaps votes: it neither votes nor counts until
-   * it has recovered; see recovering.ts.
+   * Set if this member has lost log entries, and possibly votes. It neither votes nor counts
+   * towards a quorum until it has recovered; see recovering.ts. Default: none.
    */
   readonly suspect?: 'log' | 'log-and-votes' | undefined;
 }

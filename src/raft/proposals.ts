@@ -10,16 +10,18 @@ import { appendAsLeader } from './leader-log.ts';
 import { broadcastAppends } from './sending.ts';
 import { decodeChange } from './wire/change.ts';
 
-/** What became of proposals that the leader took. */
+/** The result of proposals that the leader appended. */
 export interface Proposed {
   /** The term and the index of the first entry; the others follow it. */
   readonly term: number;
   readonly index: number;
-  /** Configuration changes that were refused: an empty entry stands in their place. */
+  /** Rejected configuration changes. Each was replaced with an empty entry. */
   readonly refusals: readonly Refusal[];
 }
 
-/** A configuration change that was refused: where an empty entry stands instead, and why. */
+/**
+ * A rejected configuration change: the index of the empty entry that replaced it, and the error.
+ */
 export interface Refusal {
   readonly index: number;
   readonly reason: string;

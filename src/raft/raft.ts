@@ -25,7 +25,7 @@ import { type Status, statusOf } from './status.ts';
 import { step } from './step.ts';
 
 /**
- * One member's part in one group.
+ * The Raft state machine of one member in one group.
  *
  * @example
  * ```ts
@@ -45,7 +45,7 @@ import { step } from './step.ts';
  * ```
  */
 export class Raft {
-  /** The state itself, for transcripts and tests to look at. Nobody but the core writes to it. */
+  /** The internal state, exposed for transcripts and tests. Do not modify it. */
   readonly core: Core;
   readonly #output: Output;
   readonly #standing: Standing;
@@ -60,13 +60,13 @@ export class Raft {
   }
 
   /**
-   * Takes an input.
+   * Processes an input.
    *
-   * @returns for proposals that this member appended as leader: where they stand
-   * @throws QuorateError for bad input (`malformed-message`, `out-of-range`, `unknown-sender`,
-   *   `entry-too-large`) and for what is refused (`no-leader`, `forwarding-disabled`, `removed`,
-   *   `transferring`, `stale-term`, `over-quota`, `not-a-voter`); then nothing changed
-   * @throws AssertionError where the core finds itself broken; it is then of no more use
+   * @returns the log position of proposals that this member appended as leader
+   * @throws QuorateError for invalid input (`malformed-message`, `out-of-range`, `unknown-sender`,
+   *   `entry-too-large`) or a rejected request (`no-leader`, `forwarding-disabled`, `removed`,
+   *   `transferring`, `stale-term`, `over-quota`, `not-a-voter`); the state is unchanged
+   * @throws AssertionError if an invariant is violated; the instance is then unusable
    */
   step(input: Input): Proposed | undefined {
     return this.#guard(() => {
@@ -75,17 +75,17 @@ export class Raft {
     });
   }
 
-  /** Whether `ready()` would give anything to do. */
+  /** Whether `ready()` has pending work. */
   hasReady(): boolean {
     return this.#failure === undefined && this.#output.has();
   }
 
-  /** What there is to do; see {@link Ready} for the order. */
+  /** Returns the pending work; see {@link Ready} for the processing order. */
   ready(): Ready {
     return this.#guard(() => this.#output.take());
   }
 
-  /** Simple mode: all that the last Ready asked for is done. */
+  /** In simple mode, reports that the last Ready has been processed. */
   advance(): void {
     this.#guard(() => {
       for (const input of this.#output.advance()) step(this.core, input);
@@ -93,8 +93,8 @@ export class Raft {
   }
 
   /**
-   * To be called while applying each configuration entry, on every member, before the entry is
-   * reported applied; a host that refuses an entry does not call it, and all hosts must agree.
+   * Applies a configuration entry. Call it on every member before reporting the entry as applied.
+   * To reject an entry, skip the call; all hosts must make the same decision.
    *
    * @returns the configuration as of that entry
    * @throws QuorateError `unsafe-change`; then nothing changed
@@ -104,19 +104,22 @@ export class Raft {
   }
 
   /**
-   * This member has found that a part of its log is lost: from now on it neither votes nor counts
-   * until it has recovered. The host has made sure that it will not forget it.
+   * Reports that this member has lost log entries. It neither votes nor counts towards a quorum
+   * until it has recovered. The host must persist this condition first.
    */
   becomeSuspect(): void {
     this.#guard(() => becomeSuspect(this.core, { votes: false }));
   }
 
-  /** This member stands for no election any more; what it leads it should hand over. */
+  /** Stops this member from campaigning. If it is leader, the host should transfer leadership. */
   renounce(): void {
     this.core.renounced = true;
   }
 
-  /** Where votes may be lost: every other voter has said its term, and `term` is the highest. */
+  /**
+   * After a possible loss of votes, reports the highest term once all other voters have sent
+   * theirs.
+   */
   settleVotes(term: number): void {
     this.#guard(() => settleVotes(this.core, term));
   }

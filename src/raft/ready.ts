@@ -15,29 +15,29 @@ import type { Entry, HardState, MemberId, Snapshot } from './entry.ts';
 import type { AppendTask, ApplyTask } from './input.ts';
 import type { Message } from './message.ts';
 
-/** What a member is in its group. A `pre-candidate` asks for pre-votes (thesis §9.6). */
+/** A member's role. A `pre-candidate` is requesting pre-votes (thesis §9.6). */
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
-/** What is worth knowing but need not be stored. */
+/** Volatile state, which need not be persisted. */
 export interface SoftState {
-  /** The leader of the current term as far as known, or 0. */
+  /** The leader of the current term, or 0 if unknown. */
   readonly leader: MemberId;
   readonly role: Role;
 }
 
-/** The answer to a `read`: once `index` is applied, local state serves it linearizably. */
+/** The result of a `read`: local reads are linearizable once `index` is applied. */
 export interface ReadState {
   readonly context: number;
   readonly index: number;
 }
 
-/** What there is to do, in the order that the opening of this module states. */
+/** Pending work for the host. The module comment gives the processing order. */
 export interface Ready {
-  /** Present where it changed since the last Ready. */
+  /** Set if it changed since the last Ready. */
   readonly softState: SoftState | undefined;
-  /** Present where it changed since the last Ready. */
+  /** Set if it changed since the last Ready. */
   readonly hardState: HardState | undefined;
-  /** To be appended to the log; what stands there from the first one's index on is replaced. */
+  /** Entries to append, replacing any existing ones from the first entry's index onwards. */
   readonly entries: readonly Entry[];
   /** Replaces log and state machine. */
   readonly snapshot: Snapshot | undefined;
@@ -45,7 +45,7 @@ export interface Ready {
   readonly committed: readonly Entry[];
   readonly messages: readonly Message[];
   readonly reads: readonly ReadState[];
-  /** Contexts of reads that leadership changed under, or that were lost: ask again. */
+  /** The contexts of reads that were lost or interrupted by a leader change. Retry them. */
   readonly droppedReads: readonly number[];
   readonly mustSync: boolean;
   /** Asynchronous mode only. */

@@ -5,13 +5,13 @@ import type { MemberId } from './entry.ts';
 import type { ProgressState } from './progress.ts';
 import type { Role } from './ready.ts';
 
-/** The state of one core at one moment; a copy that does not change any more. */
+/** An immutable copy of the core's state. */
 export interface Status {
   readonly id: MemberId;
   readonly role: Role;
   readonly term: number;
   readonly vote: MemberId;
-  /** The leader as far as known, or 0. */
+  /** The leader of the current term, or 0 if unknown. */
   readonly leader: MemberId;
   readonly commit: number;
   readonly applied: number;
@@ -19,16 +19,18 @@ export interface Status {
   readonly lastIndex: number;
   readonly configuration: ConfigurationState;
   readonly learner: boolean;
-  /** Whom leadership is being handed to, or 0. */
+  /** The target of a pending leadership transfer, or 0. */
   readonly transferTarget: MemberId;
   readonly quiet: boolean;
-  /** It lost a part of its log, and neither votes nor counts until it has recovered. */
+  /**
+   * Whether this member lost log entries and is excluded from votes and quorums until it recovers.
+   */
   readonly suspect: boolean;
-  /** On a leader: one for each member, ascending; else empty. */
+  /** The progress of each member, sorted by id. Empty unless this member is leader. */
   readonly progress: readonly MemberProgress[];
 }
 
-/** What a leader knows about a member; see `Progress`. */
+/** The leader's view of a member's replication progress; see `Progress`. */
 export interface MemberProgress {
   readonly member: MemberId;
   readonly state: ProgressState;
@@ -37,12 +39,12 @@ export interface MemberProgress {
   readonly paused: boolean;
   readonly active: boolean;
   readonly learner: boolean;
-  /** The index of the snapshot on its way, or 0. */
+  /** The index of the in-flight snapshot, or 0. */
   readonly pendingSnapshot: number;
   readonly inflightMessages: number;
   readonly inflightBytes: number;
   readonly inflightFull: boolean;
-  /** It says that it must not be counted: a part of its log is lost. */
+  /** Whether the member reports lost log entries, and so does not count towards a quorum. */
   readonly suspect: boolean;
 }
 

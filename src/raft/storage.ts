@@ -5,22 +5,22 @@
 import type { ConfigurationState } from './configuration.ts';
 import type { Entry, HardState, Snapshot } from './entry.ts';
 
-/** What is stable of one group's log. Every read answers at once, from memory or a cache. */
+/** The stable log of one group. All reads are synchronous, from memory or a cache. */
 export interface LogStorage {
-  /** What was stored before a restart; for a new member zeros and an empty configuration. */
+  /** Returns the persisted state, or zeros and an empty configuration for a new member. */
   initialState(): { readonly hardState: HardState; readonly configuration: ConfigurationState };
   /** The index of the first entry that can still be read; the one before it has a known term. */
   firstIndex(): number;
   /** The index of the last entry, or `firstIndex() − 1`. */
   lastIndex(): number;
-  /** The term at `index` in firstIndex() − 1 … lastIndex(). Always at hand. */
+  /** The term at `index` in firstIndex() − 1 … lastIndex(). It must always be available. */
   term(index: number): number;
   /**
-   * Entries from `from` up to and without `to`, which both lie in firstIndex() … lastIndex() + 1,
-   * as many as have at most `bytesMax` by `entryBytes`, but at least one. Undefined where they
-   * are not at hand: the host fetches them and then steps `storage-ready`.
+   * Returns the entries in [`from`, `to`), limited to `bytesMax` as measured by `entryBytes`, but
+   * at least one. Both bounds are in firstIndex() … lastIndex() + 1. Returns undefined on a cache
+   * miss; the host then loads the entries and steps `storage-ready`.
    */
   entries(from: number, to: number, bytesMax: number): readonly Entry[] | undefined;
-  /** The latest snapshot, its index at least firstIndex() − 1; undefined where none is at hand. */
+  /** The latest snapshot, with an index of at least firstIndex() − 1. Undefined if unavailable. */
   snapshot(): Snapshot | undefined;
 }

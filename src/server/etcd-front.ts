@@ -20,25 +20,27 @@ import { gatewayMethod } from './http/paths.ts';
 import { allServices } from './services/all.ts';
 import type { ServiceRegistry } from './services/registry.ts';
 
-/** How a front is made. */
+/** Options of {@link EtcdFront}. */
 export interface EtcdFrontOptions extends FrontRules {
   readonly kv: Kv;
   readonly clock: Clock;
   readonly compression: Compression;
-  /** The most that a request may have; messages may have 512 KiB more. Default 1.5 MiB, as etcd. */
+  /**
+   * The maximum request size. A gRPC message may be 512 KiB larger. Default 1.5 MiB, as in etcd.
+   */
   readonly requestBytesMax?: number;
-  /** Told of each call of gRPC's that has ended. */
+  /** Called when a gRPC call ends. Default: none. */
   readonly ended?: (call: EndedCall) => void;
-  /** Whether the JSON gateway answers; it does by default. */
+  /** Enables the JSON gateway. Default true. */
   readonly gateway?: boolean;
   /**
-   * Whether the common name of a client's certificate says which user asks, by gRPC and without a
-   * token. It does by default; etcd has it so only with `--client-cert-auth`.
+   * Authenticates gRPC calls without a token by the client certificate's common name, as etcd does
+   * with `--client-cert-auth`. Default true.
    */
   readonly certificateNamesUser?: boolean;
-  /** What browsers see below `/ui/`; nothing by default. */
+  /** The handler for `/ui/`. Default: none. */
   readonly ui?: FrontPage | undefined;
-  /** What else `/metrics` tells: of the process, its disk and the other members. */
+  /** Sources of process, disk and peer metrics for `/metrics`. Default: none. */
   readonly surroundings?: MetricSources;
 }
 
@@ -54,7 +56,7 @@ export const requestBytesMaxDefault = 1_572_864;
 /** What a message may have beside the request proper; etcd's number. */
 const messageOverheadBytes = 512 * 1024;
 
-/** Answers exchanges. */
+/** Routes HTTP and gRPC requests to the etcd API. */
 export class EtcdFront {
   readonly grpc: GrpcServer;
   /** @internal Its types are those of a package that needs a newer TypeScript than we do. */
@@ -83,7 +85,7 @@ export class EtcdFront {
     this.metrics = new ServerMetrics(kv, this.grpc, options.surroundings);
   }
 
-  /** Answers one exchange, whatever it asks for, or only what is gRPC, or only what is not. */
+  /** Handles one request. `serves` can restrict it to gRPC or to plain HTTP. */
   handle(exchange: HttpExchange, serves: 'all' | 'grpc' | 'http' = 'all'): void {
     // It has guards of its own, which are stricter, but let people follow a link.
     if (serves !== 'grpc' && this.#options.ui?.answer(exchange)) return;
@@ -121,7 +123,7 @@ export class EtcdFront {
     answerByGateway(exchange, served, { bodyBytesMax, statusOfError, clock, unfinished, unsent });
   }
 
-  /** Answers only pages: for listeners of metrics. */
+  /** Handles a request on a metrics listener, which serves only the status endpoints. */
   handlePages(exchange: HttpExchange): void {
     const [path = '', search = ''] = exchange.request.path.split('?', 2);
     const query = new URLSearchParams(search);
@@ -130,7 +132,7 @@ export class EtcdFront {
     answerAndIgnore(exchange, 404, '404 page not found\n');
   }
 
-  /** Takes no more calls, and ends streams as etcd does when it stops. */
+  /** Rejects new calls and ends streams, as etcd does on shutdown. */
   drain(): void {
     this.#options.ui?.close();
     this.grpc.drain(statusOf('unavailable', 'etcdserver: server stopped'));

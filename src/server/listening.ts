@@ -14,7 +14,7 @@ export interface ListeningHost extends TlsReader {
   readonly http: Http;
 }
 
-/** What is listened on. */
+/** Options of {@link Listening.open}. */
 export interface ListeningOptions {
   readonly endpoints: readonly Endpoint[];
   readonly tls: TlsFiles | undefined;
@@ -22,7 +22,7 @@ export interface ListeningOptions {
   readonly handle: (exchange: HttpExchange) => void;
 }
 
-/** Listeners that are open. */
+/** A set of open listeners. */
 export class Listening {
   readonly #listeners: readonly { readonly listener: HttpListener; readonly secure: boolean }[];
   readonly #stopWatching: Cancel | undefined;
@@ -36,7 +36,7 @@ export class Listening {
     this.#stopWatching = stopWatching;
   }
 
-  /** Opens all, or none. Throws the errors of {@link Http.listen}. */
+  /** Opens all listeners or none. Throws the errors of {@link Http.listen}. */
   static async open(host: ListeningHost, options: ListeningOptions): Promise<Listening> {
     const { endpoints, tls, limits, handle } = options;
     const credentials = tls === undefined ? undefined : await readCredentials(host, tls);
@@ -61,7 +61,7 @@ export class Listening {
     return new Listening(open, tls === undefined ? undefined : watchCredentials(host, tls, use));
   }
 
-  /** The addresses, with the ports that were given. */
+  /** The bound addresses, with their assigned ports. */
   get addresses(): readonly Address[] {
     return this.#listeners.map(({ listener }) => listener.address);
   }
@@ -74,7 +74,7 @@ export class Listening {
     );
   }
 
-  /** Accepts no more; settles when nothing is left, after `graceMs` at the latest. */
+  /** Stops accepting connections. Resolves when all have closed, or after `graceMs`. */
   async close(graceMs: number): Promise<void> {
     this.#stopWatching?.();
     await Promise.all(

@@ -69,10 +69,10 @@ const graceMs = 5_000;
 /** etcd's. */
 const clusterWaitMsDefault = 5_000;
 
-/** A server that serves. */
+/** A running server. */
 export class Server {
   readonly member: Member;
-  /** The key-value service, for those who embed the server. */
+  /** The key-value service, for in-process access. */
   readonly kv: Kv;
   readonly front: EtcdFront;
   readonly #reception: Reception;
@@ -94,17 +94,17 @@ export class Server {
     this.#stopWatching = init.stopWatching;
   }
 
-  /** Where clients are served, with the ports that were given. */
+  /** The client URLs, with their assigned ports. */
   get clientUrls(): readonly string[] {
     return this.#reception.clientUrls;
   }
 
-  /** Settles when the member has ended, whatever made it; with why, if it was not asked to. */
+  /** Resolves when the member stops: with null after `close()`, or else with the cause. */
   get closed(): Promise<QuorateError | null> {
     return this.member.closed;
   }
 
-  /** Ends in order: no more calls, those under way finish, leadership is handed over. */
+  /** Shuts down gracefully: rejects new calls, finishes pending ones and transfers leadership. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;

@@ -34,10 +34,10 @@ export interface SavingPorts {
   readonly crypto: Crypto;
 }
 
-/** What was saved. */
+/** The result of `saveSnapshot()`. */
 export interface SavedSnapshot {
   readonly sizeBytes: number;
-  /** The version of etcd's format, where the server says it. */
+  /** The etcd storage version, if the server reports it. */
   readonly version: string;
 }
 

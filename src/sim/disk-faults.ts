@@ -4,23 +4,23 @@ import type { ErrorCode } from '../base/errors.ts';
 /** From … to, drawn evenly. */
 export type RangeMs = readonly [fromMs: number, toMs: number];
 
-/** Chances are 0 … 1 an operation. */
+/** Disk latencies and faults. Probabilities are per operation, from 0 to 1. */
 export interface DiskFaults {
-  /** How long everything but syncs takes. */
+  /** The latency of operations other than syncs. */
   readonly operationMs: RangeMs;
   /** How long syncs and durable writes take. */
   readonly syncMs: RangeMs;
-  /** An operation takes longer, by a time drawn from `stallMs`. */
+  /** The probability that an operation is delayed by `stallMs`. */
   readonly stallChance: number;
   readonly stallMs: RangeMs;
   readonly readErrorChance: number;
   readonly writeErrorChance: number;
   readonly syncErrorChance: number;
-  /** A write stores a part only, and says so. */
+  /** The probability of a short write, which is reported as such. */
   readonly shortWriteChance: number;
-  /** A write lands elsewhere in the file, and claims to be done. */
+  /** The probability that a write goes to the wrong offset and reports success. */
   readonly misdirectedWriteChance: number;
-  /** A bit of what is read has rotted on disk, and stays so. */
+  /** The probability that a read finds a permanently flipped bit. */
   readonly rotChance: number;
 }
 

@@ -9,20 +9,20 @@ import type { RangeMs } from './disk-faults.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { SimProcess } from './sim-process.ts';
 
-/** Faults of a direction between two nodes. Chances are 0 … 1 a packet or piece of a stream. */
+/** The faults of a one-way link. Probabilities are per packet or stream chunk, from 0 to 1. */
 export interface LinkFaults {
-  /** How long anything is under way. */
+  /** The one-way latency. */
   readonly delayMs: RangeMs;
-  /** Something takes longer, by a time drawn from `slowMs`; packets then overtake each other. */
+  /** The probability of an extra delay of `slowMs`, which reorders packets. */
   readonly slowChance: number;
   readonly slowMs: RangeMs;
-  /** A packet is lost; a piece of a stream is late by a retransmission. */
+  /** The probability that a packet is lost, or a stream chunk is delayed by retransmission. */
   readonly lossChance: number;
-  /** A packet arrives twice. */
+  /** The probability that a packet is duplicated. */
   readonly duplicateChance: number;
-  /** A bit flips: TCP's checksum finds most such damage, but not all. */
+  /** The probability of a bit flip. TCP's checksum detects most, but not all. */
   readonly flipChance: number;
-  /** A stream breaks as a piece of it is sent. */
+  /** The probability that a stream is reset when a chunk is sent. */
   readonly resetChance: number;
 }
 
@@ -79,9 +79,9 @@ export interface Breakable {
 export class SimNetwork {
   readonly scheduler: Scheduler;
   readonly random: Random;
-  /** How many times longer everything is under way than its faults say: how far nodes are apart. */
+  /** A multiplier for all network latencies. */
   readonly slowness: number;
-  /** Told whenever something is done to the way from one node to another. */
+  /** Called when the state of a link changes. */
   onLink: ((from: string, to: string, state: LinkState) => void) | undefined;
   readonly #hosts = new Map<string, Host>();
   /** What was found before; a node may have moved since. */
@@ -102,19 +102,19 @@ export class SimNetwork {
 
   // What tests and fault schedules do to the network.
 
-  /** Changes the faults of all links, but for what {@link setLink} has set. */
+  /** Changes the faults of all links. Overrides from {@link setLink} still apply. */
   setFaults(faults: Partial<LinkFaults>): void {
     this.#faults = { ...this.#faults, ...faults };
   }
 
-  /** Changes the faults of one direction; `null` makes it like the others again. */
+  /** Overrides the faults of a one-way link; `null` removes the override. */
   setLink(from: string, to: string, faults: Partial<LinkFaults> | null): void {
     this.#change(from, to, (link) => {
       link.faults = faults;
     });
   }
 
-  /** Cuts every node of one group off from every node of the other, or one way only. */
+  /** Partitions two sets of nodes from each other, in one or both directions. */
   partition(
     groupA: readonly string[],
     groupB: readonly string[],
@@ -129,21 +129,21 @@ export class SimNetwork {
     }
   }
 
-  /** Lets nothing pass from one node to another. */
+  /** Blocks all traffic from one node to another. */
   cut(from: string, to: string): void {
     this.#change(from, to, (link) => {
       link.cut = true;
     });
   }
 
-  /** Holds up what is sent from one node to another. */
+  /** Buffers traffic from one node to another until the link heals. */
   clog(from: string, to: string): void {
     this.#change(from, to, (link) => {
       link.clogged = true;
     });
   }
 
-  /** Ends every cut and clog; with names, only those between these nodes. */
+  /** Restores all cut and clogged links, or only those between the given nodes. */
   heal(among?: readonly string[]): void {
     for (const [from, links] of this.#links) {
       if (among !== undefined && !among.includes(from)) continue;
@@ -161,7 +161,7 @@ export class SimNetwork {
     }
   }
 
-  /** Breaks all streams between two nodes; both ends are told. */
+  /** Resets all streams between two nodes and notifies both ends. */
   reset(a: string, b: string): void {
     for (const stream of [...this.#streams]) {
       const [x, y] = stream.hosts;
@@ -169,12 +169,12 @@ export class SimNetwork {
     }
   }
 
-  /** How long anything is under way at most, where nothing is wrong. */
+  /** The maximum one-way latency without faults. */
   get usualWayMs(): number {
     return this.#faults.delayMs[1] * this.slowness;
   }
 
-  /** Whether something sent now would pass. */
+  /** Whether traffic currently passes from one node to the other. */
   reaches(from: string, to: string): boolean {
     const link = this.#links.get(from)?.get(to);
     return link === undefined || !(link.cut || link.clogged);
@@ -182,7 +182,7 @@ export class SimNetwork {
 
   // What nodes and ports do with the network.
 
-  /** An address that no node has had yet. */
+  /** Allocates an unused IP address. */
   freshIp(): string {
     const number = this.#nextIp++;
     return `10.${(number >> 16) & 255}.${(number >> 8) & 255}.${number & 255}`;
@@ -193,7 +193,7 @@ export class SimNetwork {
     this.#hosts.set(host.name, host);
   }
 
-  /** The node that `ip` leads to from a node. */
+  /** Returns the node that `from` reaches at `ip`. */
   hostAt(from: Host, ip: string): Host | undefined {
     if (isLoopback(ip)) return from;
     const known = this.#hostOfIp.get(ip);
@@ -206,7 +206,7 @@ export class SimNetwork {
     return undefined;
   }
 
-  /** What a name or address stands for on a node: IP addresses, or nothing. */
+  /** Resolves a name or address to zero or more IP addresses. */
   resolve(name: string): readonly string[] {
     if (isIp(name)) return [name];
     if (name === 'localhost') return ['127.0.0.1'];
@@ -219,8 +219,8 @@ export class SimNetwork {
   }
 
   /**
-   * Whether a direction is clogged; if so, calls `go` when that ends, unless too much waits there
-   * already: then it is lost.
+   * Returns whether a link is clogged. If so, `go` is called when it heals, or dropped if the
+   * link's queue is full.
    */
   waitForClog(from: Host, to: Host, go: () => void): boolean {
     const link = this.#links.get(from.name)?.get(to.name);
@@ -235,7 +235,7 @@ export class SimNetwork {
     return { ...this.#faults, ...link.faults };
   }
 
-  /** How long something sent now is under way. */
+  /** Samples the latency of one transmission. */
   delayMs(faults: LinkFaults): number {
     const { delayMs, slowChance, slowMs } = faults;
     const usual = within(delayMs, this.random) * this.slowness;
@@ -246,7 +246,7 @@ export class SimNetwork {
     return chance > 0 && this.random.fraction() < chance;
   }
 
-  /** A copy of bytes on their way, damaged if chance will have it. */
+  /** Copies bytes for delivery, with random corruption according to `faults`. */
   deliver(bytes: Uint8Array, faults: LinkFaults): Uint8Array {
     const copy = this.#copy(bytes);
     if (copy.length > 0 && this.happens(faults.flipChance)) {

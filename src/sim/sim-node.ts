@@ -22,29 +22,30 @@ import { SimVolume, type VolumeProfile } from './sim-volume.ts';
 /** What a process runs, from its start; it has nothing but its ports. */
 export type Program = (ports: Ports) => void;
 
-/** How a node is made. */
+/** Options of a simulated node. */
 export interface NodeOptions {
-  /** Whose rules its disk has; `posix` by default. */
+  /** The file system semantics of the disk. Default `posix`. */
   readonly profile?: VolumeProfile;
+  /** The disk's latencies and faults. Default: a healthy disk. */
   readonly faults?: DiskFaults;
-  /** 1 GiB by default. */
+  /** The disk's capacity. Default 1 GiB. */
   readonly capacityBytes?: number;
-  /** How long a turn of its event loop lasts at most; 0.02 by default, as on a quick machine. */
+  /** The maximum duration of an event loop turn. Default 0.02, as on a fast machine. */
   readonly turnMsMax?: number;
-  /** How many times longer everything takes on its disk; 1 by default. */
+  /** A multiplier for all disk latencies. Default 1. */
   readonly diskSlowness?: number;
-  /** What gets the lines that its processes log; nobody by default. */
+  /** Receives the logs of the node's processes. Default: none. */
   readonly logger?: Logger;
-  /** Told whenever a process starts, stands still, goes on or ends. */
+  /** Called when a process starts, pauses, resumes or exits. Default: none. */
   readonly onProcess?: (state: ProcessState) => void;
 }
 
-/** How a process ends. */
+/** Options of `crash()`. */
 export interface CrashOptions {
   /**
-   * `lost`, the default: the machine goes too; what is not synced may be lost, and peers hear
-   * nothing. `kept`: only the process is killed; the system writes what it was given, and closes
-   * its connections.
+   * `lost` simulates a power failure: unsynced writes may be lost and peers are not notified.
+   * `kept` kills only the process: the OS completes its writes and closes its connections. Default
+   * `lost`.
    */
   readonly power?: 'lost' | 'kept';
 }
@@ -52,9 +53,9 @@ export interface CrashOptions {
 /** A simulated machine; at most one process runs on it at a time. */
 export class SimNode implements PacketHost, StreamEndpoint {
   readonly name: string;
-  /** The disk, for looking into it and for faults. */
+  /** The disk, for inspection and fault injection. */
   readonly volume: SimVolume;
-  /** The clocks, for faults. */
+  /** The clocks, for fault injection. */
   readonly clocks: NodeClocks;
   packetSockets = new HostSockets<SimPacketSocket>(this);
   streamListeners = new HostSockets<SimListener>(this);
@@ -94,7 +95,7 @@ export class SimNode implements PacketHost, StreamEndpoint {
     return this.#process;
   }
 
-  /** Whether a process runs, be it paused. */
+  /** Whether a process is running or paused. */
   get running(): boolean {
     return this.#process !== null;
   }
@@ -104,18 +105,18 @@ export class SimNode implements PacketHost, StreamEndpoint {
     return this.#starts;
   }
 
-  /** The world as the present process sees it; after a crash, as the last one did: without effect. */
+  /** The ports of the current process. After a crash, calls to them have no effect. */
   get ports(): Ports {
     return this.#ports;
   }
 
-  /** Says what runs here: now, and after each {@link restart}. */
+  /** Runs a program now and after each {@link restart}. */
   run(program: Program): void {
     this.#program = program;
     if (this.#process !== null) this.#begin(this.#process);
   }
 
-  /** Ends the process at once. */
+  /** Kills the process immediately. */
   crash(options: CrashOptions = {}): void {
     const process = this.#process;
     if (process === null) return;
@@ -136,8 +137,8 @@ export class SimNode implements PacketHost, StreamEndpoint {
   }
 
   /**
-   * Ends the process at its `count`-th call of a port from now, 1 being the next: between any two
-   * things that it does. What it calls for the rest of that callback has no effect.
+   * Kills the process at its `count`-th port call from now, where 1 is the next call. Further calls
+   * in the same callback have no effect.
    */
   crashAtCall(count: number, options: CrashOptions = {}): void {
     assert(this.#process !== null, () => `${this.name} is not running`);
@@ -151,21 +152,21 @@ export class SimNode implements PacketHost, StreamEndpoint {
     this.#begin(this.#process!);
   }
 
-  /** Stops the process without ending it, as SIGSTOP or a long collection of garbage does. */
+  /** Pauses the process, like SIGSTOP or a long garbage collection. */
   pause(): void {
     if (this.#process === null) return;
     this.#process.pause();
     this.#onProcess?.('paused');
   }
 
-  /** Lets a paused process go on: all that came due meanwhile happens at once. */
+  /** Resumes a paused process. All overdue events fire immediately. */
   resume(): void {
     if (this.#process === null) return;
     this.#process.resume();
     this.#onProcess?.('running');
   }
 
-  /** Gives the machine another address, as a restarted container may get; its streams break. */
+  /** Assigns a new IP address, as after a container restart, which breaks the node's streams. */
   readdress(): void {
     this.#ip = this.#network.freshIp();
     for (const stream of [...this.streams])

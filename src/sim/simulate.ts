@@ -19,45 +19,44 @@ import type { Subject } from './run/run.ts';
 import { Tally } from './run/tally.ts';
 import { attempt, type FailureReport, type TrialOptions } from './run/trial.ts';
 
-/** What a step of a workload may use. */
+/** The argument of a workload step. */
 export interface WorkloadContext<Service> {
-  /** The group as this client's member has it. */
+  /** The group on this client's member. */
   readonly group: Service;
-  /** Draws for this client: the same whenever the seed is the same. Use nothing else. */
+  /** This client's seeded generator. Use no other source of randomness. */
   readonly random: Random;
-  /** A number for each client of the run. */
+  /** The client's number, unique within the run. */
   readonly client: number;
 }
 
-/** What is to be simulated, and how. */
+/** Options of `simulate()`. */
 export interface SimulateOptions<Service> {
   /**
-   * One step of a client, called again and again: what it awaits may fail with a `QuorateError`, or
-   * the machine's `Refusal`, which ends the step. Anything else it throws is a failure of the run, and
-   * so is a command that runs into a TypeError or the like.
+   * One step of a client, called repeatedly. A `QuorateError` or `Refusal` ends only the step. Any
+   * other error fails the run, as does a runtime error such as a TypeError in a command.
    */
   readonly workload: (context: WorkloadContext<Service>) => Promise<unknown>;
   /**
-   * What must hold of every member's own state once all is well again: it throws, or answers false
-   * or what is wrong.
+   * Checks each member's local state after the cluster has recovered. To fail the run, throw, or
+   * return false or a description of the problem. Default: none.
    */
   readonly check?: (group: Service) => unknown;
   /**
-   * Called before each run. What `workload` notes down outside of the machine, for `check` to compare, has to begin
-   * anew here: there is a run for each seed, and a failure is run again many times to make it short.
+   * Called before each run. Reset any state that `workload` keeps outside the state machine here:
+   * there is one run per seed, and many more to shrink a failure. Default: none.
    */
   readonly beforeRun?: () => void;
-  /** 3 or 5 if not given, drawn from the seed. */
+  /** The cluster size. Default: 3 or 5, chosen by the seed. */
   readonly members?: number;
-  /** Which kinds of faults may come: all by default, none if empty. */
+  /** The kinds of faults to inject; an empty array disables faults. Default: all. */
   readonly faults?: readonly FaultKind[];
-  /** The first seed: 0 … 2^53 − 1; 1 by default. */
+  /** The first seed, in 0 … 2^53 − 1. Default 1. */
   readonly seed?: number;
-  /** How many seeds are run, one after the other; 10 by default. */
+  /** The number of seeds to run. Default 10. */
   readonly seeds?: number;
-  /** How long faults come, in virtual ms. Drawn from the seed if not given. */
+  /** How long faults are injected, in virtual milliseconds. Default: chosen by the seed. */
   readonly faultyMs?: number;
-  /** Runs that may be spent to make a failure shorter; 40 by default. */
+  /** The maximum number of runs used to shrink a failure. Default 40. */
   readonly shrinkRunsMax?: number;
 }
 
@@ -95,7 +94,7 @@ type OwnCall<Input, Output> = undefined extends Input
   ? (input?: Input) => Output
   : (input: Input) => Output;
 
-/** A definition's queries, answered by one member from what it has applied, without a promise. */
+/** A definition's queries, run synchronously against one member's local state. */
 export type OwnQueries<Definition extends AnyDefinition> = {
   readonly [Name in keyof Definition['types']['queries']]: OwnCall<
     InputOf<Definition['types']['queries'][Name]>,
@@ -103,33 +102,36 @@ export type OwnQueries<Definition extends AnyDefinition> = {
   >;
 };
 
-/** What is to be simulated of a machine that was stated with `machine()`, and how. */
+/** Options of `simulate()` for a definition from `machine()`. */
 export interface TypedSimulateOptions<Definition extends AnyDefinition>
   extends Omit<SimulateOptions<TypedGroup<Definition>>, 'check'> {
   /**
-   * What must hold of every member's own state once all is well again: it is given the machine's
-   * queries, and throws, or answers false or what is wrong.
+   * Checks each member's local state through its queries after the cluster has recovered. To fail
+   * the run, throw, or return false or a description of the problem. Default: none.
    */
   readonly check?: (queries: OwnQueries<Definition>, group: TypedGroup<Definition>) => unknown;
 }
 
-/** What simulations came to. */
+/** The result of `simulate()`. */
 export interface SimulationSummary {
   readonly seeds: number;
   readonly events: number;
-  /** Virtual milliseconds, all seeds together. */
+  /** The total virtual time of all runs. */
   readonly virtualMs: number;
   readonly operations: { readonly done: number; readonly failed: number; readonly unknown: number };
   /**
-   * Steps of the workload that ended with a refusal, by its code: the machine's own codes, and those of
-   * a cluster in trouble. Where they are nearly all, little was tried.
+   * Rejected workload steps by error code, from the state machine or the cluster. If nearly all
+   * steps were rejected, the simulation tested little.
    */
   readonly refusals: Readonly<Record<string, number>>;
   /** Faults injected, by kind. */
   readonly faults: Readonly<Record<string, number>>;
 }
 
-/** A run has failed: the message tells the seed, the last commands, the shortest schedule and the timeline. */
+/**
+ * Thrown when a run fails. The message has the seed, the last commands, the shortest failing
+ * schedule and the timeline.
+ */
 export class SimulationFailure extends Error {
   override readonly name = 'SimulationFailure';
   declare readonly report: FailureReport;

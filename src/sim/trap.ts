@@ -37,8 +37,8 @@ let depth = 0;
 let restore: () => void = () => {};
 
 /**
- * Sets the trap and answers what lifts it again, to be called once. Traps may be nested. Code that
- * has got hold of a function before is not caught by it.
+ * Makes real time, randomness and I/O throw. Returns a function that restores them; call it once.
+ * Traps can be nested, and do not affect function references taken earlier.
  */
 export function trapNondeterminism(): () => void {
   if (depth++ === 0) restore = setTrap();

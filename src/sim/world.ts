@@ -24,19 +24,22 @@ import { type EventListener, Scheduler } from './scheduler.ts';
 import { type NodeOptions, SimNode } from './sim-node.ts';
 import { trapNondeterminism } from './trap.ts';
 
-/** How a world is made. */
+/** Options of {@link World}. */
 export interface WorldOptions {
-  /** Any whole number in 0 … 2^53 − 1. */
+  /** An integer in 0 … 2^53 − 1. */
   readonly seed: number;
-  /** Faults of the network from the beginning; none by default. */
+  /** The initial network faults. Default: none. */
   readonly network?: Partial<LinkFaults>;
-  /** How many times longer everything is under way between nodes; 1 by default. */
+  /** A multiplier for all network latencies. Default 1. */
   readonly networkSlowness?: number;
-  /** What nodes are made like, unless they are asked for otherwise. */
+  /** Options for all nodes, which `node()` can override. Default: none. */
   readonly nodes?: NodeOptions;
-  /** Gets a line for everything that happens: the same lines whenever the seed is the same. */
+  /** Receives a trace line for every event. The same seed gives the same trace. Default: none. */
   readonly onEvent?: EventListener;
-  /** Whether real time, randomness and I/O throw while the world runs; see `trapNondeterminism`. */
+  /**
+   * Whether real time, randomness and I/O throw while the world runs; see `trapNondeterminism`.
+   * Default false.
+   */
   readonly trap?: boolean;
 }
 
@@ -82,7 +85,7 @@ function turnByMessage(): EndOfRealTurn {
 export class World {
   readonly seed: number;
   readonly network: SimNetwork;
-  /** For what a test draws itself: workload, and when faults come. */
+  /** A generator for the test's own choices, such as workload and fault timing. */
   readonly random: SeededRandom;
   readonly #scheduler: Scheduler;
   readonly #nodes = new Map<string, SimNode>();
@@ -109,17 +112,17 @@ export class World {
     return this.#scheduler.steps;
   }
 
-  /** Differs, as good as surely, between two runs in which not the same has happened. */
+  /** A hash of the run's events. Different runs almost certainly have different digests. */
   get digest(): string {
     return this.#scheduler.digest;
   }
 
-  /** All nodes, in the order in which they were made. */
+  /** All nodes, in creation order. */
   get nodes(): readonly SimNode[] {
     return [...this.#nodes.values()];
   }
 
-  /** The node of that name; made, and its first process started, when it is first asked for. */
+  /** Returns the node with this name. The first call creates it and starts its first process. */
   node(name: string, options: NodeOptions = {}): SimNode {
     let node = this.#nodes.get(name);
     if (node === undefined) {
@@ -129,22 +132,22 @@ export class World {
     return node;
   }
 
-  /** A generator for a purpose of the test's own, the same whatever was drawn elsewhere. */
+  /** Returns a generator for `purpose`, whose sequence is independent of all other generators. */
   randomFor(purpose: string): SeededRandom {
     return this.#scheduler.randomFor(`test: ${purpose}`);
   }
 
-  /** Lets something happen in `delayMs`, whatever the nodes do: a fault, a request of a client. */
+  /** Schedules an action, such as a fault or a client request, independently of any node. */
   after(delayMs: number, label: string, action: () => void): void {
     this.#scheduler.plan(delayMs, null, label, action);
   }
 
-  /** Lets the next event happen; answers whether there was one. */
+  /** Runs the next event. Returns false if there is none. */
   step(): boolean {
     return this.#trapped(() => this.#scheduler.step());
   }
 
-  /** Lets everything happen that is due within a time, and moves time to its end. */
+  /** Advances virtual time by `durationMs`, running all events that become due. */
   runFor(durationMs: number): void {
     const endMs = this.nowMs + durationMs;
     this.#trapped(() => {
@@ -154,9 +157,9 @@ export class World {
   }
 
   /**
-   * Lets events happen until a condition holds, which is asked before the first and after each.
-   * Fails with a `SimulationError` when the limit is reached, or when nothing is left to happen.
-   * Promises are not settled meanwhile: see {@link settleUntil}.
+   * Runs events until a condition holds, checking it first and after each event. Throws a
+   * `SimulationError` at the limit or if no events remain. It does not run promise callbacks; see
+   * {@link settleUntil}.
    */
   runUntil(condition: () => boolean, limits: Limits): void {
     const endMs = this.nowMs + limits.limitMs;
@@ -166,9 +169,8 @@ export class World {
   }
 
   /**
-   * {@link runUntil} for programs that use promises: all that can settle do, after each event, or
-   * after so many as `eventsPerSettling` says, before more than a moment passes: much faster, and
-   * the same each time all the same.
+   * Like {@link runUntil}, but drains promise callbacks after each event. `eventsPerSettling`
+   * batches events that are close in time, which is much faster and still deterministic.
    */
   async settleUntil(
     condition: () => boolean,
@@ -195,8 +197,8 @@ export class World {
   }
 
   /**
-   * Lets everything happen that is due up to a time, with all promises settled between any two events,
-   * and moves time there: in whatever pieces a stretch of time passes, the same happens.
+   * Advances virtual time to `timeMs`, draining promise callbacks between events. The outcome does
+   * not depend on how an interval is split across calls.
    */
   async settleTo(timeMs: number): Promise<void> {
     const release = this.#trap ? trapNondeterminism() : () => {};
@@ -212,7 +214,7 @@ export class World {
     this.#scheduler.nowMs = Math.max(this.#scheduler.nowMs, timeMs);
   }
 
-  /** A promise that programs wait for was settled: {@link settleUntil} lets them go on soon. */
+  /** Tells {@link settleUntil} to drain callbacks soon, because an awaited promise has settled. */
   settleSoon(): void {
     this.#settleNow = true;
   }

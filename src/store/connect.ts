@@ -12,36 +12,42 @@ import type { EtcdPorts } from './backends/etcd-connections.ts';
 import { RemoteBackend } from './backends/remote-backend.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
 
-/** How a store is made whose backend is an etcd cluster. */
+/** Options of `connectStore()` for an etcd v3 cluster. */
 export interface ConnectStoreOptions extends StoreOptions {
   /**
-   * `https://HOST:PORT`, or `http://`, of any members; more than one, to outlive the loss of one. One
-   * text with commas does as well, as environment variables have it. `unix:///PATH` leads to a socket in
-   * the file system, and `unixs:///PATH` to one with TLS.
+   * Client URLs of any members, as an array or a comma-separated string. List several for failover.
+   * Accepts `https://HOST:PORT`, `http://HOST:PORT`, `unix:///PATH` for a Unix socket and
+   * `unixs:///PATH` for a Unix socket with TLS.
    */
   readonly endpoints: string | readonly string[];
-  /** What others shall know this process by. Default: the name of the machine. */
+  /** The name that identifies this instance to others. Default: the host name. */
   readonly name?: string;
-  /** For TLS: authorities in place of the system's, and the own certificate, all PEM texts. */
+  /**
+   * CA certificates, client certificate and key, as PEM strings. Default: the system's CAs and no
+   * client certificate.
+   */
   readonly tls?: Credentials;
-  /** Where the cluster has users. */
+  /** Credentials for a cluster with authentication enabled. Default: none. */
   readonly user?: { readonly name: string; readonly password: string };
   /**
    * Allows `http://` endpoints on other machines without a `user`. Anyone who can reach them can read
    * and write every key, so use it only on a private network. Default false.
    */
   readonly allowInsecure?: boolean;
-  /** Pino-shaped. Default: warnings and errors as JSON lines to standard error. */
+  /** A pino-style logger. Default: warnings and errors as JSON lines on stderr. */
   readonly logger?: Logger;
 }
 
-/** How a store is made that is kept by others, who have opened it with `openStore`. */
+/** Options of `connectStore()` for a store that other processes host with `openStore()`. */
 export interface ConnectMembersOptions extends StoreOptions {
-  /** Made by `connect` of `quorate/client`, with the members' secret or TLS; closed with the store. */
+  /**
+   * A client from `connect()` of `quorate/client`, configured with the members' secret or TLS. It
+   * is closed with the store.
+   */
   readonly client: Client;
-  /** What others shall know this process by. Default: the name of the machine. */
+  /** The name that identifies this instance to others. Default: the host name. */
   readonly name?: string;
-  /** Pino-shaped. Default: warnings and errors as JSON lines to standard error. */
+  /** A pino-style logger. Default: warnings and errors as JSON lines on stderr. */
   readonly logger?: Logger;
 }
 

@@ -36,7 +36,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** A key, or a part of one: text stands for its UTF-8 bytes. */
+/** A key or key prefix. Strings are encoded as UTF-8. */
 export type Key = string | Uint8Array;
 
 /** The kinds of things that have names. */

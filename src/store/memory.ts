@@ -8,9 +8,9 @@ import { MemoryBackend } from './backends/memory-backend.ts';
 import { MemoryCluster } from './backends/memory-cluster.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
 
-/** How a store in memory is made. */
+/** Options of `memoryStore()`. */
 export interface MemoryStoreOptions extends StoreOptions {
-  /** What the clock shows at first. Default: what it is now. */
+  /** The initial time of the virtual clock. Default: the current time. */
   readonly startAt?: Date;
   /** A pino-style logger, to see why handlers fail. Default: none. */
   readonly logger?: Logger;
@@ -28,7 +28,7 @@ const memoryOptionNames: NamesOf<MemoryStoreOptions> = {
   logger: true,
 };
 
-/** A store in memory, whose clock the test moves. */
+/** An in-memory store with a virtual clock, for tests. */
 export class MemoryStore extends Store {
   readonly #backend: MemoryBackend;
   readonly #memory: MemoryCluster;
@@ -64,19 +64,19 @@ export class MemoryStore extends Store {
     );
   }
 
-  /** Another store on the same memory and clock, as another instance of the service would have. */
+  /** Creates a store that shares this one's data and clock, to simulate another instance. */
   another(): MemoryStore {
     return new MemoryStore(this.#memory, this.#options, this.#shared);
   }
 
-  /** Lets so much time pass, and everything happen that is due meanwhile, in order. */
+  /** Advances the virtual clock and runs everything that becomes due, in order. */
   advance(durationMs: number): Promise<void> {
     return this.#memory.clock.advance(durationMs);
   }
 
   /**
-   * Cuts this store off from the others, as a broken network does: what it asks goes unanswered, and
-   * once its session is over others get its locks.
+   * Simulates a network partition. This instance's requests get no response, and other instances
+   * can acquire its locks once its session expires.
    */
   disconnect(): void {
     this.#backend.connected = false;
@@ -96,7 +96,7 @@ export class MemoryStore extends Store {
     this.#backend.connected = true;
   }
 
-  /** Ends everything. The clock stands still: work gets no time but what it needs none for. */
+  /** Closes the store without advancing the clock, so handlers get no grace period. */
   override async close(): Promise<void> {
     const closing = super.close({ graceMs: 1 });
     await this.advance(1);

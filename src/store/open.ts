@@ -18,9 +18,9 @@ import { checkNumber } from './check-number.ts';
 import { hasCode } from './runtime/failures.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
 
-/** How a store is opened whose backend is this process. */
+/** Options of `openStore()`. */
 export interface OpenStoreOptions extends MemberOptions, StoreOptions {
-  /** For how long changes are remembered, for watches that were cut off. Default one hour. */
+  /** How long history is retained so that interrupted watches can resume. Default one hour. */
   readonly historyMs?: number;
   /** The size at which the store rejects new data with `no-space`. May be Infinity. Default 2 GiB. */
   readonly quotaBytes?: number;

@@ -4,11 +4,11 @@ import { checkNumber, wireCount, wireDuration } from './check-number.ts';
 
 /** The oldest entries are removed once any of these limits is exceeded. Each may be Infinity. */
 export interface Retention {
-  /** The most entries. */
+  /** The maximum number of entries. Default: see the option that takes this retention. */
   readonly count?: number;
-  /** The greatest age. */
+  /** The maximum age of an entry. Default: see the option that takes this retention. */
   readonly ageMs?: number;
-  /** The most bytes of all entries together. */
+  /** The maximum total size. Default: see the option that takes this retention. */
   readonly bytes?: number;
 }
 

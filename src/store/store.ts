@@ -38,14 +38,14 @@ import type { ScheduledRun, ScheduleOptions } from './schedules/options.ts';
 import { Schedule } from './schedules/schedule.ts';
 import { Topic, type TopicOptions } from './topics/topic.ts';
 
-/** What all stores may be told, wherever their backend is. */
+/** Options common to all backends. */
 export interface StoreOptions {
-  /** How long a call may take that does not say so itself. Default 10,000. */
+  /** The timeout of calls that do not set their own. Default 10,000. */
   readonly timeoutMs?: number;
   /**
-   * How long the cluster waits for a process that has fallen silent before it gives its locks to
-   * others. A process that cannot reach the cluster gives them up a little earlier. Default 10,000,
-   * and 1,000 at least.
+   * How long an instance may be unresponsive before the cluster releases its locks. An instance
+   * that cannot reach the cluster treats its locks as lost slightly earlier. At least 1,000.
+   * Default 10,000.
    */
   readonly sessionTtlMs?: number;
 }
@@ -58,7 +58,7 @@ const sessionTtlMsDefault = 10_000;
 const sessionTtlMsMin = 1_000;
 const graceMsDefault = 5_000;
 
-/** Keys and values that a fleet of processes shares, and what such a fleet needs. */
+/** A replicated key-value store with distributed locks, queues, schedules and rate limits. */
 export class Store extends Keyspace<string> {
   readonly #core: Core;
   readonly #closed: Promise<void>;
@@ -83,21 +83,21 @@ export class Store extends Keyspace<string> {
     });
   }
 
-  /** What this process serves of the store; undefined where it lives elsewhere. See `quorate/console`. */
+  /** The embedded member and its services, for `quorate/console`. Undefined if hosted elsewhere. */
   get served(): Served | undefined {
     return this.#core.client.backend.served;
   }
 
   /**
-   * Runs `work` while no other process of the fleet holds the lock of that name.
+   * Acquires a distributed lock, runs `work`, and releases the lock.
    *
-   * The signal fires when the lock is about to be lost: end the work then. Only a process that stood
-   * still may go on without knowing; writes with `{ holding }` are refused then, and other systems can
-   * compare the `fencingToken`, which grows from holder to holder.
+   * Stop working when the signal fires: the lock is about to be lost. A paused process can miss the
+   * signal. Its writes with `{ holding }` are then rejected, and external systems can check the
+   * `fencingToken`, which increases with each holder.
    *
-   * @returns what `work` returns
-   * @throws QuorateError `lock-taken` after `waitMs`, `lock-lost` if it was lost before `work` had
-   *   ended, `aborted`, `closing`
+   * @returns the result of `work`
+   * @throws QuorateError `lock-taken` after `waitMs`, `lock-lost` if the lock was lost before
+   *   `work` finished, `aborted`, `closing`
    *
    * @example
    * ```ts
@@ -118,11 +118,11 @@ export class Store extends Keyspace<string> {
   }
 
   /**
-   * Runs `work` on one process of all that call this, as soon as it is this one's turn. When that
-   * process goes, loses the lead, or its work has ended, the next one takes over.
+   * Joins a leader election and runs `work` when this instance is elected. The next candidate takes
+   * over when the leader exits, loses leadership or finishes `work`.
    *
-   * @returns what `work` returned while it led
-   * @throws QuorateError `aborted`, `closing`, or what `work` throws while it leads
+   * @returns the result of `work`, once it finishes during leadership
+   * @throws QuorateError `aborted`, `closing`, or the error that `work` throws during leadership
    *
    * @example
    * ```ts
@@ -144,11 +144,11 @@ export class Store extends Keyspace<string> {
   }
 
   /**
-   * Runs `work` unless a run of that name has completed before, on whichever process. One that fails,
-   * or whose process dies, is followed by the next call's. So work may begin twice, but what it writes
-   * through `writes` counts once.
+   * Runs `work` unless a run with this name has completed on any instance. If a run fails or its
+   * process crashes, the next call tries again. So `work` may start more than once, but its
+   * `writes` commit exactly once.
    *
-   * @returns what the run that completed returned, as JSON keeps it
+   * @returns the result of the completed run, after a JSON round trip
    * @throws QuorateError `lock-taken`, `aborted`, `closing`, `answer-not-kept`, or what `work` throws
    *
    * @example
@@ -169,11 +169,11 @@ export class Store extends Keyspace<string> {
   }
 
   /**
-   * A setting that all processes share. Its value is in memory, and follows within moments when
-   * another process sets it.
+   * Opens a setting shared by all instances. Its value is cached in memory and updated shortly
+   * after any instance sets it.
    *
    * @param format a schema, or `text`, `json()`, `bytes`
-   * @throws QuorateError `invalid-input` if what is stored does not fit
+   * @throws QuorateError `invalid-input` if the stored value does not match the format
    *
    * @example
    * ```ts
@@ -196,7 +196,7 @@ export class Store extends Keyspace<string> {
   }
 
   /**
-   * A number that all processes count on, exactly.
+   * Returns an atomic counter shared by all instances.
    *
    * @example
    * ```ts
@@ -211,7 +211,7 @@ export class Store extends Keyspace<string> {
   }
 
   /**
-   * Takes a point from a limit that holds for all processes together.
+   * Consumes points from a rate limit shared by all instances.
    *
    * @throws QuorateError `out-of-range`, `timeout`, `aborted`, `closing`
    *
@@ -230,13 +230,13 @@ export class Store extends Keyspace<string> {
     return limit(this.#core, key, options);
   }
 
-  /** Gives all points of a limit back: after a login that succeeded, for instance. */
+  /** Resets a rate limit, for example after a successful login. */
   resetLimit(key: string, options: CallOptions = {}): Promise<void> {
     return reset(this.#core, key, options);
   }
 
   /**
-   * A queue of work for all processes.
+   * Returns a job queue shared by all instances.
    *
    * @param format a schema, or `text`, `json()`, `bytes`. Default `json()`.
    *
@@ -301,10 +301,10 @@ export class Store extends Keyspace<string> {
   }
 
   /**
-   * Runs `work` at set times, on one process of all that call this: each time has one completed run.
-   * A run that fails is tried again; one whose process dies is done anew by another.
+   * Runs `work` on a cron schedule. Each scheduled time completes once, on one of the instances
+   * that call this. A failed run is retried, and another instance takes over after a crash.
    *
-   * @param cron `minute hour day month weekday`, with seconds before them if there are six parts
+   * @param cron `minute hour day month weekday`, with an optional leading seconds field
    * @throws QuorateError `invalid-config`, `invalid-name`
    *
    * @example
@@ -327,7 +327,7 @@ export class Store extends Keyspace<string> {
     return new Schedule(this.#core, { name, cron, work }, options);
   }
 
-  /** The jobs of the whole fleet: what runs, what ran last and how that ended, and what is next. */
+  /** Lists the scheduled jobs of all instances, with their current, last and next runs. */
   jobs(options: CallOptions = {}): Promise<readonly Job[]> {
     return jobsOf(this.#core, options);
   }
@@ -358,20 +358,20 @@ export class Store extends Keyspace<string> {
   }
 
   /**
-   * Figures for Prometheus: of the jobs of the whole fleet, and of the member, where this process is
-   * one. Jobs are left out while the cluster cannot be asked.
+   * Returns Prometheus metrics for the jobs of all instances, and for the embedded member if there
+   * is one. Job metrics are omitted while the cluster is unreachable.
    */
   metrics(): Promise<string> {
     return this.metricsRegistry.metrics();
   }
 
-  /** The same as a registry of prom-client's, to be merged with an application's own. */
+  /** The metrics as a prom-client registry, which an application can merge with its own. */
   get metricsRegistry(): Registry {
     this.#registry ??= storeRegistry(this.#core);
     return this.#registry;
   }
 
-  /** The members of the cluster that keeps the store: who is there, can be reached, and leads. */
+  /** Lists the cluster's members, including which are reachable and which is the leader. */
   async members(options: CallOptions = {}): Promise<readonly StoreMember[]> {
     checkOptions(options, callOptionNames);
     const { client } = this.#core;
@@ -412,21 +412,21 @@ export class Store extends Keyspace<string> {
     return this.#core;
   }
 
-  /** What the clock shows by which the store goes; that of one in memory is the test's. */
+  /** Returns the current time on the store's clock, which is virtual for `memoryStore()`. */
   now(): Date {
     return new Date(this.#core.client.clock.wallMs());
   }
 
-  /** Settles when the store has closed, by `close()` or since its member has ended. */
+  /** Settles when the store has closed, after `close()` or because its member stopped. */
   get closed(): Promise<void> {
     return this.#closed;
   }
 
   /**
-   * Ends everything: tells work under way to end, waits for it, gives back its locks, and leaves the
-   * cluster in order. What still waits for an answer fails as `closing`.
+   * Shuts down gracefully: signals running handlers to stop, waits for them, releases their locks
+   * and disconnects from the cluster. Pending calls reject with code `closing`.
    *
-   * @param options.graceMs how long work may take to end. Default 5,000.
+   * @param options.graceMs how long to wait for handlers. Default 5,000.
    */
   close(options: { readonly graceMs?: number } = {}): Promise<void> {
     checkOptions(options, { graceMs: 'number' });

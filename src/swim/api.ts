@@ -35,10 +35,10 @@ export interface Address {
  */
 export type StreamId = number;
 
-/** Serf's view of a member. `leaving`: it has announced that it leaves and is still there. */
+/** A member's Serf status. `leaving` means that it announced a leave but is still running. */
 export type MemberStatus = 'alive' | 'leaving' | 'left' | 'failed';
 
-/** What a member says of the protocols that it speaks; the order is that of the wire. */
+/** The protocol versions that a member supports, in wire order. */
 export interface ProtocolVersions {
   readonly protocolMin: number;
   readonly protocolMax: number;
@@ -48,18 +48,18 @@ export interface ProtocolVersions {
   readonly delegateCurrent: number;
 }
 
-/** A member as this one sees it. A snapshot: it does not change after it was handed out. */
+/** An immutable snapshot of a member's state. */
 export interface Member {
   readonly name: string;
   readonly address: Address;
   readonly tags: ReadonlyMap<string, string>;
   readonly status: MemberStatus;
   readonly versions: ProtocolVersions;
-  /** SWIM's incarnation number of the member, as last heard. */
+  /** The member's last known SWIM incarnation number. */
   readonly incarnation: number;
 }
 
-/** Names the query that an answer belongs to: Lamport time and random id. */
+/** Identifies a query by its Lamport time and random id. */
 export interface QueryKey {
   readonly lamportTime: number;
   readonly id: number;
@@ -67,9 +67,12 @@ export interface QueryKey {
 
 /** Which members a query is for. All conditions must hold. */
 export interface QueryFilter {
-  /** Only these members. */
+  /** Selects members by name. Default: all members. */
   readonly names?: readonly string[];
-  /** Only members whose tag matches this (unanchored) regular expression; absent counts as ''. */
+  /**
+   * Selects members whose tags match these unanchored regular expressions. A missing tag counts as
+   * an empty string. Default: no tag filter.
+   */
   readonly tags?: ReadonlyMap<string, string>;
 }
 
@@ -178,7 +181,7 @@ export type Outcome =
       readonly primaryKeys: ReadonlyMap<string, number>;
     };
 
-/** What happened to a member. `reap`: it was forgotten. */
+/** The type of a membership event. `reap` means removal from the member list. */
 export type MemberChange = 'join' | 'leave' | 'failed' | 'update' | 'reap';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
@@ -283,7 +286,7 @@ export interface LamportTimes {
   readonly query: number;
 }
 
-/** Figures for people and machines; counters start at 0 with the core. */
+/** Gossip statistics. Counters start at 0 when the agent starts. */
 export interface GossipStatistics {
   readonly members: number;
   readonly alive: number;
@@ -297,7 +300,7 @@ export interface GossipStatistics {
   readonly eventQueue: number;
   readonly lamportTimes: LamportTimes;
   readonly encrypted: boolean;
-  /** Monotone counters by name, among them every reason for which something was dropped. */
+  /** Monotonic counters by name, including one for each reason to drop a message. */
   readonly counters: ReadonlyMap<string, number>;
 }
 

@@ -9,14 +9,14 @@
  */
 import type { Random } from '../ports/random.ts';
 
-/** A member's place; all lengths are seconds. */
+/** A member's network coordinate. All distances are in seconds. */
 export interface Coordinate {
   readonly vector: readonly number[];
-  /** How far the estimates are off, as a fraction; 1.5 when nothing is known. */
+  /** The relative error of the estimates; initially 1.5. */
   readonly error: number;
-  /** A correction of the estimate by what was lately seen. */
+  /** An offset computed from recent samples. */
   readonly adjustment: number;
-  /** The part of every round trip that is the member's own link to the network. */
+  /** The latency of the member's own access link, which is part of every round trip. */
   readonly height: number;
 }
 

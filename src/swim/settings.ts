@@ -21,124 +21,140 @@ export interface LifeguardSettings {
   /** Buddy system (IV-C): a probe of a suspect tells it of the suspicion, so that it can refute. */
   readonly buddy: boolean;
   /**
-   * Ours: a helper sends its nack after 80 % of the probe timeout, and who waits for it grants it
-   * 20 % more. At 100 % for both, as memberlist has it, the nack meets the end of the prober's
-   * interval and is late, so that healthy members count their helpers as missing and grow deaf.
+   * Quorate extension: an indirect prober sends its nack after 80% of the probe timeout, and the
+   * requester waits 20% longer. With memberlist's 100% for both, the nack arrives too late, so
+   * healthy members count it as missed and their health score degrades.
    */
   readonly earlyNack: boolean;
   /**
-   * Ours: who is alone with a suspicion, and in bad health, waits longer by its health score + 1
-   * before it declares a death: perhaps it only does not hear the refutation. Detection by members
-   * that are well is as fast as ever. Needs `localHealth`, and the honest scores of `earlyNack`.
+   * Quorate extension: an unhealthy member multiplies the timeout of an unconfirmed suspicion by
+   * its health score + 1, because it may be missing the refutation. Healthy members detect failures
+   * as fast as before. Requires `localHealth` and the accurate scores of `earlyNack`.
    */
   readonly patience: boolean;
   /**
-   * Ours: a death that somebody else declares ends our own suspicion at its shortest time, but not
-   * before: the accused must have had that long to refute it to us. In SWIM one member that does
-   * not hear has everybody believe what only it believes.
+   * Quorate extension: a failure declared by another member is accepted only after the minimum
+   * local suspicion timeout, which gives the suspect time to refute it. In plain SWIM, one member
+   * that loses packets can convince the whole cluster.
    */
   readonly secondOpinion: boolean;
   /**
-   * Ours: a probe timeout before its suspicion ends, a member tells the suspect directly; and who is
-   * accused of what it has long refuted answers its accuser directly. Gossip reaches all but a few,
-   * and among these may be the one that waits for the refutation.
+   * Quorate extension: a member notifies the suspect directly one probe timeout before the
+   * suspicion expires, and a suspect that has already refuted it replies directly. This covers the
+   * few members that a gossiped refutation misses.
    */
   readonly lastCall: boolean;
 }
 
-/** Everything about the protocol that may be set; `presets.ts` has the values that belong together. */
+/** The protocol's tuning parameters. Their defaults come from the preset; see `presets.ts`. */
 export interface GossipSettings {
   /** How long connecting and one exchange over TCP may take. */
   readonly tcpTimeoutMs: number;
-  /** k: members asked to probe in our stead when an ack is missing. More: fewer false alarms. */
+  /** The number of indirect probes after a missed ack (SWIM's k). More reduce false positives. */
   readonly indirectChecks: number;
   /** Each broadcast is sent retransmitMult · ⌈log10(n + 1)⌉ times. More: fewer stragglers. */
   readonly retransmitMult: number;
-  /** Shortest suspicion: suspicionMult · max(1, log10 n) · probeIntervalMs. */
+  /** The minimum suspicion timeout is suspicionMult · max(1, log10 n) · probeIntervalMs. */
   readonly suspicionMult: number;
-  /** Longest suspicion, as a multiple of the shortest. */
+  /** The maximum suspicion timeout, as a multiple of the minimum. */
   readonly suspicionMaxTimeoutMult: number;
-  /** Full exchange with one random member; × (⌈log2 n − 5⌉ + 1) for n > 32. 0: never. */
+  /**
+   * The interval of full state syncs with a random member, multiplied by ⌈log2 n − 5⌉ + 1 for n >
+   * 32. 0 disables them.
+   */
   readonly pushPullIntervalMs: number;
-  /** How long an ack may take before others are asked: the 99th percentile of a round trip. */
+  /** How long to wait for an ack before probing indirectly. Use the p99 round-trip time. */
   readonly probeTimeoutMs: number;
-  /** One member is probed in each; at least twice the timeout, so that helpers have their time. */
+  /** The interval between probes. At least twice the timeout, to leave time for indirect probes. */
   readonly probeIntervalMs: number;
-  /** Whether TCP is tried beside the helpers (members of protocol ≥ 3). */
+  /** Also probes over TCP during indirect probes, for members with protocol 3 or later. */
   readonly tcpFallback: boolean;
-  /** Members that each round of gossip goes to: the fanout. */
+  /** The fanout: how many members each gossip round is sent to. */
   readonly gossipNodes: number;
   /** Time between rounds of gossip. A quiet member sends none. */
   readonly gossipIntervalMs: number;
-  /** The dead still receive gossip for this long, so that they can refute. */
+  /** How long dead members still receive gossip, so that they can refute their failure. */
   readonly gossipToTheDeadMs: number;
   /**
-   * A dead name may be taken by a new address after this long; 0: never. Memberlist's 0 makes a
-   * replaced machine stay out until its name is reaped (memberlist #157).
+   * How long until a new address may reuse a dead member's name. With 0, memberlist's default, a
+   * replacement cannot join until the name is reaped (memberlist #157).
    */
   readonly deadNodeReclaimMs: number;
-  /** The records of the dead outlive their gossip by this, so that nobody stale revives them. */
+  /**
+   * How long dead members are retained after gossip to them ends, so stale state cannot revive
+   * them.
+   */
   readonly deadRetentionMs: number;
-  /** Local health runs from 0 to this less one. */
+  /** The exclusive upper bound of the local health score. */
   readonly awarenessMax: number;
   readonly lifeguard: LifeguardSettings;
 
-  /** Largest packet sent, before compression and with everything else. */
+  /** The maximum size of an outgoing packet before compression, including all overhead. */
   readonly packetBytesMax: number;
-  /** Whether what goes over TCP is compressed, if that makes it smaller. Both are always read. */
+  /** Compresses TCP messages if that makes them smaller. Both forms are always accepted. */
   readonly compression: boolean;
-  /** … and packets: saves about a third of the bytes of gossip, and doubles its computing. */
+  /**
+   * Compresses UDP packets. This saves about a third of gossip traffic and doubles its CPU cost.
+   */
   readonly packetCompression: boolean;
   /** Separates clusters: packets and streams of another label are dropped. At most 255 bytes. */
   readonly label: string;
-  /** What a packet may become when decompressed. */
+  /** The maximum size of a decompressed packet. */
   readonly packetDecompressedBytesMax: number;
-  /** A push/pull, as received. */
+  /** The maximum size of an incoming push/pull message. */
   readonly streamBytesMax: number;
-  /** A push/pull, decompressed. */
+  /** The maximum size of a decompressed push/pull message. */
   readonly streamDecompressedBytesMax: number;
-  /** Exchanges over TCP under way at once, those beyond it are refused. */
+  /** The maximum number of concurrent TCP exchanges. Further ones are rejected. */
   readonly streamsMax: number;
-  /** Members known at once, dead ones too; others are ignored and counted. */
+  /**
+   * The maximum number of known members, including dead ones. Further ones are ignored and counted.
+   */
   readonly membersMax: number;
-  /** Pieces waiting in each broadcast queue; the oldest, most often sent, are dropped first. */
+  /**
+   * The capacity of each broadcast queue. The oldest, most transmitted messages are dropped first.
+   */
   readonly broadcastsMax: number;
 
-  /** A graceful leave waits so long for its messages to be sent. */
+  /** How long a graceful leave waits for its messages to be sent. */
   readonly broadcastTimeoutMs: number;
-  /** … and then so long for them to spread. */
+  /** How long a graceful leave then waits for its messages to propagate. */
   readonly leavePropagateDelayMs: number;
-  /** How often members that left or failed are looked through. */
+  /** How often to check for failed or departed members to remove. */
   readonly reapIntervalMs: number;
-  /** How often a failed member may be tried again. */
+  /** How often to try reconnecting to a failed member. */
   readonly reconnectIntervalMs: number;
-  /** A failed member is forgotten after this. */
+  /** How long a failed member stays in the member list. */
   readonly reconnectTimeoutMs: number;
-  /** A member that left is forgotten after this. */
+  /** How long a member that left stays in the member list. */
   readonly tombstoneTimeoutMs: number;
-  /** An intent about a member that is not known is kept for this long. */
+  /** How long join and leave intents for unknown members are buffered. */
   readonly recentIntentTimeoutMs: number;
-  /** … and at most so many of them. */
+  /** The maximum number of buffered intents. */
   readonly recentIntentsMax: number;
   /** Query timeout: gossipIntervalMs · queryTimeoutMult · ⌈log10(n + 1)⌉. */
   readonly queryTimeoutMult: number;
-  /** Whole query, whole response, name and payload of an event. */
+  /** The maximum size of an encoded query. */
   readonly queryBytesMax: number;
+  /** The maximum size of an encoded query response. */
   readonly queryResponseBytesMax: number;
+  /** The maximum size of an event's name plus payload. */
   readonly userEventBytesMax: number;
-  /** Of one name, so many events wait to be gossiped on: one loud name does not silence others. */
+  /** The maximum number of queued events per name, so that one name cannot starve the others. */
   readonly userEventsPerNameMax: number;
-  /** Our queries that run at once, and others' that wait for our answer. */
+  /**
+   * The maximum number of concurrent outgoing queries, and of incoming ones awaiting a response.
+   */
   readonly queriesMax: number;
-  /** Coalescing of events that ask for it: how long they are gathered (0: not at all) … */
+  /** How long coalescable events are buffered; 0 disables coalescing. */
   readonly coalesceMs: number;
-  /** … and how long the name must have been quiet to end earlier. */
+  /** Ends coalescing early once no event with that name has arrived for this long. */
   readonly coalesceQuietMs: number;
   /** Whether coordinates are kept and sent along with acks. */
   readonly coordinates: boolean;
-  /** Whether, when another member has our name, the minority goes (Serf's rule). */
+  /** Resolves a name conflict as Serf does: the member that loses a majority vote shuts down. */
   readonly resolveNameConflicts: boolean;
-  /** What `set-shared-state` may hold. */
+  /** The maximum size of the state passed to `set-shared-state`. */
   readonly sharedStateBytesMax: number;
 }
 

@@ -50,38 +50,42 @@ export const backupPieceBytesMax = 64 * 2 ** 20;
 /** Contents are cut into pieces of this size. */
 export const backupCutBytes = 256 * 2 ** 10;
 
-/** Whose backup it is. */
+/** The backup's header, which identifies its origin. */
 export interface BackupHead {
   readonly clusterId: number;
   /** The member that made it. */
   readonly member: string;
   readonly memberId: number;
-  /** When it was begun, by that member's clock, in ms since 1970. */
+  /** When the backup started, in Unix milliseconds on that member's clock. */
   readonly timeMs: number;
 }
 
-/** What is said of a group before its contents. */
+/** The header that precedes a group's data in a backup. */
 export interface BackupGroupHead {
   readonly name: string;
   readonly id: number;
-  /** The last entry whose effects are in it. */
+  /** The index of the last log entry included. */
   readonly index: number;
   readonly term: number;
-  /** `machine`: the state of a running one. `directory`: what a stopped member's files hold. */
+  /**
+   * `machine` if taken from a running state machine, `directory` if from a stopped member's files.
+   */
   readonly source: 'machine' | 'directory';
-  /** Of a running machine. */
+  /** The state machine's metadata, if `source` is `machine`. */
   readonly machine?: MachineFacts;
-  /** Of the machine's state, where the machine tells one. */
+  /** The hash of the state, if the state machine provides one. */
   readonly hash?: number;
-  /** Of a stopped member: where its state stands, which entries follow. */
+  /** For a directory backup: the log position of the state. Later entries follow the state. */
   readonly base?: Position;
-  /** Of a stopped member: whose store the pairs are of; else the state is in chunks. */
+  /**
+   * For a directory backup: the store that the key-value pairs belong to. Absent for chunked state.
+   */
   readonly store?: 'machine' | 'kv';
-  /** Of a stopped member: entries up to here are known to be committed. */
+  /** For a directory backup: the highest index known to be committed. */
   readonly commit?: number;
 }
 
-/** How much of each kind a group has: bytes. */
+/** A group's size in bytes, by content kind. */
 export type BackupGroupTotals = Readonly<Record<ContentKind, number>>;
 
 /** What the last piece says. */

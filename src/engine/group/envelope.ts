@@ -28,7 +28,7 @@ const FEATURES = 4;
 
 const numbers = { command: COMMAND, 'hash-check': HASH_CHECK, features: FEATURES } as const;
 
-/** A session's part in a command; see sessions.ts. */
+/** Identifies a command within a client session, for deduplication. */
 export interface SessionMark {
   /** 1 … {@link clientBytesMax} bytes of UTF-8. */
   readonly client: string;

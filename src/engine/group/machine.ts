@@ -15,36 +15,36 @@ import type { Position } from '../../raft/entry.ts';
 
 export type { Position };
 
-/** Where and when a command stands: the same on every replica. */
+/** A command's log position and time, identical on every replica. */
 export interface CommandContext {
   readonly index: number;
   /** The term of the leader that appended the command. */
   readonly term: number;
   /**
-   * The wall clock of the member that took the command from its caller, in ms since 1970: as that
-   * member's clock had it, so it may be wrong. Within a group it never goes back: where it would,
-   * it stands still. 0 until a command has told a time.
+   * The wall-clock time, in Unix milliseconds, of the member that accepted the command. That clock
+   * may be wrong, but the value is clamped so that it never decreases within a group. It is 0 until
+   * a command carries a time.
    */
   readonly timeMs: number;
-  /** Which rules of later releases it follows; without them, those of the first one. */
+  /** The features active for this command. If absent, the rules of the first release apply. */
   readonly features?: Features;
-  /** Whether it stands in a session, as all commands of clients do that are no members. */
+  /** Whether the command belongs to a session, as all commands from remote clients do. */
   readonly hasSession?: boolean;
 }
 
-/** What became of a command: an answer for the proposer, or its coded refusal. */
+/** The outcome of a command: a result for the proposer, or an error with a code. */
 export type Outcome =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly error: Error };
 
-/** Takes a snapshot's bytes back, in order; what was there before is gone. */
+/** Receives a snapshot's chunks in order, replacing the previous state. */
 export interface MachineRestore {
   chunk(bytes: Uint8Array): void;
-  /** All chunks were given. Throws if they are not a whole state. */
+  /** Called after the last chunk. Throws if the state is incomplete. */
   finish(): void;
   /**
-   * For state that is larger than memory: asked after each chunk, and answered when the next one
-   * may come, or with why the store failed.
+   * Provides backpressure for state larger than memory. Called after each chunk; call `done` when
+   * ready for the next one, or with the storage error.
    */
   drain?(done: Done): void;
 }
@@ -85,77 +85,84 @@ export interface Kept {
   pressure?(): 'little' | 'much' | 'full';
 }
 
-/** One part of a machine's state, by name. */
+/** Describes one field of a machine's state. */
 export interface PartFacts {
   readonly name: string;
-  /** Of a collection its kind, such as `map`; `value` for a plain value. */
+  /** The collection type, such as `map`, or `value` for a plain value. */
   readonly kind: string;
 }
 
-/** What a backup says of the machine whose state it holds. */
+/** The state machine metadata stored in a backup. */
 export interface MachineFacts {
-  /** What form its snapshots have: `typed`, `kv`, or a name of the application's. */
+  /** The snapshot format: `typed`, `kv`, or a name chosen by the application. */
   readonly kind: string;
-  /** The version that its state has; 0 where it has none yet. */
+  /** The version of the state; 0 if it has none yet. */
   readonly version: number;
-  /** What the state is made of, where the machine can tell. */
+  /** The fields of the state, if the machine reports them. */
   readonly parts: readonly PartFacts[];
 }
 
-/** A replicated state machine; see this file's opening comment for its duties. */
+/**
+ * A replicated state machine. It must be deterministic; the module comment has the full contract.
+ */
 export interface Machine {
   /**
-   * Works ahead on a command that takes long, for a few milliseconds; answers whether it wants to do more
-   * before {@link Machine.apply} is called for that command, as the next one. Others have their turns in
-   * between, so nothing may change that reads, snapshots or hashes show.
+   * Does a few milliseconds of preparation for a slow command that will be applied next. Returns
+   * true to be called again before {@link Machine.apply}. Other work runs between calls, so it must
+   * not change anything visible to reads, snapshots or hashes.
    */
   workAhead?(command: Uint8Array, position: Position): boolean;
-  /** Applies a command. A refusal is an outcome; to throw is a bug, and halts the group. */
+  /** Applies a command. Return a rejection as an outcome: throwing is a bug and halts the group. */
   apply(command: Uint8Array, context: CommandContext): Outcome;
   /**
-   * The state as it is now, in chunks of at most 256 KiB that may be taken later, one by one,
-   * while further commands are applied: taking a snapshot must not stall. `return()` is called on a
-   * walk that is given up.
+   * Returns a point-in-time snapshot in chunks of at most 256 KiB. It must not block: chunks are
+   * read lazily while later commands are applied. `return()` is called if the snapshot is
+   * abandoned.
    */
   snapshot(): Iterator<Uint8Array, void>;
   /**
-   * Replaces the state. A machine that is {@link kept} has no mark from now on until the flush that
-   * follows `finish`: if the process ends before, the engine restores the same snapshot again.
+   * Replaces the state. A {@link kept} machine has no durable mark until the flush after `finish`.
+   * If the process exits before then, the engine restores the same snapshot again.
    */
   restore(): MachineRestore;
   /**
-   * A number in 0 … 2^53 − 1 that replicas in the same state share; to be had quickly.
-   * @param features those in force where the replicas compare: a new way to hash must be one
+   * Returns a hash in 0 … 2^53 − 1 that is equal for equal states. It must be fast.
+   * @param features the features active at the comparison; a new hash algorithm needs a feature
    */
   hash?(features?: Features): number;
-  /** What its snapshots are, for backups; by default of kind `custom`, and taken by any such. */
+  /**
+   * Describes the snapshot format for backups. The default kind, `custom`, can be restored into any
+   * other `custom` machine.
+   */
   facts?(): MachineFacts;
-  /** Refuses by throwing, before anything of it comes, a state that it could not take. */
+  /** Throws if the machine cannot restore such a state. Called before any data arrives. */
   check?(facts: MachineFacts): void;
   /**
-   * Why a command of a client that is no member must not come into the log, where it is none that
-   * this machine has: members know their own.
+   * Validates a remote client's command before it is appended, and returns an error if the machine
+   * does not know it. Commands from members are not checked.
    */
   refusal?(command: Uint8Array): QuorateError | undefined;
   /**
-   * The log up to this entry is to go soon, however short it is: a later program may not know what
-   * stands there any more. 0 or undefined for none.
+   * Requests prompt log compaction up to this index, however short the log is, because a later
+   * program may not understand those entries. 0 or undefined requests nothing.
    */
   readonly outdatedUpTo?: number;
-  /** The log begins behind this entry now. */
+  /** Called after the log was compacted up to and including this index. */
   compacted?(index: number): void;
-  /** For a machine whose state lives in a store. It is handed to the engine with the store open. */
+  /**
+   * Set if the state is persisted in a store, which must be open when the engine gets the machine.
+   */
   readonly kept?: Kept;
   /**
-   * An outcome as bytes, the same on every replica, and back: answers are kept with sessions, and
-   * sent to clients that are no members. By default values that JSON has and, anywhere in them,
-   * bigint, bytes and undefined; errors keep code, message and details.
+   * Encodes an outcome deterministically, to cache it in a session or send it to a remote client.
+   * The default codec supports JSON values plus bigint, bytes and undefined at any depth, and
+   * preserves an error's code, message and details.
    */
   encodeOutcome?(outcome: Outcome): Uint8Array;
   decodeOutcome?(bytes: Uint8Array): Outcome;
   /**
-   * Answers a question that a client which is no member asked; called when the state may be read
-   * linearizably, or at once where the client says that any state will do. It changes nothing.
+   * Handles a remote client's query and must not modify the state. Called once a linearizable read
+   * is safe, or immediately for a local read.
    */
   query?(question: Uint8Array): Outcome;
 }

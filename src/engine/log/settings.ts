@@ -11,39 +11,39 @@ export const lowSpaceBytes = 2 * MIB;
 
 export interface LogOptions {
   /**
-   * The size of a segment, a multiple of 4 KiB. Default 64 MiB: large enough that preparing one is
-   * rare, small enough that space comes back in good time. A directory keeps what it was made with.
+   * The segment size, a multiple of 4 KiB, fixed when the directory is created. Larger segments are
+   * preallocated less often; smaller ones free space sooner. Default 64 MiB.
    */
   readonly segmentBytes?: number;
   /**
-   * The size of the first segment. Each that follows is four times as large as the one before, up to
-   * `segmentBytes`, so that a member that has little takes little. Default 1 MiB.
+   * The size of the first segment. Each later one is four times larger, up to `segmentBytes`, so a
+   * small log uses little space. Default 1 MiB.
    */
   readonly firstSegmentBytes?: number;
   /**
-   * The most that one batch carries: at most half a segment. Default 16 MiB, or half of a smaller
-   * segment. The largest entry must fit into it.
+   * The maximum size of a write batch. It must hold the largest entry and be at most half a
+   * segment. Default 16 MiB, or half a segment if that is less.
    */
   readonly batchBytesMax?: number;
-  /** Entries kept in memory, all groups together, their objects counted. Default 64 MiB. */
+  /** The size of the entry cache for all groups, including object overhead. Default 64 MiB. */
   readonly cacheBytesMax?: number;
-  /** Entries read back from disk and kept for whoever asked, all groups together. Default 16 MiB. */
+  /** The size of the cache of entries read from disk, for all groups. Default 16 MiB. */
   readonly readBackBytesMax?: number;
   /**
-   * Space kept to be given up when the disk is full; less as long as segments are small. 0 keeps
-   * none. Default 32 MiB.
+   * Reserved space that is released when the disk is full. Less is reserved while segments are
+   * small, and 0 disables it. Default 32 MiB.
    */
   readonly reserveBytes?: number;
   /**
-   * Groups with a log in this directory. Their votes must fit a slot, and what is said of each at
-   * the head of a segment a quarter of it. Default 16,384, or what fits.
+   * The maximum number of groups in this directory. Their votes must fit in one slot, and their
+   * header records in a quarter of a segment. Default 16,384, or as many as fit.
    */
   readonly groupsMax?: number;
-  /** Segments that are not needed any more and kept to be used again. Default 2. */
+  /** How many obsolete segments are retained for reuse. Default 2. */
   readonly spareSegmentsMax?: number;
   /**
-   * Start although what was vouched for is damaged: cut the log there, and mark its groups as
-   * suspect. Only for a member whose peers can give it back what it lost. Default false.
+   * Starts even if durable data is corrupt, by truncating the log there and marking its groups as
+   * suspect. Use it only if peers can supply the lost entries. Default false.
    */
   readonly repair?: boolean;
 }

@@ -39,7 +39,7 @@ export type RpcBody =
   | { readonly type: 'query-response'; readonly from: string; readonly payload: Uint8Array }
   | { readonly type: 'query-done' };
 
-/** What became of an operation on keys. */
+/** The result of a keyring operation. */
 export type KeysOutcome = Extract<Outcome, { type: 'keys' }>;
 
 /** Figures by section and name, all in words, as `serf info` prints them. */

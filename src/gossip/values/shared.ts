@@ -23,44 +23,43 @@ export interface ValueChange<T> {
   readonly writer: string;
 }
 
-/** How changes are read. */
+/** Options of `changes()`. */
 export interface ChangesOptions {
-  /** Ends the iteration when aborted. */
+  /** Ends the iteration. Default: none. */
   readonly signal?: AbortSignal;
 }
 
 /** One value shared by all members. */
 export interface SharedValue<T> {
-  /** The value as known here, or undefined if none was written or it was deleted. */
+  /** Returns the local value, or undefined if it is unset or deleted. */
   get(): T | undefined;
   /**
-   * Writes the value here and spreads it.
-   * Throws `gossip-value-too-large`, `gossip-values-full`, or `malformed-message` for what cannot
-   * be encoded (functions, instances of classes, cycles).
+   * Writes the value locally and gossips it. Throws `gossip-value-too-large`, `gossip-values-full`,
+   * or `malformed-message` if it cannot be encoded (functions, class instances, cycles).
    */
   set(value: T): void;
-  /** Deletes the value here and spreads that. Deleting what does not exist does nothing. */
+  /** Deletes the value locally and gossips the deletion. Does nothing if it is unset. */
   delete(): void;
-  /** The changes from now on, own and others', as an async iterator. */
+  /** Yields future changes, both local and remote. */
   changes(options?: ChangesOptions): AsyncIterableIterator<ValueChange<T>>;
 }
 
-/** A map shared by all members; each key is a value of its own. */
+/** A map shared by all members. Each key is replicated independently. */
 export interface SharedMap<T> {
-  /** The value under `key` as known here. */
+  /** Returns the local value of `key`. */
   get(key: string): T | undefined;
   has(key: string): boolean;
-  /** How many keys there are here. */
+  /** The number of keys in the local replica. */
   readonly size: number;
   /** Writes one key; the same errors as {@link SharedValue.set}. Keys have 1 … 256 bytes. */
   set(key: string, value: T): void;
   /** Deletes one key. Returns whether it existed here. */
   delete(key: string): boolean;
   keys(): IterableIterator<string>;
-  /** Keys and values as known here, in no particular order. */
+  /** Iterates over the local entries, in no particular order. */
   entries(): IterableIterator<[string, T]>;
   [Symbol.iterator](): IterableIterator<[string, T]>;
-  /** The changes from now on, own and others', as an async iterator. */
+  /** Yields future changes, both local and remote. */
   changes(options?: ChangesOptions): AsyncIterableIterator<ValueChange<T>>;
 }
 

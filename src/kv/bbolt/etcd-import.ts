@@ -24,7 +24,7 @@ export interface ImportOptions {
   readonly withoutAuth: boolean;
 }
 
-/** What was taken over. */
+/** A summary of the imported data. */
 export interface ImportReport {
   readonly revision: number;
   readonly compactRevision: number;

@@ -13,11 +13,15 @@ import type { Cancel } from '../../ports/callbacks.ts';
 import type { Ports } from '../../ports/ports.ts';
 import type { Backup } from './backups.ts';
 
-/** What a client asks for. */
+/** Options of `Client.backup`. */
 export interface BackupAsked {
+  /** The groups to include. Default: all that are open on the member. */
   readonly groups?: readonly string[];
+  /** `local` needs no quorum, but may miss acknowledged writes. Default `linearizable`. */
   readonly consistency?: 'linearizable' | 'local';
+  /** Waits until the member has applied this index. Default: none. */
   readonly at?: number;
+  /** The request timeout. Default: `requestTimeoutMs`. */
   readonly timeoutMs?: number;
 }
 

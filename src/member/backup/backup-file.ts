@@ -9,22 +9,22 @@ export interface BackupPlace {
   createSha256(): Sha256;
 }
 
-/** See `backupFile`. */
+/** A backup file, created by `backupFile()`. */
 export class BackupFile implements BackupSource {
   readonly path: string;
   readonly #place: BackupPlace;
 
-  /** `backupFile` makes it. */
+  /** Use `backupFile()`. */
   constructor(path: string, place: BackupPlace) {
     this.path = path;
     this.#place = place;
   }
 
   /**
-   * Writes a new file; durable when this returns.
+   * Writes a new file and resolves once it is durable. No file remains after a failure.
    * @returns its size in bytes
-   * @throws QuorateError `file-exists`, `file-not-found` where its directory is not there, what the
-   *   backup ends with, or what the disk failed with; then nothing of it stays
+   * @throws QuorateError `file-exists`, `file-not-found` if the directory is missing, an error of
+   *   the backup stream, or a disk error
    */
   write(backup: AsyncIterable<Uint8Array>): Promise<number> {
     return this.#place.write(backup);
@@ -36,7 +36,7 @@ export class BackupFile implements BackupSource {
   }
 
   /**
-   * Reads all of it, and says what it holds.
+   * Reads the entire file and returns a summary of its contents.
    * @throws QuorateError `backup-damaged`, `format-too-new`, and as {@link read}
    */
   inspect(): Promise<BackupInfo> {

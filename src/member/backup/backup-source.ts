@@ -10,21 +10,21 @@ import type {
 import { type BackupPiece, BackupReader } from '../../engine/backup/backup-reader.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
 
-/** A backup that was put away: a file, or an application's own place. */
+/** A stored backup, in a file or in storage that the application provides. */
 export interface BackupSource {
-  /** Its bytes from the first on, in chunks of any size; it may be asked for again. */
+  /** Streams the backup from the start, in chunks of any size. May be called more than once. */
   read(): AsyncIterable<Uint8Array>;
 }
 
-/** A group in a backup, with how many bytes it has there. */
+/** A group in a backup, with its size. */
 export interface BackupGroupInfo extends BackupGroupHead {
   readonly totals: BackupGroupTotals;
 }
 
-/** What a backup holds. */
+/** A summary of a backup's contents. */
 export interface BackupInfo extends BackupHead {
   readonly groups: readonly BackupGroupInfo[];
-  /** Names the backup. */
+  /** The checksum, which identifies the backup. */
   readonly sha256: string;
   readonly sizeBytes: number;
 }

@@ -17,14 +17,14 @@ import type { Ports } from '../../ports/ports.ts';
 import { type RequestOptions, requestOptionNames } from '../requests.ts';
 import { BackupIterator } from './backup-iterator.ts';
 
-/** How a state is taken. */
+/** Options of backups and exports. */
 export interface BackupOptions extends RequestOptions {
   /**
-   * `linearizable`, the default: everything acknowledged before the call is in it. `local`: what
-   * this member has applied so far, without asking anybody, so also without a majority.
+   * `linearizable` includes every write acknowledged before the call. `local` includes what this
+   * member has applied, and needs no quorum. Default `linearizable`.
    */
   readonly consistency?: 'linearizable' | 'local';
-  /** Waits until so much is applied on this member: an index. */
+  /** Waits until this member has applied this index. Default: none. */
   readonly at?: number;
 }
 
@@ -186,8 +186,8 @@ export interface BackupParts {
 }
 
 /**
- * A backup on its way: bytes to be taken in order, once, and put where they are safe. It is whole
- * when the last byte was taken without an error; only a restore proves what was put away.
+ * A backup stream, which can be consumed once. The backup is complete if iteration ends without an
+ * error. Test a restore to verify the stored copy.
  */
 export class Backup implements AsyncIterable<Uint8Array> {
   readonly #backups: Backups;
@@ -196,10 +196,13 @@ export class Backup implements AsyncIterable<Uint8Array> {
   #first: BackupIterator | undefined;
   #begun = false;
   #sha256: string | undefined;
-  /** Groups of the cluster that are not open on this member, and so not in it. */
+  /** Groups that are omitted because they are not open on the member that takes the backup. */
   readonly missing: readonly string[];
 
-  /** `Group.backup` and `Member.backup` make it. @param first taken already */
+  /**
+   * Use `Group.backup` or `Member.backup`.
+   * @param first the group that has already been captured
+   */
   constructor(
     backups: Backups,
     {
@@ -222,17 +225,17 @@ export class Backup implements AsyncIterable<Uint8Array> {
     }
   }
 
-  /** The groups taken so far, each with its index: for a single group known at once. */
+  /** The groups captured so far, with their indexes. Available immediately for a single group. */
   get groups(): readonly BackupGroup[] {
     return this.#groups;
   }
 
-  /** Of the whole, once all was taken: it names the backup. */
+  /** The checksum that identifies the backup. Available once the stream has been consumed. */
   get sha256(): string | undefined {
     return this.#sha256;
   }
 
-  /** @throws QuorateError `group-deleted`, `closing`, `timeout` where it was not gone on with */
+  /** @throws QuorateError `group-deleted`, `closing`, or `timeout` if the consumer stalls */
   [Symbol.asyncIterator](): AsyncIterator<Uint8Array, void> {
     if (this.#begun) throw new QuorateError('closing', 'a backup stream can only be read once');
     this.#begun = true;
@@ -248,7 +251,7 @@ export class Backup implements AsyncIterable<Uint8Array> {
     });
   }
 
-  /** Lets go of what it holds, if it is not wanted after all. */
+  /** Cancels the stream and releases its resources. */
   close(): void {
     if (this.#first !== undefined) this.#backups.release(this.#first);
   }

@@ -35,11 +35,11 @@ import { LayeredStore } from '../../storage/layered-store.ts';
 import { DiskSession } from '../drivers/disk-session.ts';
 import { kvStorePath, storePath } from '../groups/group-stores.ts';
 
-/** What of a directory is wanted, and what was found. */
+/** Options of `backupDirectory()`. */
 export interface DirectoryBackupOptions {
-  /** Only these; by default all that are there. */
+  /** The groups to include. Default: all. */
   readonly groups?: readonly string[];
-  /** Told of each group before its contents. */
+  /** Called with each group's header, before its data. Default: none. */
   readonly began?: (head: BackupGroupHead) => void;
 }
 

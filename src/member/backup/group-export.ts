@@ -7,15 +7,15 @@ import type { BackupIterator } from './backup-iterator.ts';
 import { type BackupSource, backupPieces, groupOf, inspectBackup } from './backup-source.ts';
 import type { Backups } from './backups.ts';
 
-/** An export on its way: lines without their ends, to be taken in order, once. */
+/** An export stream, which can be consumed once. It yields lines without line terminators. */
 export class GroupExport implements AsyncIterable<string> {
-  /** The last entry whose effects are in it. */
+  /** The index of the last log entry included. */
   readonly index: number;
   readonly term: number;
   readonly #backups: Backups;
   readonly #walk: BackupIterator;
 
-  /** `TypedGroup.export` makes it. */
+  /** Use `TypedGroup.export`. */
   constructor(backups: Backups, walk: BackupIterator) {
     this.#backups = backups;
     this.#walk = walk;
@@ -23,7 +23,7 @@ export class GroupExport implements AsyncIterable<string> {
     this.term = walk.head.term;
   }
 
-  /** @throws QuorateError `group-deleted`, `closing`, `timeout` where it was not gone on with */
+  /** @throws QuorateError `group-deleted`, `closing`, or `timeout` if the consumer stalls */
   async *[Symbol.asyncIterator](): AsyncGenerator<string, void> {
     const { name: group } = this.#walk.head;
     const lines = new ExportLines({ group, index: this.index, term: this.term });
@@ -33,7 +33,7 @@ export class GroupExport implements AsyncIterable<string> {
     lines.finish();
   }
 
-  /** Lets go of what it holds, if it is not wanted after all. */
+  /** Cancels the stream and releases its resources. */
   close(): void {
     this.#backups.release(this.#walk);
   }

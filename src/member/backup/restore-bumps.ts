@@ -11,7 +11,10 @@ export interface RestoreBumps {
    * number of writes since the backup. Default 0.
    */
   readonly bumpRevision?: number;
-  /** Drops the store's history, so that watches resumed from the old cluster fail with `compacted`. */
+  /**
+   * Drops the store's history, so that watches resumed from the old cluster fail with `compacted`.
+   * Default false.
+   */
   readonly markCompacted?: boolean;
   /** Added to each group's term, the fencing token of `group.lead()`. Default 0. */
   readonly bumpTerm?: number;

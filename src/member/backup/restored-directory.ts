@@ -36,17 +36,17 @@ import { checkBump, holdsKeys, type RestoreBumps, type RevisionBumper } from './
 import { foundRestoredMember } from './restored-member.ts';
 import { restoredPosition, SnapshotPlacing } from './snapshot-placing.ts';
 
-/** What a new member is told. */
+/** Options of `restoreMember()`. */
 export interface RestoreMemberOptions extends RestoreBumps {
-  /** The backup: the same on all first members. */
+  /** The backup. All initial members must restore the same one. */
   readonly from: BackupSource;
   /** The member's name. */
   readonly name: string;
-  /** The first members, this one included, all told alike. By default this one alone. */
+  /** The initial members, including this one; the same list on each. Default: only this member. */
   readonly peers?: readonly PeerOption[];
-  /** Tells clusters apart that restore the same backup with the same names. */
+  /** Distinguishes clusters restored from the same backup with the same names. Default: none. */
   readonly clusterToken?: string;
-  /** Only these groups, each under another name if it says so. By default all, as they are named. */
+  /** The groups to restore, optionally renamed. Default: all, under their original names. */
   readonly groups?: readonly (string | { readonly from: string; readonly name: string })[];
 }
 
@@ -61,13 +61,13 @@ export const restoreMemberOptionNames: NamesOf<RestoreMemberOptions> = {
   groups: 'list',
 };
 
-/** What was restored. */
+/** The result of `restoreMember()`. */
 export interface RestoredMember {
   readonly clusterId: number;
   readonly memberId: number;
   readonly groups: readonly {
     readonly name: string;
-    /** In the backup. */
+    /** The group's name in the backup. */
     readonly from: string;
     readonly index: number;
     readonly term: number;

@@ -40,9 +40,9 @@ export interface RestoreHost {
   propose(command: SystemCommand): Promise<unknown>;
 }
 
-/** How a group is restored. */
+/** Options of `restoreGroup()`. */
 export interface RestoreGroupOptions extends RequestOptions {
-  /** Which of the backup's groups; by default the only one. */
+  /** The group to restore from the backup. Default: its only group. */
   readonly group?: string;
   /** Added to the group's term, so that the fencing tokens of `lead()` keep growing. Default 0. */
   readonly bumpTerm?: number;

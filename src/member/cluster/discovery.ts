@@ -9,23 +9,23 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { MemberInfo } from './member-info.ts';
 
-/** Where members are, and who seems to be gone, as far as is known now. */
+/** A source of member addresses and liveness information. */
 export interface Discovery {
-  /** Tells the others where this member is reached. */
+  /** Advertises this member's address. */
   announce(self: { readonly name: string; readonly address: string }): void;
-  /** Addresses, `host:port`, of other members of this cluster that seem to be alive. */
+  /** Returns the `host:port` addresses of other members that appear to be alive. */
   addresses(): readonly string[];
-  /** Names of members that were seen and seem to be gone. */
+  /** Returns the names of previously seen members that appear to be down. */
   gone(): readonly string[];
 }
 
-/** What becomes of a member that has been gone for long. */
+/** How to handle a member that has been unreachable for a long time. */
 export interface DeadMemberPolicy {
-  /** Gone for this long is dead. Default 10 minutes. */
+  /** How long a member must be unreachable to be considered dead. Default 10 minutes. */
   readonly afterMs?: number;
   /**
-   * Asked, on the leader, once for each member that is dead: `remove` takes it out of the cluster
-   * for good. Without it a dead member is only reported, as a warning.
+   * Called on the leader once for each dead member. Return `remove` to remove it from the cluster
+   * permanently. Default: only log a warning.
    */
   readonly decide?: (member: MemberInfo, goneMs: number) => 'keep' | 'remove';
 }

@@ -8,7 +8,7 @@ import type { DirectoryLock } from '../../ports/disk.ts';
 import type { Ports } from '../../ports/ports.ts';
 import { DiskDriver } from '../drivers/disk-driver.ts';
 
-/** The survivor, and what it goes on with. */
+/** The result of `recoverLostMajority()`: the surviving member and its recovered state. */
 export interface LostMajorityReport {
   readonly name: string;
   readonly memberId: number;

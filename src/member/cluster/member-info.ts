@@ -3,16 +3,16 @@ import type { Engine } from '../../engine/engine.ts';
 import { SYSTEM_GROUP } from '../../engine/ids.ts';
 import type { MemberId } from '../../raft/entry.ts';
 
-/** A member of the cluster, as this one knows it. */
+/** The local view of a cluster member. */
 export interface MemberInfo {
   readonly id: MemberId;
   readonly name: string;
-  /** Where other members reach it. */
+  /** The member's peer address. */
   readonly address: string;
   readonly tags: Readonly<Record<string, string>>;
   /** `voter` once every group that is open on this member counts its vote. */
   readonly role: 'voter' | 'learner' | 'joining';
-  /** Whether it stays a learner until `Member.learners` is told to promote it. */
+  /** Whether it remains a learner until it is promoted through `Member.learners`. */
   readonly awaitsPromotion: boolean;
   /** Whether it leads the system group. */
   readonly leader: boolean;

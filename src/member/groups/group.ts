@@ -30,24 +30,26 @@ import type { Leadership } from './leadership.ts';
 import { runLeading } from './leading.ts';
 import { sessionOf } from './session-of.ts';
 
-/** How a command is proposed. */
+/** Options of `propose()` and of typed commands. */
 export interface ProposeOptions extends RequestOptions {
   /**
-   * The command only takes effect if it is appended in this term; else it fails as `stale-term`.
-   * A leader that names its own term cannot write any more once another has taken over.
+   * Rejects the command with `stale-term` unless it is appended in this term. A leader can pass its
+   * own term to fence its writes. Default: any term.
    */
   readonly requiredTerm?: number;
   /**
-   * The command takes effect once, however often it is proposed, on whichever member: a repetition
-   * is answered as the first was. `client` says whose it is, in at most 256 characters, and
-   * `sequence` which of that client's commands, counted from 1.
+   * Deduplicates the command across retries and members: a retry returns the original result.
+   * `client` identifies the caller in at most 256 bytes, and `sequence` numbers its commands from
+   * 1. Default: none on a member; a remote client uses its own session.
    */
   readonly session?: SessionMark;
-  /** The same for a single command: a client of its own, named by this key, with one command. */
+  /**
+   * Deduplicates a single command, like a one-command `session` named by this key. Default: none.
+   */
   readonly idempotencyKey?: string;
   /**
-   * The command makes room, by deleting for instance: it is taken even while others are refused as
-   * `disk-full`, from the space that a member keeps for that.
+   * Marks a command that frees space, such as a deletion. It may use the member's disk reserve
+   * while other commands are rejected with `disk-full`. Default false.
    */
   readonly makesRoom?: boolean;
 }
@@ -63,13 +65,13 @@ export const proposeOptionNames: NamesOf<ProposeOptions> = {
 /** Ignoring a malformed session would apply a retried command twice. */
 export const strictProposeOptions = ['session'];
 
-/** What a job runs with while this member leads; see {@link Group.lead}. */
+/** The argument of a {@link Group.lead} job. */
 export interface Leading {
   /** Fires when leadership is lost, or is about to be. */
   readonly signal: AbortSignal;
-  /** The term in which this member leads: it only grows, and is a fencing token for other systems. */
+  /** The leader's term. It only increases, so external systems can use it as a fencing token. */
   readonly term: number;
-  /** As `Group.propose`, for as long as the term lasts: later it is refused as `stale-term`. */
+  /** Like `Group.propose`, but rejects with `stale-term` once the term has ended. */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<unknown>;
 }
 
@@ -97,20 +99,22 @@ export interface GroupHost {
 /** As far as a member knows that has no part in a group, or is closing. */
 const nobodyLeads: Leadership = { role: 'follower', leader: 0, term: 0, isLeader: false };
 
-/** Answers questions that other members ask this one as the group's leader. */
+/** Handles `callLeader()` requests on the group's leader. */
 export type LeaderHandler = (payload: Uint8Array) => Uint8Array | Promise<Uint8Array>;
 
-/** This member's part in one group: proposals, reads, leadership. Made by `Member.group`. */
+/**
+ * The local replica of a Raft group: proposals, reads and leadership. Created by `Member.group`.
+ */
 export class Group<State extends Machine = Machine> {
   readonly id: GroupId;
   readonly name: string;
-  /** The machine as it is on this member: reads of it see what is applied here. */
+  /** The local state machine. Direct reads see only what this member has applied. */
   readonly machine: State;
   readonly #host: GroupHost;
   readonly #listeners = new Set<(leadership: Leadership) => void>();
   #leaderHandler: LeaderHandler | undefined;
   #settleDeleted: (error: QuorateError) => void = () => {};
-  /** Settles when the member has ended, or with `group-deleted` when the group is no more. */
+  /** Resolves when the member stops, or with `group-deleted` when the group is deleted. */
   readonly ended: Promise<QuorateError | null>;
   /** One for all requests. */
   readonly #cancel = (ticket: number): void => {
@@ -129,14 +133,14 @@ export class Group<State extends Machine = Machine> {
   }
 
   /**
-   * Replicates a command and applies it. Any member may be asked: it passes the command to the
-   * leader, and answers with what its own machine answered.
+   * Replicates and applies a command. It can be called on any member, which forwards the command to
+   * the leader and returns the result of its own state machine.
    *
-   * @returns the machine's answer, once a quorum holds the command durably and it is applied here
-   * @throws QuorateError the machine's own refusal; `timeout`, `aborted` and `closing`, with
-   *   `maybeApplied` where the command may take effect all the same; `no-leader`,
-   *   `leadership-lost`, `over-quota`, `disk-full`, `stale-term`, `entry-too-large`: it has none;
-   *   `session-expired` where a repetition comes so late that the first answer is forgotten
+   * @returns the result, once the command is durable on a quorum and applied locally
+   * @throws QuorateError the state machine's rejection; `timeout`, `aborted` or `closing`, with
+   *   `maybeApplied` if the command may still take effect; `no-leader`, `leadership-lost`,
+   *   `over-quota`, `disk-full`, `stale-term` or `entry-too-large` if it had no effect;
+   *   `session-expired` if a retry arrives after the original result was discarded
    */
   propose(command: Uint8Array, options: ProposeOptions = {}): Promise<unknown> {
     const { id: group } = this;
@@ -163,10 +167,10 @@ export class Group<State extends Machine = Machine> {
   }
 
   /**
-   * Waits until this member's machine has applied everything that was acknowledged anywhere before
-   * this call: what is then read of it is linearizable.
+   * Waits until this member has applied every write acknowledged before the call, so that a
+   * subsequent read is linearizable.
    *
-   * @returns the applied index, at least that
+   * @returns an applied index that covers those writes
    * @throws QuorateError `timeout`, `aborted`, `closing`, `over-quota`
    */
   readIndex(options: RequestOptions = {}): Promise<number> {
@@ -180,8 +184,8 @@ export class Group<State extends Machine = Machine> {
   }
 
   /**
-   * Reads linearizably: runs `query` on the machine once {@link readIndex} allows it, in the same
-   * turn, so that nothing is applied in between.
+   * Performs a linearizable read. Runs `query` in the same turn in which {@link readIndex}
+   * completes, so no command is applied in between.
    */
   async read<Value>(
     query: (machine: State) => Value,
@@ -196,8 +200,8 @@ export class Group<State extends Machine = Machine> {
   }
 
   /**
-   * Whether the machine may be read without asking the others, as it is now. While it takes in a
-   * snapshot its state is in pieces: then this is a promise of when it is whole.
+   * Checks whether a local read is safe now. While a snapshot is being installed, returns a promise
+   * that resolves when the state is complete.
    */
   whole(options: RequestOptions = {}): Promise<unknown> | undefined {
     return this.#host.engine.isInstalling(this.id)
@@ -205,7 +209,7 @@ export class Group<State extends Machine = Machine> {
       : undefined;
   }
 
-  /** Who leads now, as far as this member knows. */
+  /** This member's current view of the group's leadership. */
   get leadership(): Leadership {
     const replica = this.#host.engine.replica(this.id);
     if (replica === undefined) return nobodyLeads;
@@ -213,7 +217,7 @@ export class Group<State extends Machine = Machine> {
     return { role, leader, term, isLeader: role === 'leader' };
   }
 
-  /** Calls `listener` whenever leadership changes, and once now; returns how to stop that. */
+  /** Calls `listener` now and on every leadership change. Returns a function that unsubscribes. */
   onLeadership(listener: (leadership: Leadership) => void): () => void {
     checkListener(listener);
     this.#listeners.add(listener);
@@ -222,20 +226,21 @@ export class Group<State extends Machine = Machine> {
   }
 
   /**
-   * Runs `job` on exactly the member that leads: whenever this one does, from when a quorum has said
-   * so, until the job ends while leading. What it proposes through what it is given is fenced: once
-   * another member leads it is refused as `stale-term`, on every replica, however late it arrives.
+   * Runs `job` whenever a quorum has confirmed this member as leader, until the job finishes during
+   * leadership. Proposals made through the job's argument are fenced: once another member leads,
+   * every replica rejects them with `stale-term`, however late they arrive.
    *
-   * The signal fires when leadership is lost, and half of the shortest election timeout before
-   * another member can lead if this one is cut off from the others. It is a courtesy: a process that
-   * is paused hears of nothing. What must not happen twice has to go through the fence, or carry the
-   * term as a token to a system that refuses smaller ones. A job whose signal has fired shall return
-   * or throw; it is run again when this member leads again, and not before it has returned. It also
-   * fires when the member begins to close, which waits for the job.
+   * The signal fires when leadership is lost. In a partition it fires half the minimum election
+   * timeout before another member can be elected. It is best effort, because a paused process can
+   * miss it. For effects that must not happen twice, use fenced proposals or pass the term as a
+   * fencing token to the external system.
    *
-   * @returns what the job returned while it led
-   * @throws what the job threw while it led; QuorateError `aborted` if `options.signal` fired,
-   *   `closing` once the member has closed, `group-deleted` with the group
+   * The job must return or throw after its signal fires. Once it has, it runs again when this
+   * member regains leadership. The signal also fires on `close()`, which waits for the job.
+   *
+   * @returns the job's result, once it finishes during leadership
+   * @throws the error that the job throws during leadership; QuorateError `aborted` if
+   *   `options.signal` fired, `closing`, `group-deleted`
    */
   lead<Value>(
     job: (leading: Leading) => Value | Promise<Value>,
@@ -250,7 +255,7 @@ export class Group<State extends Machine = Machine> {
     return this.runLeading(run, options);
   }
 
-  /** For groups of other kinds: as {@link lead}, with the term. */
+  /** Like {@link lead}, but passes the term. Used by subclasses. */
   protected async runLeading<Value>(
     run: (term: number, signal: AbortSignal) => Value | Promise<Value>,
     options: { readonly signal?: AbortSignal },
@@ -273,7 +278,7 @@ export class Group<State extends Machine = Machine> {
     return runLeading(leadHost, run, options.signal);
   }
 
-  /** Asks the leader, outside the log: its {@link onLeaderCall} handler answers. */
+  /** Calls the leader's {@link onLeaderCall} handler, bypassing the log. */
   callLeader(payload: Uint8Array, options: RequestOptions = {}): Promise<Uint8Array> {
     checkBytes('a query', payload);
     return this.#callLeader(
@@ -300,14 +305,14 @@ export class Group<State extends Machine = Machine> {
     });
   }
 
-  /** Sets who answers {@link callLeader} while this member leads. */
+  /** Sets the handler for {@link callLeader} requests while this member is leader. */
   onLeaderCall(handler: LeaderHandler): void {
     checkListener(handler);
     this.#leaderHandler = handler;
   }
 
   /**
-   * Hands leadership to another voter, by default whoever is furthest.
+   * Transfers leadership to another voter, by default the most up-to-date one.
    * @returns the new leader
    * @throws QuorateError `not-a-voter`, `no-leader`, `timeout`
    */
@@ -321,14 +326,16 @@ export class Group<State extends Machine = Machine> {
     });
   }
 
-  /** Why this member answers nothing about the group: its state is not what the others have. */
+  /**
+   * Set if this replica has diverged from the others and therefore rejects the group's requests.
+   */
   get quarantine(): QuorateError | undefined {
     return this.#host.engine.replica(this.id)?.diverged;
   }
 
   /**
-   * Waits until this member has applied up to an index, without asking any other.
-   * @returns the applied index, at least that
+   * Waits until this member has applied an index, without contacting other members.
+   * @returns the applied index, which is at least `index`
    * @throws QuorateError `timeout`, `aborted`, `closing`, `over-quota`, `replica-diverged`
    */
   applied(index: number, options: RequestOptions = {}): Promise<number> {
@@ -345,11 +352,10 @@ export class Group<State extends Machine = Machine> {
   }
 
   /**
-   * A backup of the group as it stands at one applied index, on whichever member: its state, its
-   * sessions, its time. Commands go on meanwhile. The bytes are taken with `for await`, or written to
-   * a file with `backupFile(path).write(…)`.
+   * Backs up the group's state, sessions and time at one applied index. It works on any member and
+   * does not block commands. Consume it with `for await` or `backupFile(path).write(…)`.
    *
-   * @returns once the state is held; `groups[0].index` tells where
+   * @returns the stream, once the state is captured; its index is `groups[0].index`
    * @throws QuorateError as {@link readIndex}; `replica-diverged`, `group-deleted`
    */
   async backup(options: BackupOptions = {}): Promise<Backup> {
@@ -358,7 +364,7 @@ export class Group<State extends Machine = Machine> {
     return new Backup(backups, { first: await backups.walk(this.taking(options)) });
   }
 
-  /** For the member: how the group is taken into a backup. */
+  /** Called by the member to include this group in a backup. */
   taking(options: BackupOptions): BackupTaking {
     const { consistency = 'linearizable', at = 0 } = options;
     const ready = async (): Promise<void> => {
@@ -375,18 +381,18 @@ export class Group<State extends Machine = Machine> {
     return replica.raft.status();
   }
 
-  /** For the member: leadership of this group has changed. */
+  /** Called by the member when the group's leadership changes. */
   leadershipChanged(leadership: Leadership): void {
     for (const listener of this.#listeners) listener(leadership);
   }
 
-  /** For the member: the group is no more. */
+  /** Called by the member when the group is deleted. */
   deleted(error: QuorateError): void {
     this.#settleDeleted(error);
     this.#listeners.clear();
   }
 
-  /** For the member: another one asks this group's leader. */
+  /** Called by the member for an incoming {@link callLeader} request. */
   async answerLeaderCall(payload: Uint8Array): Promise<Uint8Array> {
     if (this.#leaderHandler === undefined) {
       throw new QuorateError(

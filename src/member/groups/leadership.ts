@@ -2,11 +2,11 @@
 import type { MemberId } from '../../raft/entry.ts';
 import type { Role } from '../../raft/ready.ts';
 
-/** This member's part in a group, and who leads it. */
+/** This member's role in a group, and the group's leader. */
 export interface Leadership {
   readonly role: Role;
   readonly term: number;
-  /** The leader as far as known, or 0. */
+  /** The leader's id, or 0 if unknown. */
   readonly leader: MemberId;
   readonly isLeader: boolean;
 }

@@ -10,13 +10,13 @@ import { Group } from './group.ts';
 import { GroupStores } from './group-stores.ts';
 import { type MachineOf, TypedGroup, type TypedGroupHost } from './typed-group.ts';
 
-/** A group of the cluster, as far as a member knows. */
+/** The local view of a group. */
 export interface GroupInfo {
   readonly id: number;
   readonly name: string;
   /** Whether it is open on this member. */
   readonly open: boolean;
-  /** The member that leads it, as far as this one knows; 0 where it knows of none. */
+  /** The leader's id, or 0 if unknown. */
   readonly leader: number;
 }
 

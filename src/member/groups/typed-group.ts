@@ -19,11 +19,11 @@ import { type RequestOptions, requestOptionNames, requestOptionsOf } from '../re
 import { Group, type GroupHost, type Leading, type ProposeOptions } from './group.ts';
 import { type RaisingHost, VersionRaising } from './version-raising.ts';
 
-/** How a query is answered. */
+/** Options of a query. */
 export interface QueryOptions extends RequestOptions {
   /**
-   * `linearizable`, the default: everything acknowledged before the call is seen. `local`: what
-   * this member has applied so far, at once, without asking anybody.
+   * `linearizable` sees every write acknowledged before the call. `local` immediately reads what
+   * this member has applied, which may be stale. Default `linearizable`.
    */
   readonly consistency?: 'linearizable' | 'local';
 }
@@ -33,30 +33,30 @@ export const queryOptionNames: NamesOf<QueryOptions> = {
   consistency: ['linearizable', 'local'],
 };
 
-/** From where, and how long, changes are told. */
+/** Options of `changes()`. */
 export interface ChangesOptions {
-  /** Those behind this index; by default those from now on. */
+  /** Starts after this log index. Default: the current index. */
   readonly after?: number;
-  /** Ends the telling, without an error. */
+  /** Ends the iteration without an error. Default: none. */
   readonly signal?: AbortSignal;
 }
 
 export const changesOptionNames: NamesOf<ChangesOptions> = { after: 'number', signal: 'signal' };
 
-/** How far a group has come with the versions of its machine; see {@link TypedGroup.version}. */
+/** The upgrade status of a group's state machine; see {@link TypedGroup.version}. */
 export interface ActiveVersion {
   /** The version that all members run; 0 before the first command. */
   readonly active: number;
   /**
-   * Whether this member would start as well with a definition that names no version before its own.
-   * Once all members say so, `from` may go.
+   * Whether this member could restart without `from` in its definition. Remove `from` once this is
+   * true on all members.
    */
   readonly fromMayGo: boolean;
 }
 
-/** What a job runs with while this member leads a typed group. */
+/** The argument of a `lead()` job in a typed group. */
 export interface TypedLeading<Definition extends AnyDefinition> extends Leading {
-  /** As the group's, each fenced by the term. */
+  /** The group's commands, fenced by the leader's term. */
   readonly commands: CommandCalls<Definition, ProposeOptions>;
 }
 
@@ -66,7 +66,7 @@ export interface TypedGroupHost extends GroupHost, RaisingHost {
   onMembership(listener: () => void): () => void;
 }
 
-/** The machine that a definition makes. */
+/** The state machine type of a definition. */
 export type MachineOf<Definition extends AnyDefinition> = TypedMachine<
   Definition['types']['state'],
   Definition['types']['commands'],
@@ -74,11 +74,13 @@ export type MachineOf<Definition extends AnyDefinition> = TypedMachine<
   Definition['types']['inputs']
 >;
 
-/** This member's part in a group of a typed machine. Made by `Member.group`. */
+/** The local replica of a group defined with `machine()`. Created by `Member.group`. */
 export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineOf<Definition>> {
-  /** A call for each command: any member may be asked; answered once it has taken effect. */
+  /**
+   * One method for each command. It works on any member and resolves once the command is applied.
+   */
   readonly commands: CommandCalls<Definition, ProposeOptions>;
-  /** A call for each query: linearizable from any member, unless said otherwise. */
+  /** One method for each query. Reads are linearizable by default. */
   readonly queries: QueryCalls<Definition, QueryOptions>;
   readonly #typedHost: TypedGroupHost;
   #ended = false;
@@ -121,10 +123,10 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
   }
 
   /**
-   * What commands change, as this member applies them: in order, each once. Who was interrupted
-   * goes on behind the last index that it has seen; the machine keeps `changesKeptMax` commands.
-   * It ends when the member does, or the group is deleted.
-   * @throws QuorateError `changes-compacted`: read the state, and go on from there
+   * Yields each command's changes once and in order, as this member applies them. To resume, pass
+   * the last index seen as `after`; the last `changesKeptMax` commands are retained. Iteration ends
+   * when the member stops or the group is deleted.
+   * @throws QuorateError `changes-compacted`: read the state again and resume from there
    */
   async *changes(options: ChangesOptions = {}): AsyncGenerator<Changes, void> {
     options = readOptions(options, changesOptionNames);
@@ -155,9 +157,9 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
   }
 
   /**
-   * The state as it is at one applied index, as lines of JSON for other programs; docs/backup.md has
-   * their form. Commands go on meanwhile.
-   * @returns once the state is held; `index` tells where
+   * Exports the state at one applied index as JSON Lines, without blocking commands. docs/backup.md
+   * describes the format.
+   * @returns the stream, once the state is captured at its `index`
    * @throws QuorateError as {@link Group.backup}
    */
   async export(options: BackupOptions = {}): Promise<GroupExport> {
@@ -166,14 +168,14 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     return new GroupExport(backups, await backups.walk(this.taking(options)));
   }
 
-  /** Which version of the machine runs here, and whether earlier ones may be forgotten. */
+  /** The active version of the state machine, and whether earlier definitions can be removed. */
   get version(): ActiveVersion {
     const { activeVersion: active, definition, outdatedUpTo } = this.machine;
     return { active, fromMayGo: active === definition.version && outdatedUpTo === 0 };
   }
 
   /**
-   * For commands that are bytes already; `commands` has a call for each.
+   * Proposes an encoded command. Use `commands` for typed calls.
    * @throws QuorateError as {@link Group.propose}; `unknown-command`
    */
   override propose(command: Uint8Array, options?: ProposeOptions): Promise<unknown> {

@@ -12,7 +12,7 @@ import type { AppendTask } from '../../raft/input.ts';
 import type { Message } from '../../raft/message.ts';
 import type { Role } from '../../raft/ready.ts';
 
-/** What happened. Votes tell of requests and their answers, whoever asks. */
+/** The payload of a Raft event. Vote events cover requests and responses for any candidate. */
 export type RaftFact =
   | { readonly type: 'role'; readonly role: Role; readonly term: number; readonly leader: MemberId }
   | { readonly type: 'term'; readonly term: number }
@@ -20,18 +20,18 @@ export type RaftFact =
   | { readonly type: 'vote'; readonly term: number; readonly candidate: MemberId }
   | {
       readonly type: 'vote-asked' | 'vote-request';
-      /** Of the candidate. */
+      /** The candidate. */
       readonly from: MemberId;
       readonly to: MemberId;
       readonly term: number;
       readonly lastIndex: number;
       readonly lastTerm: number;
-      /** Only asking whether an election could be won. */
+      /** Whether this is a pre-vote. */
       readonly pre: boolean;
     }
   | {
       readonly type: 'vote-given' | 'vote-answer';
-      /** Of the voter. */
+      /** The voter. */
       readonly from: MemberId;
       readonly to: MemberId;
       readonly term: number;
@@ -55,12 +55,12 @@ export type RaftFact =
   /** Every message, for those who ask for them. */
   | { readonly type: 'sent' | 'received'; readonly message: Message };
 
-/** A fact, and the group that it is of. */
+/** A Raft event with the id of its group. */
 export type RaftEvent = RaftFact & { readonly group: GroupId };
 
-/** What a listener wants to hear. */
+/** Options of `onRaft()`. */
 export interface RaftEventOptions {
-  /** Also every message that is sent or received. Default false. */
+  /** Also reports every message sent or received. Default false. */
   readonly messages?: boolean;
 }
 

@@ -15,7 +15,7 @@ export const itemStates = [
   'cancelled',
 ] as const;
 
-/** Where an item is in its life. */
+/** The state of a queue item. */
 export type ItemState = (typeof itemStates)[number];
 
 export const policyShape = is.object({

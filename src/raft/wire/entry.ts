@@ -60,7 +60,7 @@ class ReadEntry implements Entry {
   }
 }
 
-/** The section of these entries: a view on what they were read from where that is possible. */
+/** Encodes entries as a section, reusing the buffer they were decoded from if possible. */
 export function encodeEntries(entries: readonly Entry[]): Uint8Array {
   const first = entries[0];
   if (first === undefined) return emptyBytes;
@@ -88,7 +88,7 @@ function writeSection(entries: readonly Entry[]): Uint8Array {
 }
 
 /**
- * Reads a section to its end.
+ * Decodes all entries of a section.
  * @throws QuorateError `malformed-message`
  */
 export function decodeEntries(section: Uint8Array): Entry[] {

@@ -218,13 +218,13 @@ class Sections {
 }
 
 /**
- * Writes messages, and encodes entries once for all the messages and logs that they go to. One
- * for each turn of work: it keeps alive what it encoded last.
+ * Encodes messages, reusing encoded entries across messages and log writes. Create one per batch of
+ * work, because it retains the last encoding.
  */
 export class MessageWriter {
   readonly #sections = new Sections();
 
-  /** Appends a message to `writer`, behind whatever stands there. */
+  /** Appends a message to `writer`. */
   write(writer: ByteWriter, message: Message): void {
     const codec = codecs[message.type] as unknown as AnyCodec;
     if (message.suspect) writer.byte(SUSPECT);
@@ -232,13 +232,13 @@ export class MessageWriter {
     codec.write(writer, message, this.#sections);
   }
 
-  /** The bytes of these entries, as they stand in an append: for the log. */
+  /** Encodes entries for the log, in the format of an append message. */
   entries(entries: readonly Entry[]): Uint8Array {
     return this.#sections.of(entries);
   }
 }
 
-/** Reads one message and leaves `reader` behind it. */
+/** Reads one message and advances `reader` past it. */
 export function readMessage(reader: ByteReader): Message {
   const first = reader.byte();
   const number = first === SUSPECT ? reader.byte() : first;
@@ -254,7 +254,7 @@ export function readMessage(reader: ByteReader): Message {
   return first === SUSPECT ? { ...message, suspect: true } : message;
 }
 
-/** The bytes of one message alone. */
+/** Encodes one message. */
 export function encodeMessage(message: Message): Uint8Array {
   const writer = new ByteWriter(
     64 + (message.type === 'append' ? entriesBytes(message.entries) : 0),
@@ -264,7 +264,7 @@ export function encodeMessage(message: Message): Uint8Array {
 }
 
 /**
- * The message of these bytes, all of them. What it carries are views on them.
+ * Decodes a buffer that holds exactly one message. Payloads are views into the buffer.
  * @throws QuorateError `malformed-message`
  */
 export function decodeMessage(bytes: Uint8Array): Message {

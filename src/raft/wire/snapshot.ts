@@ -32,7 +32,7 @@ export function readSnapshotHead(reader: ByteReader): SnapshotHead {
   return { term, index, configuration: readConfiguration(reader) };
 }
 
-/** The bytes of a snapshot's head, for a file. */
+/** Encodes a snapshot header for a file. */
 export function encodeSnapshotHead(head: SnapshotHead): Uint8Array {
   const writer = new ByteWriter(64);
   writeSnapshotHead(writer, head);

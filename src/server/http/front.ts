@@ -12,11 +12,11 @@
 import { isLoopback } from '../../etcd/urls.ts';
 import type { HttpExchange, HttpHeaders } from '../../ports/http.ts';
 
-/** From whom requests may come. */
+/** Host and origin restrictions for HTTP requests. */
 export interface FrontRules {
-  /** Names under which pages may reach this server, beside loopback and addresses; `*` allows all. */
+  /** Host names that browsers may use, besides loopback and IP addresses; `*` allows all. */
   readonly hostNames: readonly string[];
-  /** Origins of pages that may send requests; `*` allows all. */
+  /** The allowed CORS origins; `*` allows all. */
   readonly origins: readonly string[];
 }
 

@@ -9,9 +9,9 @@ import { parseUrls, sameEndpoint } from '../../etcd/urls.ts';
 import type { Flags } from './flag-texts.ts';
 
 export interface ClusterSettings {
-  /** Where the other members reach this one. */
+  /** The URLs that peers use to reach this member. */
   readonly advertisePeerUrls: readonly string[];
-  /** The first members of the cluster, this one among them. */
+  /** The initial members of the cluster, including this one. */
   readonly initialCluster: readonly { readonly name: string; readonly url: string }[];
   readonly initialClusterState: 'new' | 'existing';
   readonly clusterToken: string;

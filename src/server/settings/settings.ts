@@ -16,71 +16,74 @@ import { clientTls, ineffectiveTls, peerTls, type TlsFiles, tlsProtocol } from '
 
 export type { TlsFiles } from './tls-settings.ts';
 
-/** How a server runs. */
+/** The configuration of a server. */
 export interface ServerSettings extends ClusterSettings {
   readonly name: string;
   readonly dataDir: string;
-  /** Whether keys and values are held in memory, or in a store on disk that may be larger. */
+  /** Where keys and values are held. `disk` supports data larger than memory. */
   readonly store: 'memory' | 'disk';
   readonly listenClient: readonly Endpoint[];
-  /** Where HTTP is to have addresses of its own: the others serve gRPC alone then. */
+  /** Dedicated HTTP listeners. If there are any, the other client listeners serve only gRPC. */
   readonly listenClientHttp: readonly Endpoint[];
   readonly advertiseClientUrls: readonly string[];
-  /** Where other members come; the first is the one that is told if none is advertised. */
+  /** The peer listeners. The first is advertised unless another URL is configured. */
   readonly listenPeer: readonly Endpoint[];
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
-  /** Bytes of the store above which writes are refused; 0: etcd's 2 GiB; negative: none. */
+  /** The store size above which writes are rejected. 0 means 2 GiB; negative means no quota. */
   readonly quotaBytes: number;
   readonly requestBytesMax: number;
   readonly txnOperationsMax: number;
   readonly streamsMax: number;
   readonly learnersMax: number;
-  /** By age (`retention` in ms), or by count of revisions that are kept. */
+  /** Compacts history by age (`retention` in ms) or by the number of revisions to retain. */
   readonly autoCompaction:
     | { readonly mode: 'periodic' | 'revision'; readonly retention: number }
     | undefined;
   readonly strictReconfiguration: boolean;
-  /** Starts although the log is damaged, and gets back from the other members what is lost. */
+  /** Starts despite a corrupt log, and recovers the lost entries from peers. Default false. */
   readonly repair?: boolean;
-  /** Goes on as the only member of its cluster; the others are removed. */
+  /** Removes all other members and continues as a single-member cluster. */
   readonly forceNewCluster: boolean;
-  /** `simple`, or `jwt,…` as etcd writes it. */
+  /** The token type in etcd's syntax: `simple` or `jwt,…`. */
   readonly authToken: string;
   readonly authTokenTtlMs: number;
   readonly pingIntervalMsMin: number;
   readonly keepAliveIntervalMs: number;
   readonly keepAliveTimeoutMs: number;
   readonly progressNotifyIntervalMs: number;
-  /** How long clients and service managers wait for the cluster to be there. Default 5,000. */
+  /**
+   * How long to wait for a quorum before listening and notifying the service manager. Default
+   * 5,000.
+   */
   readonly clusterWaitMs?: number;
-  /** A request of a client's that takes longer is warned of; 0: none is. */
+  /** Client requests that take longer are logged as warnings; 0 disables this. */
   readonly slowRequestMs: number;
   readonly listenMetrics: readonly Endpoint[];
   readonly clientTls: TlsFiles | undefined;
   readonly tlsProtocol: TlsProtocol;
-  /** Where there is no `clientTls`: the server makes itself a certificate, in its directory. */
+  /** Generates a certificate in the data directory if `clientTls` is not set. */
   readonly clientAutoTls: boolean;
   readonly peerTls: TlsFiles | undefined;
-  /** Likewise between members, under an authority that follows from the cluster's token. */
+  /** Generates a peer certificate, signed by a CA derived from the cluster token. */
   readonly peerAutoTls: boolean;
-  /** How long such certificates are valid. */
+  /** The validity period of generated certificates. */
   readonly autoTlsValidityYears: number;
-  /** Names under which pages may reach this server beside loopback, addresses and advertised names. */
+  /** Host names that browsers may use, besides loopback, IP addresses and advertised names. */
   readonly hostNames: readonly string[];
-  /** Origins of pages that may talk to this server. */
+  /** The allowed CORS origins. */
   readonly origins: readonly string[];
   readonly gateway: boolean;
   /**
-   * The page at `/ui/`: whether it only reads where there is no access control, or is not there. With
-   * access control users may do there what they may do anyhow. Default `read`.
+   * The access level of the web console at `/ui/`; `off` disables it. With authentication enabled,
+   * each user's own permissions apply. Default `read`.
    */
   readonly ui?: 'read' | 'write' | 'off';
   readonly strictSecurity: boolean;
   readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
-  /** What was given, by etcd's names: for the log. */
+  /** The explicitly configured values by etcd flag name, for logging. */
   readonly given: Readonly<Record<string, string | number>>;
-  /** What an operator should be told at the start. */
+  /** Warnings to log at startup. */
   readonly warnings: readonly string[];
 }
 

@@ -6,17 +6,22 @@ import type { AllowedNames, TlsProtocol, TlsVersion } from '../../ports/streams.
 import type { FlagName } from './flag-table.ts';
 import type { Flags } from './flag-texts.ts';
 
-/** Files of one side's TLS, and what is demanded of the other side. */
+/** The TLS files of a listener, and its requirements for remote certificates. */
 export interface TlsFiles {
   readonly certificatePath: string;
   readonly keyPath: string;
-  /** Authorities that the other side's certificate must come from; given, one is required. */
+  /**
+   * The CA file. If set, the remote side must present a certificate signed by it. Default: none.
+   */
   readonly authorityPath?: string;
   readonly clientCertificateRequired: boolean;
-  /** Whether the common name of a client's certificate is the name of a user. */
+  /** Uses the client certificate's common name as the user name. Default true. */
   readonly certificateNamesUser?: boolean;
+  /** The certificate revocation list. Default: none. */
   readonly revocationListPath?: string;
+  /** The names that a remote certificate may have. Default: any. */
   readonly allowed?: AllowedNames;
+  /** Restricts TLS versions and cipher suites. Default: no additional restrictions. */
   readonly protocol?: TlsProtocol;
 }
 

@@ -41,13 +41,13 @@ export class History<Input, Output> {
     operation.outcome = 'done';
   }
 
-  /** It has failed; whether it had an effect all the same may be unknown. */
+  /** Records that an operation failed, and whether it may still have taken effect. */
   failed(operation: Operation<Input, Output>, maybeApplied: boolean): void {
     operation.outcome = maybeApplied ? 'unknown' : 'void';
     if (!maybeApplied) operation.return = ++this.#time;
   }
 
-  /** What a checker has to explain: what had no effect is left out, and unknown reads with it. */
+  /** Returns the operations to check, omitting definite failures and reads with unknown results. */
   observed(changes: (input: Input) => boolean): Observed<Input, Output>[] {
     return this.operations.filter(
       ({ outcome, input }) => outcome === 'done' || (outcome !== 'void' && changes(input)),

@@ -24,15 +24,15 @@ import {
 
 export type { Model, Observed } from './model.ts';
 
-/** What came of a check. */
+/** The result of a linearizability check. */
 export type Verdict<Input, Output> =
   | { readonly linearizable: true }
   | {
       readonly linearizable: false;
       readonly part: string;
-      /** No order explains this answer together with those before it. */
+      /** The operation whose result cannot be linearized with the earlier ones. */
       readonly stuck: Observed<Input, Output>;
-      /** The longest order that explained anything, for people to look at: its last operations. */
+      /** The last operations of the longest valid linearization, for debugging. */
       readonly before: readonly Observed<Input, Output>[];
     };
 
@@ -41,7 +41,7 @@ const aheadMax = 64;
 /** How many operations of the longest order are shown. */
 const shownMax = 12;
 
-/** Checks a history, part by part. */
+/** Checks that a history is linearizable, one partition at a time. */
 export function checkLinearizable<State, Input, Output>(
   model: Model<State, Input, Output>,
   history: readonly Observed<Input, Output>[],

@@ -3,28 +3,28 @@
  * The hints of a model (`distance`, `reads`, `partOf`) make the search short; none is needed.
  */
 
-/** What is checked: a sequential object. States are values that never change. */
+/** The sequential specification that a history is checked against. States must be immutable. */
 export interface Model<State, Input, Output> {
   readonly initial: State;
   /**
-   * The state after an operation, or `undefined` if it cannot answer so in this state. An `output`
-   * that is undefined is not known, and anything goes.
+   * Returns the state after an operation, or `undefined` if the output is impossible in this state.
+   * An undefined `output` is unknown and matches any result.
    */
   step(state: State, input: Input, output: Output | undefined): State | undefined;
-  /** The same text for the same states, and for no others. */
+  /** Returns a string that uniquely identifies the state. */
   key(state: State): string;
   /**
-   * How many operations at least must take effect between this state and one that allows the
-   * operation; Infinity if no later state does. It only saves time, much where outcomes are unknown:
-   * 0 is always right.
+   * Returns a lower bound on the operations needed to reach a state that allows this one, or
+   * Infinity if there is no such state. It speeds up the search, especially with unknown outcomes;
+   * 0 is always safe.
    */
   distance?(state: State, input: Input, output: Output): number;
   /**
-   * Whether the operation leaves every state as it is. It only saves time: false is always right. (A
-   * write of what is there already is no such operation: another state may need it.)
+   * Whether the operation is read-only in every state. A write of the current value is not. This is
+   * only an optimization; false is always safe.
    */
   reads?(input: Input): boolean;
-  /** Operations of different parts are checked apart, as if on objects of their own. */
+  /** Returns the operation's partition. Partitions are checked independently. */
   partOf?(input: Input): string;
 }
 
@@ -32,7 +32,7 @@ export interface Model<State, Input, Output> {
 export interface Observed<Input, Output> {
   readonly client: number;
   readonly call: number;
-  /** Infinity where no answer came. */
+  /** The response time, or Infinity if there was no response. */
   readonly return: number;
   readonly input: Input;
   /** Undefined where the outcome is unknown. */

@@ -12,17 +12,17 @@ import type { Plan } from './plan.ts';
 import { type RunResult, run, type Subject } from './run.ts';
 import { shrink } from './shrink.ts';
 
-/** A failed run, told. */
+/** The report of a failed run. */
 export interface FailureReport {
   readonly seed: number;
-  /** The broken rule: a replay must break the same. */
+  /** The violated invariant. A replay must violate the same one. */
   readonly rule: string;
   readonly message: string;
-  /** The shortest plan found that fails alike; running it repeats the failure. */
+  /** The shortest plan found that reproduces the failure. */
   readonly plan: Plan;
-  /** For people, in a terminal. */
+  /** The report as plain text. */
   readonly text: string;
-  /** For people, in a browser: one page that needs nothing else. */
+  /** The report as a self-contained HTML page. */
   readonly html: string;
 }
 

@@ -64,16 +64,16 @@ export interface BackgroundRenewal {
   stop(): void;
 }
 
-/** A member of the cluster that keeps the store. */
+/** A member of the cluster that hosts the store. */
 export interface StoreMember {
-  /** Unsigned 64 bits, as hexadecimal digits. */
+  /** An unsigned 64-bit integer in hexadecimal. */
   readonly id: string;
-  /** Empty for one that was added and has never started. */
+  /** Empty if the member was added but has not started yet. */
   readonly name: string;
-  /** Whether it can be reached from here at present. */
+  /** Whether the member is currently reachable from this process. */
   readonly reachable: boolean;
   readonly leader: boolean;
-  /** Whether its vote counts; a learner only follows. */
+  /** Whether the member votes. False for a learner. */
   readonly voter: boolean;
 }
 

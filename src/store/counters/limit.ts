@@ -34,7 +34,7 @@ export interface LimitAnswer {
   readonly remaining: number;
   /** When the window ends, by this process's clock. */
   readonly resetAt: Date;
-  /** The time until then; 0 if the call was allowed. */
+  /** The time until `resetAt`; 0 if the call was allowed. */
   readonly retryAfterMs: number;
 }
 

@@ -3,16 +3,16 @@ import { QuorateError } from '../../base/errors.ts';
 import { checked, type StandardSchema } from '../../machine/standard-schema.ts';
 import { isWellFormed, strictText } from '../key-layout.ts';
 
-/** How values become bytes and come back. Both may throw, or answer with a promise. */
+/** Encodes and decodes values. Both methods may throw or return a promise. */
 export interface Format<Value, Given = Value> {
   encode(value: Given): Uint8Array | Promise<Uint8Array>;
   decode(bytes: Uint8Array): Value | Promise<Value>;
 }
 
-/** A format, or a schema for values that are kept as JSON. */
+/** A format, or a schema that validates values stored as JSON. */
 export type FormatLike<Value, Given = Value> = Format<Value, Given> | StandardSchema<Given, Value>;
 
-/** What JSON can say. */
+/** Any JSON value. */
 export type Json =
   | null
   | boolean
@@ -23,7 +23,7 @@ export type Json =
 
 const encoder = new TextEncoder();
 
-/** Text, as UTF-8: what etcd's own tools write and show. */
+/** Stores values as UTF-8 text, compatible with etcd's tools. */
 export const text: Format<string> = {
   encode(value) {
     if (typeof value === 'string' && isWellFormed(value)) return encoder.encode(value);
@@ -36,7 +36,7 @@ export const text: Format<string> = {
   decode: strictText,
 };
 
-/** Bytes as they are. */
+/** Stores values as raw bytes. */
 export const bytes: Format<Uint8Array> = {
   encode(value) {
     if (value instanceof Uint8Array) return value;
@@ -48,7 +48,8 @@ export const bytes: Format<Uint8Array> = {
 };
 
 /**
- * JSON that nobody checks: the type is a promise of yours. A schema in its place keeps it.
+ * Stores values as JSON without validating them. Use a schema instead to check the type at run
+ * time.
  *
  * @example
  * ```ts

@@ -30,55 +30,59 @@ import type { Part } from './part.ts';
 import { type KeyRange, keyRangeNames, type Place, Ranges } from './ranges.ts';
 import { type Transaction, transact } from './transaction.ts';
 
-/** A key with its value, as it was at some revision. */
+/** A key with its value and revisions. */
 export interface Entry<Value> {
-  /** Without what all keys of the keyspace begin with. */
+  /** The key, without the keyspace's prefix. */
   readonly key: string;
   readonly value: Value;
-  /** When it was last written: revisions grow with every write to the store. */
+  /**
+   * The revision of the last write to this key. The store's revision increases with every write.
+   */
   readonly revision: number;
-  /** When it was created. */
+  /** The revision at which the key was created. */
   readonly createRevision: number;
 }
 
-/** A change of a key. */
+/** An event from `watch()`. */
 export type Change<Value> =
   | ({ readonly type: 'put' } & Entry<Value>)
   | { readonly type: 'delete'; readonly key: string; readonly revision: number };
 
-/** What may be said of a put. */
+/** Options of `put()`. */
 export interface PutOptions extends WriteOptions {
-  /** After so long the key is deleted: a second and more, in whole seconds, rounded up. */
+  /** Deletes the key after this time, rounded up to whole seconds. Default: no expiry. */
   readonly ttlMs?: number;
   /**
-   * Keep the key for so long at least, and four times as long at most: many keys go together then, which
-   * costs the cluster far less than a time for each.
+   * An approximate TTL: the key expires after one to four times this duration. Keys then expire in
+   * batches, which is much cheaper than `ttlMs`. Default: no expiry.
    */
   readonly keepMs?: number | undefined;
 }
 
-/** What a key shall become, and what it must be before. `undefined` stands for no key. */
+/**
+ * The new value of a key and its expected current state. `undefined` means that the key is absent.
+ */
 export type CompareAndSet<Value, Given> = { readonly value: Given | undefined } & (
   | { readonly expected: Value | undefined }
   /** The `revision` of an {@link Entry}; 0: there must be no such key. */
   | { readonly revision: number }
 );
 
-/** What may be said of a walk through entries. */
+/** Options of `entries()`. */
 export interface EntriesOptions extends CallOptions, KeyRange {
-  /** At most so many. */
+  /** The maximum number of entries. Default: no limit. */
   readonly limit?: number;
-  /** From the last key to the first. */
+  /** Iterates in descending key order. Default false. */
   readonly reverse?: boolean;
-  /** As it was at that revision, as long as the cluster remembers it. */
+  /** Reads at this revision, which must not have been compacted. Default: the latest revision. */
   readonly revision?: number;
 }
 
-/** What may be said of a watch. */
+/** Options of `watch()`. */
 export interface WatchOptions extends KeyRange {
-  /** Ends the watch: it fails as `aborted`. */
+  /** Aborts the watch, which then throws with code `aborted`. Default: none. */
   readonly signal?: AbortSignal;
-  /** Go on behind this revision. By default everything is told that happens from now on. */
+  /** Starts after this revision. Default: the current revision. */
   readonly after?: number;
 }
 
@@ -101,7 +105,7 @@ const pages = { firstKeys: 32, keysMax: 500, bytes: 4 * 2 ** 20 };
 /** A larger deletion would hold everybody else up. */
 const deletedAtOnce = 1_000;
 
-/** Keys with a common prefix, and values of one kind. */
+/** A set of keys that share a prefix and a value format. */
 export class Keyspace<Value, Given = Value> {
   readonly #core: Core;
   readonly #format: Format<Value, Given>;
@@ -115,10 +119,10 @@ export class Keyspace<Value, Given = Value> {
   }
 
   /**
-   * The part of this one whose keys begin with `prefix`.
+   * Returns a nested keyspace for the keys that start with `prefix`.
    *
-   * @param format `text`, `json()`, `bytes`, or a schema: of zod, valibot, arktype or any other that
-   *   follows standardschema.dev
+   * @param format `text`, `json()`, `bytes`, or a Standard Schema (zod, valibot, arktype and
+   *   others; see standardschema.dev)
    */
   keyspace<Inner, InnerGiven = Inner>(
     prefix: Key,
@@ -127,7 +131,7 @@ export class Keyspace<Value, Given = Value> {
     return new Keyspace(this.#core, this.#ranges.inner(prefix), format);
   }
 
-  /** The value, or undefined where there is no such key. */
+  /** Returns the value, or undefined if the key does not exist. */
   async get(key: Key, options: CallOptions = {}): Promise<Value | undefined> {
     checkOptions(options, callOptionNames);
     const at = this.#ranges.wireKey(key);
@@ -208,8 +212,8 @@ export class Keyspace<Value, Given = Value> {
   }
 
   /**
-   * Writes or deletes a key if it is what it is expected to be.
-   * @returns whether it was
+   * Atomically writes or deletes a key if its current state matches the expected one.
+   * @returns whether it matched
    *
    * @example
    * ```ts
@@ -255,10 +259,10 @@ export class Keyspace<Value, Given = Value> {
   }
 
   /**
-   * Several reads and writes as one: either all of it happens, at one revision, or nothing. `work` is
-   * run again if something that it has read was changed meanwhile, so it should do nothing else.
+   * Runs reads and writes as one atomic transaction, committed at a single revision. If a key that
+   * `work` read changes before the commit, `work` runs again, so it should have no side effects.
    *
-   * @returns what `work` returned the last time
+   * @returns the result of the last run of `work`
    *
    * @example
    * ```ts
@@ -280,7 +284,7 @@ export class Keyspace<Value, Given = Value> {
   }
 
   /**
-   * The entries in the order of their keys, all as they were at one moment, read as they are needed.
+   * Iterates over the entries in key order. They are fetched lazily, all at the same revision.
    *
    * @example
    * ```ts
@@ -333,10 +337,11 @@ export class Keyspace<Value, Given = Value> {
   }
 
   /**
-   * What happens to the keys, each change once, in order. It goes on through lost connections and
-   * changes of leader; where the cluster remembers too little to do so it fails as `compacted`: read
-   * the entries again, and watch from then on. A value that is not of the format ends it too, as
-   * `invalid-input`: `details.revision` says where to go on after.
+   * Yields each change once and in order, and resumes after reconnects and leader changes.
+   *
+   * Throws `compacted` if the history needed to resume is gone: read the entries again and watch
+   * from that revision. Throws `invalid-input` if a value does not match the format: pass
+   * `details.revision` as `after` to continue.
    *
    * @example
    * ```ts
@@ -384,7 +389,7 @@ export class Keyspace<Value, Given = Value> {
     };
   }
 
-  /** For transactions: where the keys are, and what their values are made of. */
+  /** Returns the keyspace's location and value format. Used by transactions. */
   part(): Part<Value, Given> {
     return { ranges: this.#ranges, format: this.#format };
   }

@@ -9,14 +9,15 @@ import { type ByteString, toText } from '../../primitives/byte-string.ts';
 import { type Key, keyBytes, keyText, ownPrefix } from '../key-layout.ts';
 import type { ByteRange } from './changes.ts';
 
-/** Some keys of a keyspace; by default all. */
+/** Selects keys of a keyspace. An empty object selects all keys. */
 export interface KeyRange {
-  /** This one alone. */
+  /** Selects only this key. Default: none. */
   readonly key?: Key;
-  /** Those that begin so. */
+  /** Selects the keys that start with this prefix. Default: none. */
   readonly prefix?: Key;
-  /** From this one on, up to `to`, which is not among them. */
+  /** The inclusive start of the range. Default: the first key. */
   readonly from?: Key;
+  /** The exclusive end of the range. Default: no upper bound. */
   readonly to?: Key;
 }
 

@@ -17,15 +17,15 @@ import {
 import { changesOf } from './changes.ts';
 import { decoded, type Format, type FormatLike, formatOf } from './formats.ts';
 
-/** How a setting is opened. */
+/** Options of `setting()`. */
 export interface SettingOptions<Value> extends CallOptions {
-  /** What holds while nobody has set it. */
+  /** The value to use while none is stored. */
   readonly initial: Value;
 }
 
 const settingOptionNames: NamesOf<SettingOptions<unknown>> = { ...callOptionNames, initial: true };
 
-/** A setting that all processes share. */
+/** A configuration value shared by all instances. */
 export class Setting<Value, Given = Value> {
   readonly #core: Core;
   readonly #key: string;
@@ -45,7 +45,7 @@ export class Setting<Value, Given = Value> {
     this.#value = initial;
   }
 
-  /** Reads the setting, and follows it from then on. @throws QuorateError `invalid-input` */
+  /** Reads the setting and starts watching it. @throws QuorateError `invalid-input` */
   static async open<Value, Given>(
     core: Core,
     name: string,
@@ -65,12 +65,12 @@ export class Setting<Value, Given = Value> {
     return setting;
   }
 
-  /** What it is now, as far as this process has heard. */
+  /** The latest value that this instance has received. */
   get value(): Value {
     return this.#value;
   }
 
-  /** Sets it for everybody; here it holds as soon as this returns. */
+  /** Sets the value for all instances. The local `value` is updated before the promise resolves. */
   async set(value: Given, options: WriteOptions = {}): Promise<void> {
     checkOptions(options, writeOptionNames);
     const bytes = await this.#format.encode(value);
@@ -79,13 +79,13 @@ export class Setting<Value, Given = Value> {
     await this.#take(bytes, revision);
   }
 
-  /** Calls `listener` with each new value; returns how to stop that. */
+  /** Calls `listener` with each new value. Returns a function that unsubscribes. */
   onChange(listener: (value: Value) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Follows it no longer; the store's end does the same. */
+  /** Stops watching the setting. Closing the store also does this. */
   close(): void {
     this.#closed.fire(undefined);
     this.#listeners.clear();

@@ -29,7 +29,7 @@ export interface Held extends Fence {
 
 /** How to wait for a lock. */
 export interface LockOptions {
-  /** Stops waiting, and aborts the handler's signal. */
+  /** Stops waiting, and aborts the handler's signal. Default: none. */
   readonly signal?: AbortSignal | undefined;
   /** How long to wait for other holders; 0 does not wait. Default: no limit. */
   readonly waitMs?: number | undefined;

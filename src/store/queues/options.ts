@@ -61,7 +61,7 @@ export interface PushOptions extends WriteOptions, ItemOptions {}
 export interface QueueWorkOptions {
   /** The most handlers that this worker runs at once, up to 10,000. Default 1. */
   readonly concurrency?: number;
-  /** Stops the worker and aborts the signals of its handlers. */
+  /** Stops the worker and aborts the signals of its handlers. Default: none. */
   readonly signal?: AbortSignal;
 }
 

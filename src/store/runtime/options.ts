@@ -5,7 +5,7 @@ import type { FenceArgs } from '../../primitives/fence.ts';
 
 /** Options of every call. */
 export interface CallOptions {
-  /** Aborts the call, which then rejects with code `aborted`. */
+  /** Aborts the call, which then rejects with code `aborted`. Default: none. */
   readonly signal?: AbortSignal | undefined;
   /** How long the call may take, including retries. Default: the store's `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
@@ -21,7 +21,7 @@ export interface Fence {
 
 /** Options of every write. */
 export interface WriteOptions extends CallOptions {
-  /** Write only while this lock is held; otherwise reject with code `lock-lost`. */
+  /** Write only while this lock is held; otherwise reject with code `lock-lost`. Default: none. */
   readonly holding?: Fence | undefined;
 }
 

@@ -17,7 +17,7 @@ export interface ScheduleOptions {
    * shutdown does not. Default 3.
    */
   readonly attempts?: number;
-  /** Stops scheduling the job on this instance. */
+  /** Stops scheduling the job on this instance. Default: none. */
   readonly signal?: AbortSignal;
 }
 

@@ -22,7 +22,7 @@ export interface TopicOptions {
 export interface SubscribeOptions {
   /** Start after this offset; 0 is before the first message. Default: the latest offset. */
   readonly after?: number | undefined;
-  /** Ends the subscription. */
+  /** Ends the subscription. Default: none. */
   readonly signal?: AbortSignal | undefined;
 }
 
