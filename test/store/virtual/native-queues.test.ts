@@ -1,5 +1,6 @@
 /** Native queues: limits, inspection, retention, cancellation and failed commands. */
 import { expect, it } from 'vitest';
+import { whenFinished } from '../../../src/primitives/queue/inspect.ts';
 import { json, PermanentError } from '../../../src/store.ts';
 import { all } from '../virtual-cluster.ts';
 import { fail, failing, forever, items, numbers, rejects, rig, whenAborted } from './rig.ts';
@@ -362,4 +363,12 @@ it('checks the arguments of progress() and postpone()', async () => {
       await rejects(() => run.postpone(ms), 'invalid-config', 'delayMs');
   });
   await t.queue.result(await t.queue.push(1));
+});
+
+it('wakes the polls of an unused queue when its totals restart', async () => {
+  const t = rig();
+  const { executor, client } = t.store.core;
+  await t.within(1_000, t.queue.cancel(await t.queue.push(1)));
+  const poll = executor.poll(whenFinished, { queue: 'q', known: 1 }, client.closed);
+  expect(await t.within(86_399_000, poll)).toMatchObject({ value: 0 });
 });
