@@ -1,4 +1,4 @@
-/** Bytes as base64 (RFC 4648, section 4), where a platform's own way is out of reach. */
+/** Base64 (RFC 4648, section 4), for code that cannot use platform APIs. */
 
 const digits = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';
 

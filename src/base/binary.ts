@@ -1,7 +1,7 @@
 /**
- * Compact binary: whole numbers as varints (seven bits a byte, lowest first, the high bit says
- * that more follow), byte strings with their length before them. The reader never reads beyond
- * its input and never allocates what a hostile length asks for.
+ * A compact binary encoding: varints (seven bits per byte, least significant first, with a
+ * continuation bit) and length-prefixed byte strings. The reader never reads past its input or
+ * allocates memory based on an untrusted length.
  */
 import { QuorateError } from './errors.ts';
 

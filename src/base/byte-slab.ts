@@ -1,9 +1,9 @@
 /**
- * Room for many small byte strings that live about as long as each other: neighbours share one
- * buffer, for a buffer of its own costs the collector more than the bytes in it.
+ * A slab allocator for small byte strings, for which separate buffers would cost the garbage
+ * collector more than the data itself.
  *
- * A slab lives until its last string is gone, so strings of very different lives do not belong in
- * one.
+ * A slab is retained until its last string is freed, so use it only for strings with similar
+ * lifetimes.
  */
 
 /** What one slab holds. */

@@ -1,7 +1,6 @@
 /**
- * Tells whoever works for a caller that nobody waits for the answer any more. It has the part of the
- * platform's AbortSignal that is used here, so that one of those serves as well; but making one of
- * those for each request of a busy server costs several µs, and this next to nothing.
+ * A lightweight cancellation signal. It implements the subset of AbortSignal used here, so either
+ * can be passed. Creating an AbortSignal costs several µs per request; this costs almost nothing.
  */
 
 /** What is listened to: an AbortSignal is one. */

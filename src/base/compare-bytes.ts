@@ -1,4 +1,4 @@
-/** The order of byte strings: byte by byte, a prefix before what it begins. */
+/** Lexicographic comparison of byte strings. */
 
 /** Below 0, 0 or above 0 as `a` comes before, is equal to or comes after `b`. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {

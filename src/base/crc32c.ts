@@ -1,11 +1,11 @@
 /**
- * CRC32C, the Castagnoli polynomial (RFC 3720, section 12.1), as disks, iSCSI and ext4 use it: it
- * finds accidents (torn writes, flipped bits) in the log, in snapshots and in frames, not malice.
+ * CRC32C (Castagnoli; RFC 3720, section 12.1), as used by iSCSI and ext4. It detects accidental
+ * corruption, such as torn writes and bit flips, in the log, snapshots and frames, but not
+ * tampering.
  *
- * Eight bytes are taken at a time with eight tables ("slicing-by-8", Kounavis and Berry, "A
- * Systematic Approach to Building High Performance Software-Based CRC Generators", 2005): table k
- * holds what a byte contributes when k more bytes follow it, so that eight look-ups do not wait
- * for each other.
+ * Uses slicing-by-8 (Kounavis and Berry, "A Systematic Approach to Building High Performance
+ * Software-Based CRC Generators", 2005). Table k holds the contribution of a byte followed by k
+ * more bytes, which makes the eight lookups independent.
  */
 
 /** The polynomial 0x1EDC6F41 with its bits reversed, for the least significant bit first. */

@@ -1,6 +1,6 @@
 /**
- * The text of a file as people save it: UTF-8 or, as some editors and shells write, UTF-16, with a
- * byte-order mark or without. A mark is no part of the text.
+ * Decodes text files in UTF-8 or UTF-16, which some editors and shells write. A byte-order mark is
+ * optional and is stripped.
  */
 export function decodeText(bytes: Uint8Array): string {
   return new TextDecoder(encodingOf(bytes)).decode(bytes);

@@ -1,4 +1,4 @@
-/** Durations as Go writes them, which is how people know them from etcd, Consul and Kubernetes. */
+/** Go's duration syntax, as used by etcd, Consul and Kubernetes. */
 import { QuorateError } from './errors.ts';
 
 const unitMs: Readonly<Record<string, number>> = {

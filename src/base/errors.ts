@@ -1,6 +1,6 @@
 /**
- * Operating errors: one class, a stable `code`, and for each code a line in one table that says
- * what it means and whether trying again can help. The reference page is generated from it.
+ * The class of operational errors, and a table with the meaning and retryability of each stable
+ * `code`. The reference page is generated from the table.
  * Length: one table, which is easier to read in one piece.
  */
 import { etcdErrorCodes } from './etcd-error-codes.ts';

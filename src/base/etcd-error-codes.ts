@@ -1,6 +1,6 @@
 /**
- * The refusals of the key-value service. Where etcd has one of the same meaning, the meaning here
- * is etcd's own text without its prefix, so that a server that speaks etcd's protocol finds it.
+ * Error codes of the key-value service. If etcd has an equivalent error, the description is etcd's
+ * message without its prefix, so that the server can look it up.
  */
 export const etcdErrorCodes = {
   'key-not-provided': { retryable: false, meaning: 'key is not provided' },

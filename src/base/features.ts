@@ -1,11 +1,10 @@
 /**
- * What this release can do that an earlier one could not, by name: a new rule for what a command
- * does, a new hash of a state, a new kind of entry or message. Releases differ while a cluster is
- * upgraded one member after the other, and all replicas must come to the same state. So a feature
- * is used only once every member of the cluster knows it; from then on for ever.
+ * Feature flags for rolling upgrades: new command semantics, state hashes, entry types and
+ * messages. Replicas on different releases must reach the same state, so a feature is activated
+ * only when every member supports it, and is never deactivated.
  *
- * A group takes up features by an entry of its log: what is applied behind it follows the new rules
- * on every replica, and what is before it is replayed by the old ones.
+ * A group activates features with a log entry. Later entries follow the new rules on every replica;
+ * earlier ones are replayed under the old rules.
  */
 
 /** By age: only ever append, and never change what a name stands for. */

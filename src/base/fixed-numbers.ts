@@ -1,6 +1,6 @@
 /**
- * Numbers in a fixed place: 32 bits, and 64 bits for whole numbers below 2^53, lowest byte first.
- * For the heads of blocks, which are looked at where they lie.
+ * Fixed-width little-endian integers (32 bits, or 64 bits for values below 2^53), for block headers
+ * that are read in place.
  */
 
 export function writeUint32(bytes: Uint8Array, at: number, value: number): void {

@@ -1,4 +1,4 @@
-/** Bytes as people compare them. */
+/** Hexadecimal encoding of byte strings. */
 
 /** Two lower-case digits a byte. */
 export function hexOf(bytes: Uint8Array): string {

@@ -1,4 +1,4 @@
-/** Byte strings, one behind the other. */
+/** Concatenates several byte strings into one. */
 
 const nothing = new Uint8Array(0);
 

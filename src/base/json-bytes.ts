@@ -1,4 +1,4 @@
-/** JSON as the bytes that go to the disk or over the network. */
+/** Encodes JSON as bytes for disk and network. */
 
 export function encodeJson(value: unknown): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(value));

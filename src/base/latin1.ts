@@ -1,4 +1,4 @@
-/** Bytes as a string of as many characters (ISO 8859-1), as keys of tables. */
+/** Converts bytes to Latin-1 (ISO 8859-1) strings, for use as map keys. */
 
 /**
  * The characters with these bytes as their codes. Eight at a time: spreading an array into

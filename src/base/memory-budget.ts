@@ -1,6 +1,6 @@
 /**
- * Memory that many share: requests that are not whole yet, answers that have not left. When it is full,
- * whoever has not got on for longest gives way, so that those who stand still keep nobody out.
+ * A shared memory budget for partial requests and unsent responses. When it is exceeded, the holder
+ * that has gone longest without progress is evicted, so stalled streams cannot starve the others.
  */
 
 /** Who holds some of it. */

@@ -1,4 +1,4 @@
-/** What somebody may have meant who has mistyped a word. */
+/** Suggests the closest match for a misspelled word. */
 
 /**
  * The word that is nearest, if it is near: some letters missing, added, wrong or in the wrong order.

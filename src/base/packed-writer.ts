@@ -1,7 +1,4 @@
-/**
- * Writes many small byte strings, one after the other: each is gathered in a buffer that serves them
- * all, and copied to where they lie side by side.
- */
+/** Builds many small byte strings in one scratch buffer and packs them into shared storage. */
 import { ByteWriter } from './binary.ts';
 import { ByteSlab } from './byte-slab.ts';
 

@@ -1,4 +1,4 @@
-/** Text of others in lines that people read. */
+/** Makes untrusted text safe to print in logs and terminals. */
 
 /** Control characters, separators of lines, and marks that turn the direction of writing. */
 const unprintable = /[\p{Cc}\u2028\u2029\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;

@@ -1,12 +1,11 @@
 /**
- * Values by ascending numbers, almost all of which are gone soon after they came: requests on their
- * way, by ticket. They lie in a ring of slots, each at its number modulo the ring's length, so that
- * neither coming nor going allocates, hashes or moves anything. A value that stays while the ring
- * goes once around makes room and goes on in a map.
+ * A table of short-lived values with ascending numeric keys, such as in-flight requests. Values are
+ * stored in a ring at key modulo length, so inserts and deletes do not allocate, hash or move
+ * anything. A value that outlives one lap of the ring moves to an overflow map.
  *
- * A map that is always filled and emptied would be dear in V8: it moves to a new table now and then,
- * each old one refers to the next, and once one of them has grown old, all that follow it are kept with
- * what was in them until the whole heap is collected.
+ * A high-churn Map is expensive in V8. Each rehash leaves a link from the old table to the new one,
+ * so once a table reaches the old generation, all its successors and their contents survive until a
+ * full collection.
  */
 import { assert } from './assert.ts';
 

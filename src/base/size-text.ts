@@ -1,4 +1,4 @@
-/** A size as people read it: in the largest unit that it fills. */
+/** Formats a byte count in the largest unit that fits. */
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
 /** A size in the units of 1024 that disks and quotas are set in. */

@@ -1,4 +1,4 @@
-/** Sorting what is so much that to sort it at once would hold everybody else up. */
+/** Sorts large inputs incrementally, to avoid blocking the event loop. */
 
 /** What is sorted, or merged, in one step. */
 const sortedAStep = 4_000;

@@ -1,2 +1,2 @@
-/** The version of this program, as `package.json` has it: a test holds them together. */
+/** The package version. A test checks that it matches `package.json`. */
 export const version = '0.2.0-dev';

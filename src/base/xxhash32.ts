@@ -1,11 +1,10 @@
 /**
- * XXH32 (Yann Collet, "xxHash fast digest algorithm", version 0.1.1): a checksum for frames and
- * entries, where the whole of a member's traffic passes through it. It finds any damage within one
- * aligned word, and misses one other damage in 2^32; it costs a quarter of CRC32C in JavaScript,
- * because four lanes are mixed side by side, a word at a time, without tables. It finds accidents,
- * not malice.
+ * XXH32 (Yann Collet, "xxHash fast digest algorithm", version 0.1.1), the checksum for frames and
+ * entries. It detects any corruption within one aligned word and misses other corruption with
+ * probability 2^-32; it does not detect tampering. In JavaScript it costs a quarter of CRC32C,
+ * because it mixes four lanes a word at a time, without tables.
  *
- * It reads through a `DataView`, which whoever takes many checksums of one buffer makes once.
+ * It takes a `DataView`, so callers can reuse one view for many checksums of a buffer.
  */
 
 const prime1 = 0x9e3779b1 | 0;

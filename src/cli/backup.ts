@@ -1,6 +1,6 @@
 /**
- * `quorate backup`: writes a backup of a member into a file, through the member while it runs, or
- * from its directory while it does not; or says what a file holds.
+ * `quorate backup`: backs up a running member or a stopped member's directory to a file, or
+ * inspects a backup file.
  */
 import { type BackupInfo, backupDirectory, backupFile, QuorateError } from '../index.ts';
 import { accessKinds, accessUsage, clientOf } from './access-flags.ts';

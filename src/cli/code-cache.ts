@@ -1,8 +1,7 @@
 /**
- * What V8 has made of the program's text is kept for the next start, which then takes a fifth less.
- * Node does it from 22.1 on, in its usual place: the folder that `NODE_COMPILE_CACHE` names, else
- * `node-compile-cache` among the temporary files; `NODE_DISABLE_COMPILE_CACHE=1` turns it off. Where
- * nothing can be written, nothing is kept.
+ * Enables V8's compile cache (Node 22.1 and later), which cuts startup time by a fifth. The cache
+ * is in `NODE_COMPILE_CACHE`, or else `node-compile-cache` in the temporary directory. It is
+ * skipped if that is not writable or if `NODE_DISABLE_COMPILE_CACHE=1`.
  */
 
 /** To be called before what is to be kept is loaded. */

@@ -1,4 +1,4 @@
-/** All commands, by name. Each is loaded when it is asked for: all of them would double a start's time. */
+/** The command table. Commands load lazily, because loading all would double the startup time. */
 
 /** A command: what it says of itself, and what it does with its words. */
 export interface Command {

@@ -1,4 +1,4 @@
-/** `quorate completion`: what a shell needs to complete this command, made of what the commands say. */
+/** `quorate completion`: generates shell completions from the command definitions. */
 
 export const completionUsage = `quorate completion bash|zsh|fish   print a shell completion script
 

@@ -1,6 +1,6 @@
 /**
- * What long-running programs have in common, whether a terminal, a service manager or a container
- * started them. In a container they are process 1, for which signals do nothing unless handled.
+ * Shared lifecycle code for long-running commands under a terminal, service manager or container.
+ * In a container they run as PID 1, which ignores signals that have no handler.
  */
 
 const stopSignals = ['SIGINT', 'SIGTERM'] as const;

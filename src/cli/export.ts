@@ -1,4 +1,4 @@
-/** `quorate export`: the state of a typed machine as lines of JSON, of a running member or a backup. */
+/** `quorate export`: exports a typed machine's state from a member or backup as JSON Lines. */
 import { backupFile, exportBackup } from '../index.ts';
 import { accessKinds, accessUsage, clientOf } from './access-flags.ts';
 import { parseFlags } from './flags.ts';

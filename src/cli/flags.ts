@@ -1,7 +1,6 @@
 /**
- * Command-line flags as Go programs have them, because the commands that people know from Serf and
- * etcd do: one dash or two, the value after `=` or as the next word, flags that may be given more
- * than once.
+ * Parses Go-style flags, as Serf and etcd do: one or two dashes, a value after `=` or as the next
+ * argument, and repeatable flags.
  */
 import { QuorateError } from '../base/errors.ts';
 import { nearest } from '../base/nearest.ts';

@@ -1,10 +1,9 @@
 /**
- * `quorate gossip`: runs a gossip agent until a signal ends it, with the flags of `serf agent` where
- * they make sense. Its agent RPC is Serf's, so that `serf members`, `serf event` and the other
- * commands of Serf work on it.
+ * `quorate gossip`: runs a gossip agent, with the applicable flags of `serf agent`. It serves
+ * Serf's agent RPC, so `serf members`, `serf event` and the other Serf commands work.
  *
- * As with Serf, an interrupt (Ctrl-C) leaves the cluster, and SIGTERM does not: service managers send
- * it for a restart, after which the agent is to find its cluster again.
+ * As in Serf, SIGINT leaves the cluster and SIGTERM does not: service managers send SIGTERM for a
+ * restart, after which the agent should rejoin.
  */
 import { durationMs } from '../base/duration.ts';
 import { QuorateError } from '../base/errors.ts';

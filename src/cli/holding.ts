@@ -1,4 +1,4 @@
-/** `quorate lock` and `quorate elect`: one process of all, for what no program of its own is worth. */
+/** `quorate lock` and `quorate elect`: distributed locks and leader election for shell scripts. */
 import { durationMs } from '../base/duration.ts';
 import { type Held, runHolding } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';

@@ -1,4 +1,4 @@
-/** The files that `quorate init` writes. Settings go by the environment, under etcd's names. */
+/** The files that `quorate init` writes. They pass settings in etcd's environment variables. */
 import type { Installation } from './installation.ts';
 
 /** What is to be started. */

@@ -1,4 +1,4 @@
-/** `quorate init`: writes what starts a cluster of servers, in the form of those who will start it. */
+/** `quorate init`: generates deployment files for a cluster of servers. */
 
 import { printable } from '../base/printable.ts';
 import { backupFile, QuorateError } from '../index.ts';

@@ -1,7 +1,6 @@
 #!/usr/bin/env node
 /**
- * The `quorate` command: finds the command that is asked for, runs it, and turns what went wrong
- * into a line for people and an exit code.
+ * The `quorate` executable: runs the requested command and maps errors to a message and exit code.
  */
 import { QuorateError } from '../base/errors.ts';
 import { nearest } from '../base/nearest.ts';

@@ -1,4 +1,4 @@
-/** `quorate members`: who belongs to a cluster, and changes of that. */
+/** `quorate members`: lists and changes the members of a cluster. */
 import { type OperatedMember, type Operator, QuorateError } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 import { memberTable } from './status.ts';

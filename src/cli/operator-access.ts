@@ -1,4 +1,4 @@
-/** Flags by which operators reach a cluster, of servers or of embedded members, and what comes of them. */
+/** Connection flags of the operator commands, for both servers and embedded members. */
 import { durationMs } from '../base/duration.ts';
 import { connect, readAccess } from '../client.ts';
 import { connectOperator, type Operator, QuorateError } from '../store.ts';

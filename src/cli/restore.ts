@@ -1,4 +1,4 @@
-/** `quorate restore`: makes the directory of a new cluster's member from a backup. */
+/** `quorate restore`: creates a data directory for a new cluster from a backup. */
 import { backupFile, type RestoredMember, restoreMember } from '../index.ts';
 import { parseFlags } from './flags.ts';
 

@@ -1,4 +1,4 @@
-/** `quorate status`: how a cluster is, and the jobs that its processes share. */
+/** `quorate status`: shows cluster health and scheduled jobs. */
 import { sizeText } from '../base/size-text.ts';
 import type { Job, OperatedMember } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';

@@ -1,4 +1,4 @@
-/** Rows as people read them: columns one under the other. */
+/** Formats rows as a table with aligned columns. */
 
 import { printable } from '../base/printable.ts';
 

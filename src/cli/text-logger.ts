@@ -1,4 +1,4 @@
-/** A logger for people: a line of time, level, message and facts, as Serf's agent prints it. */
+/** A human-readable logger in Serf's format: time, level, message and fields. */
 import { printable } from '../base/printable.ts';
 import { type LineLevel, levelledLogger } from '../ports/levelled-logger.ts';
 import type { Logger } from '../ports/logger.ts';

@@ -1,4 +1,4 @@
-/** A backup that a client fetches from a member, one call after the other. */
+/** Fetches a backup from a member through sequential calls. */
 import { encodeJson } from '../base/json-bytes.ts';
 import { type BackupAsked, type BackupCall, backupMore } from '../member/backup/backup-calls.ts';
 import type { RequestOptions } from '../member/requests.ts';

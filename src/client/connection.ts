@@ -1,7 +1,6 @@
 /**
- * A client's connection to the cluster: a link to one member at a time. It speaks the members' own
- * protocol, as a guest that only makes calls. When the member fails or cannot help, the client tries
- * the next one, and it reuses a link that still works.
+ * A client's connection to one member at a time. It uses the peer protocol, restricted to calls. It
+ * reuses a working link, and fails over when the member is down or cannot serve the request.
  */
 import { QuorateError } from '../base/errors.ts';
 import {

@@ -1,7 +1,7 @@
 /**
- * A client's requests. Each is tried on one member after the other until it is answered, fails for
- * good, is cancelled, or reaches its deadline. A request that may have taken effect is sent again only
- * if that is harmless: within a session, or if it changes nothing.
+ * Retries a client's requests across members until they succeed, fail permanently, are cancelled or
+ * time out. A request that may have taken effect is resent only if it has a session or is
+ * read-only.
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';

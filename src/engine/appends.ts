@@ -1,7 +1,7 @@
 /**
- * What has gone to the log and is not settled yet. A replica hears of an append when it is durable,
- * in order; of one with a snapshot when its machine has taken that in as well, and until then what
- * comes behind it waits.
+ * Tracks in-flight log appends, and notifies replicas in order as they become durable. An append
+ * with a snapshot also waits until the machine has restored it, and blocks later appends until
+ * then.
  */
 import type { AppendTask } from '../raft/input.ts';
 import type { Context } from './context.ts';

@@ -1,4 +1,4 @@
-/** What members ask each other beside Raft's messages, and how the questions are written. */
+/** The kinds and encodings of RPCs between members, other than Raft messages. */
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import type { Proposal } from '../raft/entry.ts';
 import type { GroupId } from './ids.ts';

@@ -1,13 +1,13 @@
 /**
- * What processes that are no members may ask: to propose, to read and to ask a group's leader, by
- * the group's name. Nothing else is open to them beside joining: no message of Raft, no piece of a
- * snapshot. Whoever is asked passes on to the leader as for a caller of its own.
+ * RPCs for non-members: propose, query and call the leader of a named group. Apart from joining,
+ * they may send nothing else, such as Raft messages or snapshot chunks. The receiving member
+ * forwards to the leader as it does for local callers.
  *
  *     propose: group · ms left · [client · sequence] · command
  *     query: group · ms left · linearizable or local · question
  *     leader: group · ms left · payload
  *
- * A machine's own refusal travels as an outcome, what failed before it as the call's error.
+ * A state machine's rejection is returned as an outcome; earlier failures are call errors.
  */
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { type ErrorCode, QuorateError } from '../base/errors.ts';

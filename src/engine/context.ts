@@ -1,6 +1,6 @@
 /**
- * What all parts of a member share while an event is handled: who it is, the time, its log and its
- * links, the replicas of its groups, and the list in which effects are gathered.
+ * State shared by the engine's components while handling an event: identity, time, log, links,
+ * replicas and the list of pending effects.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { LogFacts } from '../ports/logger.ts';

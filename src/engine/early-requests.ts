@@ -1,6 +1,5 @@
 /**
- * What is asked of a member before it is part of a cluster: it is kept until there is one, for as long
- * as whoever asks waits.
+ * Buffers requests made before the member has joined a cluster, for as long as their callers wait.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Effect } from './effect.ts';

@@ -1,4 +1,4 @@
-/** What the engine wants done: the driver carries these out in order, as soon as it can. */
+/** The engine's outputs, which the driver executes in order as soon as possible. */
 import type { QuorateError } from '../base/errors.ts';
 import type { LogFacts } from '../ports/logger.ts';
 import type { MemberId } from '../raft/entry.ts';

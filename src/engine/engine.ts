@@ -1,10 +1,10 @@
 /**
- * A whole member as one object: events in, effects out. It waits for nothing, reads no clock and
- * touches no disk; whoever drives it does, and a crash is dropping it.
+ * A complete member as a state machine: events in, effects out. The driver does all waiting, clock
+ * access and I/O, so dropping the object is equivalent to a crash.
  *
- * A turn: events are taken as they come. At `end-of-turn` each group's gathered proposals and reads
- * go into its core at once, and what the cores want done goes out together: one batch for the log,
- * one write for each peer, at the same time. What rests on the log waits for the log.
+ * Events are handled as they arrive. At `end-of-turn`, each group's buffered proposals and reads
+ * enter its Raft core, and the output is issued concurrently: one log batch and one write per peer.
+ * Effects that depend on durability wait for the log.
  */
 import { type Feature, knownFeatures } from '../base/features.ts';
 import { Appends } from './appends.ts';

@@ -1,4 +1,4 @@
-/** Errors that several parts of a member answer with. */
+/** Errors shared by several engine components. */
 import { QuorateError } from '../base/errors.ts';
 import type { MemberId } from '../raft/entry.ts';
 import type { GroupId } from './ids.ts';

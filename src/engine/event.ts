@@ -1,7 +1,6 @@
 /**
- * What may happen to a member: the engine's inputs. Whoever drives it makes one of these for each
- * thing that happens outside, in the order in which it happened, and `end-of-turn` when everything
- * that had arrived was handed in.
+ * The engine's inputs. The driver delivers external events in order, followed by `end-of-turn` when
+ * none are left.
  */
 
 import type { MemberId } from '../raft/entry.ts';

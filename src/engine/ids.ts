@@ -1,4 +1,4 @@
-/** What the parts of a member name groups and requests by. */
+/** Identifier types for groups and requests. */
 
 /** A group's number, 0 … 2^53 − 1. Never used again once the group is removed. */
 export type GroupId = number;

@@ -1,7 +1,4 @@
-/**
- * What other members ask of this one beside Raft's messages: to append for them, to answer for a
- * group that it leads, to let a process join.
- */
+/** Handles RPCs from other members: forwarded proposals, leader calls and join requests. */
 import { QuorateError } from '../base/errors.ts';
 import { encodeJson } from '../base/json-bytes.ts';
 import { emptyBytes, NOBODY } from '../raft/entry.ts';

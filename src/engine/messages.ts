@@ -1,13 +1,12 @@
 /**
- * Raft's messages on their way: from replicas here to those on other members, and back.
+ * Routes Raft messages between local and remote replicas.
  *
- * Appends that carry nothing but the commit index are notes: what a follower needs to apply what it
- * has. One of its own would cost a write here and a turn there, for each entry again where they come
- * singly. So a note waits for company and leaves with whatever its member is sent next, mostly the
- * next entry; by itself it leaves when the engine has been reminded of it twice. A later append of the
- * group makes it superfluous, and under load that comes before. Only where the member waits for the entry,
- * which it has passed on, does the note leave with the next turn: answers mostly bring proposals, and then
- * one write does for both.
+ * An append that carries only the commit index is called a note. Sending each separately would cost
+ * a write here and a turn on the follower for every unbatched entry. So a note is piggybacked on
+ * the next message to that member, and is sent alone only after the engine's second reminder. A
+ * later append for the group supersedes it, which is the usual case under load. If the follower is
+ * waiting for an entry that it forwarded, the note is sent in the next turn: responses usually
+ * trigger new proposals, so one write carries both.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { MemberId } from '../raft/entry.ts';

@@ -1,6 +1,6 @@
 /**
- * Somebody who watches the engine at work: what Raft does, step by step, for people to see. An
- * observer changes nothing and must not throw; without one it costs a comparison.
+ * A hook for tracing Raft step by step. An observer must not modify anything or throw. Without one,
+ * the cost is a single comparison.
  */
 import type { AppendTask } from '../raft/input.ts';
 import type { Message } from '../raft/message.ts';

@@ -1,7 +1,4 @@
-/**
- * What happens on the links to other members: questions, links that come up or break, and why a link
- * was refused, which may be the end of this member.
- */
+/** Handles peer link events: calls, connects, disconnects and rejections, which may be fatal. */
 
 import type { QuorateError } from '../base/errors.ts';
 import { type MemberId, NOBODY } from '../raft/entry.ts';

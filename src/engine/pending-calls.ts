@@ -1,7 +1,6 @@
 /**
- * Questions to this member that its application answers: to the leader of a group, for backups, and for
- * operators.
- * The engine hands them out as effects, and takes the answers back by their numbers.
+ * Tracks incoming calls that the application handles: leader, backup and operator calls. The engine
+ * emits them as effects and matches the responses by id.
  */
 import { NOBODY } from '../raft/entry.ts';
 import type { Context } from './context.ts';

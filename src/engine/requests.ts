@@ -1,6 +1,6 @@
 /**
- * What the application asks of a group: which replica answers, what waits for it to be applied, who
- * leads instead. A request that nobody here may answer is told why at once.
+ * Routes application requests to replicas, and tracks those waiting for an index to be applied or
+ * for a new leader. Requests that cannot be served locally are rejected immediately.
  */
 import { QuorateError } from '../base/errors.ts';
 import { NOBODY } from '../raft/entry.ts';

@@ -1,4 +1,4 @@
-/** What may be set about a member, with defaults and the reasons for them. */
+/** Engine settings, with their defaults and rationale. */
 
 import type { PeerSettings } from './peers/peers.ts';
 import { peerDefaults } from './peers/peers.ts';

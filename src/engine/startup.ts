@@ -1,6 +1,6 @@
 /**
- * A member from its first moment: opens its directory, or founds one as part of a new cluster or by
- * joining one that exists, recovers the system group, and from then on is an {@link Engine}.
+ * Starts a member: opens its directory, or initializes it by bootstrapping or joining a cluster,
+ * recovers the system group, and then delegates to an {@link Engine}.
  */
 import { QuorateError } from '../base/errors.ts';
 import { knownFeatures } from '../base/features.ts';

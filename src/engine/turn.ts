@@ -1,7 +1,6 @@
 /**
- * What a replica does when a turn ends: all that came together in the turn shares one append, one
- * message a peer and one read index. Here the order of a write can be read off: offered to the
- * leader, appended and sent, then applied and answered.
+ * Flushes a replica at the end of a turn, with one append, one message per peer and one read index.
+ * This is the write path: offer to the leader, append and send, then apply and respond.
  */
 import { AssertionError } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';

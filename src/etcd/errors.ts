@@ -1,6 +1,6 @@
 /**
- * What clients are told when something fails: for each code of ours, etcd's gRPC status and exact
- * text. Clients of etcd compare these texts, so they are part of the interface.
+ * Maps error codes to etcd's gRPC statuses and exact messages. etcd clients compare the messages,
+ * so they are part of the API.
  *
  * Source: etcd 3.6, api/v3rpc/rpctypes/error.go.
  */

@@ -1,4 +1,4 @@
-/** What settings are refused with. */
+/** Creates the error for invalid settings. */
 import { QuorateError } from '../base/errors.ts';
 
 export function invalid(message: string): QuorateError {

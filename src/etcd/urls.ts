@@ -1,6 +1,5 @@
 /**
- * The URLs of etcd's settings: a scheme, a host, a port, and nothing else; or, for clients alone, the path
- * of a socket.
+ * Parses the URLs in etcd's settings: only scheme, host and port, or a socket path for client URLs.
  */
 import type { Address } from '../ports/streams.ts';
 import { invalid } from './invalid.ts';

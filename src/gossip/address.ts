@@ -1,6 +1,4 @@
-/**
- * Addresses as people write them: `host`, `host:port`, `:port`, `[v6]`, `[v6]:port`, or a bare v6.
- */
+/** Parses addresses: `host`, `host:port`, `:port`, `[v6]`, `[v6]:port`, or a bare IPv6 address. */
 import { QuorateError } from '../base/errors.ts';
 import type { Address } from '../ports/streams.ts';
 import { parseIp } from '../swim/wire/ip.ts';

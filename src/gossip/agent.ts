@@ -1,7 +1,6 @@
 /**
- * A running agent: what applications hold. It turns calls into commands of the core, and the core's
- * effects into promises, iterators and log lines. It owns no protocol: every rule of the cluster is
- * in `swim/`.
+ * The application-facing gossip agent. It turns calls into core commands, and effects into
+ * promises, iterators and log lines. All protocol logic is in `swim/`.
  */
 
 import { assert } from '../base/assert.ts';

@@ -1,4 +1,4 @@
-/** What is said with single calls of an agent, looked at before anything is sent. */
+/** Validates the options of agent calls before anything is sent. */
 
 import { type NamesOf, wrongValue } from '../base/known-options.ts';
 import { readOptions } from '../base/lenient-options.ts';

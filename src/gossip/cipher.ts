@@ -1,7 +1,7 @@
 /**
- * The gossip core's cipher on the crypto port: AES-GCM with random nonces of 12 bytes. A random
- * nonce may be drawn twice with a probability that stays below 2^-32 for 2^32 packets under one key
- * (NIST SP 800-38D, 8.3), years of gossip; rotating keys starts anew.
+ * The gossip cipher: AES-GCM with random 12-byte nonces, on the crypto port. The probability of a
+ * nonce collision stays below 2^-32 for 2^32 packets per key (NIST SP 800-38D, 8.3), which is years
+ * of gossip. Key rotation resets the count.
  */
 import { aesGcmNonceBytes, type Crypto } from '../ports/crypto.ts';
 import type { GossipCipher } from '../swim/api.ts';

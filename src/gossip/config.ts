@@ -1,6 +1,4 @@
-/**
- * What an agent was told, checked as a whole and with every default filled in.
- */
+/** Validates an agent's configuration and applies defaults. */
 import { QuorateError } from '../base/errors.ts';
 import type { Address } from '../ports/streams.ts';
 import { lanSettings, localSettings, wanSettings } from '../swim/presets.ts';

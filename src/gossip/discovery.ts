@@ -1,7 +1,6 @@
 /**
- * How the members of a consensus cluster find each other through gossip: each says in a tag where
- * it is reached. It satisfies what `openMember({ discovery })` wants; gossip alone changes nothing
- * about who votes.
+ * Implements `openMember({ discovery })` on gossip: each member advertises its address in a tag.
+ * Gossip never changes the set of voters.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Member } from '../swim/api.ts';

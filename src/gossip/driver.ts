@@ -1,10 +1,9 @@
 /**
- * The driver of the gossip core: carries packets, streams and time between the pure core and the
- * ports, and hands every other effect to its owner.
+ * Connects the pure gossip core to the packet, stream and clock ports, and passes other effects to
+ * its owner.
  *
- * Effects are carried out in the order in which the core returned them, also when carrying one out
- * makes the owner give the core another input: what that returns is queued behind. Commands are
- * checked by the core before anything changes, and throw to whoever gave them.
+ * Effects run in the order in which the core returned them; effects of reentrant inputs are queued.
+ * The core validates commands before changing any state, and errors are thrown to the caller.
  */
 import type { QuorateError } from '../base/errors.ts';
 import type { Cancel } from '../ports/callbacks.ts';

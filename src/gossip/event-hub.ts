@@ -1,8 +1,6 @@
 /**
- * Those who listen to an agent: functions that are called for everything that happens, and iterators
- * over the events that members send. Where events of before a join are wanted, they come while the
- * agent is still being opened and nobody can listen yet: so those that nobody has heard are kept for
- * the first who asks for them.
+ * Dispatches agent events to callbacks and iterators. Replayed events from before a join arrive
+ * during startup, when there are no listeners yet, so they are buffered for the first consumer.
  */
 import { readOptions } from '../base/lenient-options.ts';
 import type { Cancel } from '../ports/callbacks.ts';

@@ -1,6 +1,4 @@
-/**
- * What an agent tells those who listen to it: changes of members, events, queries.
- */
+/** The events that an agent emits: membership changes, user events and queries. */
 import type { Member, MemberChange, QueryKey } from '../swim/api.ts';
 
 /** A user event broadcast to all members. */

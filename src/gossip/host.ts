@@ -1,6 +1,6 @@
 /**
- * What an agent needs of the process that it runs in, beside a configuration: the ports and a few
- * facts. The door makes a real one; a simulated world makes one for each of its nodes.
+ * An agent's platform dependencies: the ports and some process metadata. The entry point supplies
+ * real ones, and the simulator supplies one set per node.
  */
 import type { Clock } from '../ports/clock.ts';
 import type { Crypto } from '../ports/crypto.ts';

@@ -1,6 +1,4 @@
-/**
- * Joining by the addresses that people write, once or until it works.
- */
+/** Joins through user-supplied addresses, once or with retries. */
 import { QuorateError } from '../base/errors.ts';
 import { wrongValue } from '../base/known-options.ts';
 import type { Cancel } from '../ports/callbacks.ts';

@@ -1,6 +1,6 @@
 /**
- * The file in which an agent keeps the cluster's keys, in Serf's form: a JSON list of keys in
- * base64, the one in use first. It is replaced as a whole at every change.
+ * The keyring file, in Serf's format: a JSON array of base64 keys with the active key first. Every
+ * change replaces the entire file.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Disk } from '../ports/disk.ts';

@@ -1,6 +1,6 @@
 /**
- * The agent's log: every line goes to the logger that was given, and the last ones are kept in the
- * form that Serf prints, for those who attach later with `serf monitor`.
+ * Forwards log lines to the configured logger, and retains recent ones in Serf's format for
+ * `serf monitor`.
  */
 import { printable } from '../base/printable.ts';
 import type { Cancel } from '../ports/callbacks.ts';

@@ -1,7 +1,4 @@
-/**
- * The members of a running agent as a live view: nothing is copied and kept, every look asks the
- * core.
- */
+/** A live view of an agent's members. Every access reads from the core; nothing is cached. */
 import { readOptions } from '../base/lenient-options.ts';
 import type { GossipMachine, Member } from '../swim/api.ts';
 import type { Members } from './api.ts';

@@ -1,6 +1,6 @@
 /**
- * Opening an agent: reads its files, binds its sockets, makes the core and its driver, joins. What
- * fails on the way closes all that was opened before.
+ * Starts an agent: reads its files, binds its sockets, creates the core and driver, and joins. A
+ * failure closes everything opened so far.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Cancel } from '../ports/callbacks.ts';

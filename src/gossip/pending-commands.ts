@@ -1,6 +1,6 @@
 /**
- * Commands whose outcome the core reports later: each has a number, and whoever waits for the
- * outcome is kept under it. Exactly one `done` comes for each, unless the agent stops before.
+ * Tracks asynchronous core commands by id. Each gets exactly one `done`, unless the agent stops
+ * first.
  */
 import type { GossipCommand, Outcome } from '../swim/api.ts';
 

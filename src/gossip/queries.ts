@@ -1,6 +1,6 @@
 /**
- * Queries of a running agent, in both directions: those that the application asks, whose answers it
- * reads with `for await`, and those of others, which its handlers answer.
+ * Handles outgoing queries, whose responses are read with `for await`, and dispatches incoming
+ * queries to the application's handlers.
  */
 import { QuorateError } from '../base/errors.ts';
 import { checkBytes, checkListener } from '../base/known-options.ts';

@@ -1,6 +1,4 @@
-/**
- * A running agent as Serf's agent RPC sees it.
- */
+/** Adapts a running agent to the interface of the RPC server. */
 import type { Clock } from '../ports/clock.ts';
 import type { Agent } from './agent.ts';
 import type { LogTail } from './log-tail.ts';

@@ -1,14 +1,13 @@
 /**
- * What an agent keeps on disk so that after a restart it finds its cluster again: the members that
- * it knew, its last incarnation number, and its Lamport times, so that old events stay old.
+ * Persists what an agent needs to rejoin after a restart: known members, its incarnation number,
+ * and its Lamport times, which prevent the replay of old events.
  *
- * One small file, always replaced as a whole (written beside, synced, renamed), so that a crash
- * leaves the old state or the new, and nothing has to be compacted. Writes are gathered: a change
- * is on disk at the latest `writeIntervalMs` after it, and a close writes at once. Losing the last
- * moments costs nothing but a slower rejoin.
+ * The small file is replaced atomically (write, sync, rename), so it is crash-safe and needs no
+ * compaction. Changes are batched for at most `writeIntervalMs` and flushed on close. Losing the
+ * latest changes only slows the rejoin.
  *
- * Form: a line that names the form, a line with the CRC32C of the rest in hexadecimal, then JSON.
- * A file that does not fit is refused by name, never half believed.
+ * Format: a format line, a line with the hexadecimal CRC32C of the rest, then JSON. An invalid file
+ * is rejected entirely with a coded error.
  */
 import { crc32c } from '../base/crc32c.ts';
 import { QuorateError } from '../base/errors.ts';

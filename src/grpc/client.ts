@@ -1,6 +1,6 @@
 /**
- * The client's end of gRPC, on one connection. Whom to connect to, and what to do when a connection
- * is lost, is decided above: a call that fails says whether the server may have acted on it.
+ * A gRPC client on one connection. The caller handles endpoint selection and reconnects. A failed
+ * call reports whether the server may have processed it.
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import type { QuorateError } from '../base/errors.ts';

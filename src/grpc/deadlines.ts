@@ -1,7 +1,6 @@
 /**
- * The deadlines of calls. Nearly all calls end long before theirs, so a call gets a timer only if it is
- * still there when all are looked at, a few times a second. A deadline is met as exactly as with a timer
- * from the start.
+ * Call deadlines. Most calls finish early, so a call gets a timer only if it is still pending at
+ * the next sweep, which runs a few times per second. This does not reduce precision.
  */
 import { RecentTable } from '../base/recent-table.ts';
 import type { Cancel } from '../ports/callbacks.ts';

@@ -1,9 +1,9 @@
 /**
- * Messages on a stream of bytes: a byte that says whether it is compressed, four for the length, the
- * message (grpc/grpc, doc/PROTOCOL-HTTP2.md, "Length-Prefixed-Message").
+ * gRPC message framing: a compression flag byte, a four-byte length and the message (grpc/grpc,
+ * doc/PROTOCOL-HTTP2.md, "Length-Prefixed-Message").
  *
- * Invariants: a length is believed only up to the limit, and memory grows with the bytes that have
- * arrived, not with those announced. A message that lies in one chunk is not copied.
+ * Invariants: lengths are checked against the limit, and memory grows with the bytes received, not
+ * those announced. A message within one chunk is not copied.
  */
 
 export const prefixBytes = 5;

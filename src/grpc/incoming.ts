@@ -1,6 +1,6 @@
 /**
- * The messages that come in on one call, for both ends: cut out of the body, inflated if they were
- * compressed, in order. While one is being inflated the rest waits, and so does the other side.
+ * Splits and decompresses a call's incoming messages in order, for client and server. The sender is
+ * paused while a message is being decompressed.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Compression } from '../ports/compression.ts';

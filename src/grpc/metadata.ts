@@ -1,6 +1,5 @@
 /**
- * What accompanies a call beside its messages: metadata in header fields, the deadline, and the
- * text of a status, each in the form that gRPC gives it on HTTP/2.
+ * Encodes gRPC metadata, deadlines and status messages as HTTP/2 headers.
  *
  * Source: grpc/grpc, doc/PROTOCOL-HTTP2.md: Custom-Metadata, Timeout, Status-Message
  * ("Percent-Encoded": all but printable ASCII without `%`).

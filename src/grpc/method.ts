@@ -1,7 +1,4 @@
-/**
- * A method of a service: its path, which sides stream, and how its messages become bytes. Whether
- * the codecs are generated or written by hand is nobody's business here.
- */
+/** Describes a gRPC method: its path, streaming mode and codecs, whether generated or custom. */
 
 /** One direction of a method. */
 export interface Codec<Message> {

@@ -1,9 +1,9 @@
 /**
- * One call on the server's side, from its header fields to its status.
+ * One server-side call, from request headers to status.
  *
- * Invariants: exactly one status is sent, or the exchange is broken off; nothing is sent behind it;
- * the handler hears `over` exactly once, and nothing after it. A call that fails before its first
- * answer is answered by trailers alone.
+ * Invariants: exactly one status is sent unless the exchange is aborted, and nothing follows it.
+ * The handler receives `over` exactly once, as its last event. A call that fails before its first
+ * message gets a trailers-only response.
  */
 import { CancelController, type CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';

@@ -1,9 +1,8 @@
 /**
- * The server's end of gRPC: finds the method that an exchange asks for, and hands its handler a
- * call. What is no gRPC at all is not its business: see {@link isGrpc}.
+ * The gRPC server: dispatches each exchange to its method's handler. Filter out other requests with
+ * {@link isGrpc}.
  *
- * Source: grpc/grpc, doc/PROTOCOL-HTTP2.md; the texts of refusals are those of grpc-go, because
- * that is what etcd's users see.
+ * Source: grpc/grpc, doc/PROTOCOL-HTTP2.md. Error messages match grpc-go, which etcd uses.
  */
 import { assert } from '../base/assert.ts';
 import { MemoryBudget } from '../base/memory-budget.ts';

@@ -1,6 +1,6 @@
 /**
- * How a call ends: one of gRPC's seventeen codes and a text. Inside this house a failed call is a
- * {@link QuorateError} with the code `rpc-failed`, which carries the status in its details.
+ * gRPC statuses: one of seventeen codes, and a message. Internally, a failed call is a
+ * {@link QuorateError} with code `rpc-failed` and the status in its details.
  *
  * Source: grpc/grpc, doc/statuscodes.md and doc/PROTOCOL-HTTP2.md ("HTTP2 Status Code to gRPC").
  */

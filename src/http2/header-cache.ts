@@ -1,7 +1,6 @@
 /**
- * The heads of a connection's latest requests. A client sends the same few again and again, except for
- * the deadline, which gRPC gives in microseconds: so a head that differs in nothing else is not read and
- * checked anew.
+ * Caches a connection's recent request headers. Clients repeat the same few, varying only gRPC's
+ * microsecond deadline, so headers that are otherwise equal are not parsed and validated again.
  */
 import { isSound, type RequestHead, requestHead } from './request-head.ts';
 import type { Field } from './static-table.ts';

@@ -1,7 +1,7 @@
 /**
- * The Huffman code of header fields (RFC 7541, section 5.2 and appendix B). The code is canonical, so
- * that the lengths of the codes say all of it: shorter codes come first, and among codes of one
- * length smaller symbols do. It is walked bit by bit: what is read often is remembered decoded.
+ * HPACK's Huffman code (RFC 7541, section 5.2 and appendix B). It is canonical (ordered by length,
+ * then by symbol), so the code lengths define it. Decoding is bit by bit, because frequent values
+ * are cached.
  */
 import { QuorateError } from '../base/errors.ts';
 

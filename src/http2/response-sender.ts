@@ -1,7 +1,7 @@
 /**
- * Answers on their way to a client: header fields leave at once, bodies as far as the client's windows
- * (RFC 9113, section 5.2) and the socket have room for them. What has to wait goes on a frame of each
- * stream in turn, so that a long answer holds up no short one.
+ * Sends responses: headers immediately, and bodies as the flow-control windows (RFC 9113, section
+ * 5.2) and the socket allow. Blocked streams resume round-robin, one frame each, so a long response
+ * does not delay short ones.
  */
 import type { HttpHeaders } from '../ports/http.ts';
 import type { Abuse } from './abuse.ts';

@@ -1,18 +1,18 @@
 /**
- * What the key-value service can do, for servers and embedding applications: etcd's v3 API as typed
- * calls. A server only translates; all meaning is behind this interface.
+ * The key-value service's interface for servers and embedding applications: etcd's v3 API as typed
+ * calls. A server only translates the protocol.
  *
- * Every call names its {@link Caller}. While access control is on, a call without one is refused
- * (default deny). Errors are `QuorateError`s; those of `base/etcd-error-codes.ts` carry etcd's text
- * as the code's meaning. Beside what is said at the calls, each may fail with `request-timed-out`
- * (and its variants), `no-leader`, `leader-changed`, `server-stopped`, `request-canceled`,
- * `too-many-requests`, `request-too-large`, `corrupt-cluster`, and where access control is on with
- * `user-name-empty` (no caller), `auth-revision-old`, `access-denied`.
+ * Every call names its {@link Caller}, and anonymous calls are denied while authentication is
+ * enabled. Errors are `QuorateError`s; the codes in `base/etcd-error-codes.ts` carry etcd's
+ * messages. Besides its documented errors, any call may throw `request-timed-out` (or a variant),
+ * `no-leader`, `leader-changed`, `server-stopped`, `request-canceled`, `too-many-requests`,
+ * `request-too-large` or `corrupt-cluster`. With authentication, it may also throw
+ * `user-name-empty` (no caller), `auth-revision-old` or `access-denied`.
  *
  * Cluster, member and lease ids are unsigned 64 bits (leases signed), hence bigint. Revisions,
  * counts and sizes are exact numbers.
  *
- * Length: one interface with the words it uses, which is read in one piece.
+ * Length: one interface and its types, which are read together.
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import type { QuorateError } from '../base/errors.ts';

@@ -1,6 +1,6 @@
 /**
- * The commands that the key-value machine takes beside the model's own: tokens, the rules of access,
- * and the members' URLs. They share the log with the model's, whose first byte tells them apart.
+ * Additional commands of the key-value machine: tokens, access rules and member URLs. The first
+ * byte distinguishes them from the model's commands in the log.
  */
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';

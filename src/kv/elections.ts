@@ -1,11 +1,10 @@
 /**
- * Locks and elections, as etcd's v3lock and v3election do them: everyone who waits has a key below
- * the name, with the lease in it; the one that was created first has it, and the others each wait
- * for the one before them, so that a release wakes one and not all.
+ * Locks and elections, compatible with etcd's v3lock and v3election. Each contender creates a key
+ * under the name that includes its lease id, and the oldest key wins. Each waiter watches its
+ * predecessor, so a release wakes only one.
  *
- * The revision at which a key was created grows from holder to holder: it is the fencing token that
- * whatever is protected must check, because a lock alone cannot tell a holder that was asleep that
- * its lease has ended.
+ * The key's create revision increases with each holder. Protected resources must check it as a
+ * fencing token, because a paused holder cannot know that its lease has expired.
  */
 
 import { prefixEnd } from '../base/compare-bytes.ts';

@@ -4,8 +4,8 @@
  * timeout, so that no lease expires early because the leader changed. Keeping a lease alive needs no
  * entry in the log.
  *
- * Leases lie in slots of a second by when they end at the earliest; one that was kept alive is only
- * moved when its old slot comes up.
+ * Leases are bucketed by their earliest expiry, in one-second slots. A renewed lease is moved only
+ * when its old slot is due.
  */
 
 interface Term {

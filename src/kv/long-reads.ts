@@ -1,6 +1,6 @@
 /**
- * Reads of very many keys: in steps, between which others have their turn, and only so many at a time,
- * since each holds a state of the store, and its answer while that grows. The others wait.
+ * Runs large range reads incrementally, yielding between steps. Concurrency is limited, because
+ * each pins a store snapshot and a growing response; further reads are queued.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Clock } from '../ports/clock.ts';

@@ -1,6 +1,6 @@
 /**
- * Ids of 64 bits for members, which are counted 1, 2, 3 … among themselves: etcd's clients expect
- * ids that look random, and that differ from cluster to cluster.
+ * Maps sequential member ids to 64-bit ids. etcd clients expect ids that look random and differ
+ * between clusters.
  */
 
 /** Mixes by Stafford's variant 13 of splitmix64; one to one for members of a cluster, never 0. */

@@ -1,4 +1,4 @@
-/** The running service: one object over its parts, each of which handles one subject of the interface. */
+/** The key-value service: a facade over one component for each area of the API. */
 import { QuorateError } from '../base/errors.ts';
 import type { Member } from '../member/member.ts';
 import type { Cancel } from '../ports/callbacks.ts';

@@ -1,21 +1,21 @@
 /**
- * Backups: one stream of bytes that holds groups as they stood at one applied index each, on nobody's
- * disk in particular. A row of pieces, each checked by itself and in its place:
+ * The backup format: a portable byte stream with each group's state at one applied index. It is a
+ * sequence of checksummed frames:
  *
- *     piece: kind (1 byte) · length (4) · checksum (4) · the piece's bytes
+ *     frame: kind (1 byte) · length (4) · checksum (4) · payload
  *
  *     backup     JSON: format, cluster, member, time
  *     group      JSON: name, id, index, term, machine and its version, hash; then its contents:
- *       engine   what the engine keeps beside the machine: time, sessions
+ *       engine   the engine's state: time, sessions
  *       chunk    the machine's state, in order
- *       entries  of a stopped member: what its log holds behind that state
- *       pairs    of a stopped member: what its store holds
- *     group-end  JSON: how much of each there was
- *     end        JSON: how many groups, and the SHA-256 of all bytes before this piece
+ *       entries  from a stopped member: the log entries after that state
+ *       pairs    from a stopped member: the contents of its store
+ *     group-end  JSON: totals for each kind
+ *     end        JSON: the number of groups, and the SHA-256 of all preceding bytes
  *
- * A piece's checksum (CRC32C) goes on from that of the piece before: none can be missing, doubled or
- * out of place, and no byte can differ. Heads are JSON, so that people find with the plainest tools
- * what a file is; the number in `format` says who can read the rest.
+ * Each CRC32C is chained to the previous one, which detects missing, duplicated, reordered and
+ * corrupt frames. Headers are JSON so that basic tools can identify a file. `format` versions the
+ * rest.
  */
 import { crc32c } from '../../base/crc32c.ts';
 import { QuorateError } from '../../base/errors.ts';

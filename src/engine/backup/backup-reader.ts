@@ -1,7 +1,6 @@
 /**
- * Follows a backup's bytes from the first to the last, however they are cut: each piece must be
- * whole, continue the one before, and be of a kind that may come there. What it has given out before
- * {@link BackupReader.finish} is of no worth if that throws.
+ * A streaming backup parser that accepts any chunking. It checks each frame's integrity, checksum
+ * chain and order. Discard its output if {@link BackupReader.finish} throws.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { readUint32 } from '../../base/fixed-numbers.ts';

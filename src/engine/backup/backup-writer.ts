@@ -1,4 +1,4 @@
-/** Makes a backup's pieces, in order; whoever has asked for them sends or stores them. */
+/** Produces the frames of a backup, in order, for the caller to send or store. */
 import { assert } from '../../base/assert.ts';
 import { hexOf } from '../../base/hex.ts';
 import { encodeJson } from '../../base/json-bytes.ts';

@@ -1,6 +1,6 @@
 /**
- * What a stopped member's files hold, as contents of a backup: entries of its log, pairs of its
- * store. A piece holds whole ones, and its bytes may follow each other's: they are read as one row.
+ * Encodes a stopped member's log entries and store pairs for a backup. Frames hold complete
+ * records, and their payloads can be concatenated and read as one sequence.
  */
 import { ByteReader, type ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';

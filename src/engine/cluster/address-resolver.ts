@@ -1,8 +1,7 @@
 /**
- * Where members are when they all have moved at once, as containers do that are started anew: nobody
- * could tell the others through the cluster then. Each was told at its start where some are. Where
- * that is said by name it is a hint; where there is an address alone, whoever answers there says who
- * it is.
+ * Finds peers when all addresses have changed at once, as with recreated containers, so that no
+ * update could be replicated. It uses the addresses configured at startup: a named address is a
+ * hint, and an unnamed one is identified by the member that responds.
  */
 import { emptyBytes, type MemberId } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';

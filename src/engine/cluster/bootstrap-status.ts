@@ -1,6 +1,6 @@
 /**
- * What a process says of itself to one whose directory is empty, so that this one can tell whether it
- * founds a cluster with the others or belongs to one that is there already.
+ * The status that a process reports to a peer with an empty directory, which uses it to decide
+ * between bootstrapping a cluster and joining an existing one.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { encodeJson } from '../../base/json-bytes.ts';

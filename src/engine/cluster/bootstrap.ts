@@ -1,6 +1,6 @@
 /**
- * A process with an empty directory that was told who the first members are: it asks them what they
- * are, again and again, tells them the same of itself, and does what first-start.ts says.
+ * Bootstraps a process that has an empty directory and a list of initial members. It exchanges
+ * status with them repeatedly and acts on the decision of first-start.ts.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { knownFeatures } from '../../base/features.ts';

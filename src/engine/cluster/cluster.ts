@@ -1,6 +1,6 @@
 /**
- * What the member does about the system group: it tells the cluster who it is, keeps its links to
- * who the members are, and, for groups that it leads, brings their configurations to that.
+ * Acts on the system group's state: publishes this member's metadata, and reconciles peer links and
+ * the configurations of the groups that it leads with the membership.
  */
 import type { MemberId } from '../../raft/entry.ts';
 import { encodeChange } from '../../raft/wire/change.ts';

@@ -1,13 +1,13 @@
 /**
- * Which features are in force: see base/features.ts for what they are.
+ * Activates the features defined in base/features.ts.
  *
- * Members tell each other in their handshakes what they know. The system group's leader, once it has
- * met every member, proposes what all of them know, and names them: the entry counts only if nobody
- * else is a member where it is applied. From then on whoever lacks one of these features is refused.
- * Each other group takes them up by an entry of its own, which its leader puts before new commands.
+ * Members advertise their features in the handshake. Once the system group's leader has met every
+ * member, it proposes the common features along with the member list. The entry takes effect only
+ * if there are no other members when it is applied. Peers that lack an active feature are then
+ * rejected. Every other group activates features with its own entry, which its leader appends
+ * before new commands.
  *
- * A release that does not know this kind of entry stops before one, and can go on from there once it
- * is upgraded.
+ * A release that does not know this entry type stops before it, and resumes after an upgrade.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';

@@ -1,11 +1,11 @@
 /**
- * A group that starts and finds nobody to follow need not wait for an election timeout, which is there
- * to notice that a leader is gone. Once a majority of its voters is connected one of them stands, the
- * same in the eyes of all: the first for one group, the next for another, so that leaders are spread.
+ * Skips the election timeout when a group starts without a leader. Once a majority of voters is
+ * connected, a deterministically chosen voter campaigns. The choice rotates by group to spread
+ * leadership.
  *
- * It asks again while others are still opening the group. Where there is a leader that the member has
- * not heard yet, its followers refuse the pre-vote; and where the chosen one cannot win, for its log is
- * behind, the timeout finds another.
+ * The candidate retries while others are still opening the group. If a leader already exists, its
+ * followers reject the pre-vote. If the candidate's log is too old to win, the normal timeout
+ * elects another.
  */
 import { NOBODY } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';

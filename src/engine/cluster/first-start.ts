@@ -1,11 +1,11 @@
 /**
- * What a process with an empty directory does about what the others say.
+ * Decides whether a process with an empty directory bootstraps, joins or waits.
  *
- * It founds a cluster only together with all who were named to it, and only while each of them says
- * that it has nothing either: so no cluster is founded beside one that is there, however many disks
- * are lost. The first by name decides how the cluster begins, and the others take that over from it:
- * nobody can begin in two ways. The first state names each founder's incarnation, which is new
- * whenever a directory is, so that who lost its disk since is never taken for who it was.
+ * It bootstraps only together with all configured peers, and only while all report that they are
+ * empty. So a second cluster is never created next to an existing one, however many disks are lost.
+ * The first peer by name chooses the initial state and the others adopt it, so it is unique. That
+ * state records each member's incarnation, which is new for each directory, so a member that later
+ * loses its disk is never mistaken for the original.
  */
 
 import type { BootstrapStatus } from './bootstrap-status.ts';

@@ -1,5 +1,5 @@
 /**
- * What a member knew of the cluster at first, kept in the file `first-view` beside its identity.
+ * The member's initial view of the cluster, stored in the file `first-view`.
  *
  *     CRC32C of the rest (4 bytes) · JSON
  */

@@ -1,4 +1,4 @@
-/** How a new cluster begins: all its founders work out the same first state and the same id. */
+/** Derives a new cluster's initial state and id, identically on all initial members. */
 import { QuorateError } from '../../base/errors.ts';
 import type { SystemState } from './system-machine.ts';
 

@@ -1,4 +1,4 @@
-/** How a member comes to take part in a group: find or create it, load its machine, start it. */
+/** Opens a group on this member: finds or creates it, loads its machine and starts the replica. */
 
 import { QuorateError } from '../../base/errors.ts';
 import { NOBODY, type Position } from '../../raft/entry.ts';

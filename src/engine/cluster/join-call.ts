@@ -1,4 +1,4 @@
-/** What a process that wants to join says of itself, and what it is told. */
+/** The request and response of the join RPC. */
 import { QuorateError } from '../../base/errors.ts';
 import type { MemberRecord } from './system-machine.ts';
 

@@ -1,7 +1,7 @@
 /**
- * The incarnation with which a process joins is kept, in the file `joining`, before anybody is asked.
- * Should it die after the cluster has let it in and before it has written its identity, it asks
- * again as the same and is given the same id; drawn anew, its name would be taken by its own ghost.
+ * Persists a joining process's incarnation in the file `joining` before the first request. If it
+ * crashes after admission but before writing its identity, it retries with the same incarnation and
+ * gets the same id. With a new one, it would find its own name taken.
  *
  *     CRC32C of the rest (4 bytes) · incarnation (8 bytes)
  */

@@ -1,4 +1,4 @@
-/** How a process that is no member yet asks to become one. */
+/** The requesting side of the join protocol. */
 import { QuorateError } from '../../base/errors.ts';
 import { knownFeatures } from '../../base/features.ts';
 import { encodeJson } from '../../base/json-bytes.ts';

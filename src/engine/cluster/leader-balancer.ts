@@ -1,9 +1,9 @@
 /**
- * Leaders spread over the members: who leads more groups than its share hands some over, a few at a
- * time, to voters that lead fewer and lack nothing. Each member judges by what it sees of the groups
- * that are open here; one that leads a single group more than another keeps it, so that it ends.
+ * Balances leadership. A member that leads more than its share of groups transfers a few at a time
+ * to up-to-date voters that lead fewer. Each member counts only its open groups. A difference of
+ * one is tolerated, so that balancing converges.
  *
- * The system group stays where it is: a single one is nothing to spread.
+ * The system group is never moved, since there is only one.
  */
 import { type MemberId, NOBODY } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';

@@ -1,8 +1,7 @@
 /**
- * Members whose disks are lost, and the processes that come in their place, with the same name and an
- * empty directory. Such a process has forgotten what it once voted and promised, so it never takes
- * part under the old id. The old id is removed first, by a majority in which the newcomer has no part;
- * then it may join like anybody, and votes once it has caught up.
+ * Replaces a member that lost its disk and restarts with the same name. It has forgotten its votes
+ * and acknowledgements, so it must never reuse its id. A majority that excludes it first removes
+ * the old id. It then joins normally and votes once it has caught up.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { emptyBytes, type MemberId, NOBODY } from '../../raft/entry.ts';

@@ -1,13 +1,10 @@
 /**
- * Recovery from a lost majority: most members are gone for good, so nothing can be committed any
- * more, and somebody decides that one survivor shall go on alone. Its log is rewritten while it is
- * stopped: behind what it holds, every group gets an entry which says that this member is its only
- * voter, and the system group one which says that the other members are removed; and all of it counts
- * as committed.
+ * Manual recovery from a permanent loss of quorum, by rewriting one stopped survivor's log. Each
+ * group gets an entry that makes it the only voter, the system group gets one that removes the
+ * other members, and the entire log is marked as committed.
  *
- * What this costs: whatever was acknowledged and is not on this member is lost, and what it held
- * uncommitted takes effect. A member that comes back nevertheless is refused as `removed-member`, and
- * stops.
+ * Acknowledged writes that the survivor lacks are lost, and its uncommitted entries take effect. A
+ * member that returns is rejected with `removed-member` and stops.
  */
 
 import { ByteSlab } from '../../base/byte-slab.ts';

@@ -1,7 +1,7 @@
 /**
- * Whether this member reaches a majority, and whom it misses if not: without one nothing is decided.
- * Its log says so once, and whoever waited in vain is told with the error. Members that are gone and
- * still count are told of before that, while they can be removed.
+ * Tracks whether this member reaches a quorum, and which members are missing. A lost quorum is
+ * logged once and reported in request errors. Unreachable voters are reported earlier, while they
+ * can still be removed.
  */
 import type { QuorateError } from '../../base/errors.ts';
 import { type MemberId, NOBODY } from '../../raft/entry.ts';

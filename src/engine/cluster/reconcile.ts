@@ -1,12 +1,12 @@
 /**
- * Groups follow the system group: whoever leads a group brings its configuration to what the
- * members are, one safe step at a time.
+ * Each group's leader reconciles its configuration with the system group's membership, one safe
+ * step at a time.
  *
- * A newcomer is a learner first and votes only when it has caught up, so that it never holds up a
- * quorum; one that was announced as a learner waits until it is promoted, besides. Who is to go and is
- * gone already goes first, for it only makes a majority harder to reach; who still takes part stays
- * until its successor votes. A leader that is to go hands leadership over before. Each step is an
- * ordinary configuration change, and the next is not begun before it is applied.
+ * A new member starts as a learner and votes only after catching up, so it never delays a quorum.
+ * One added as a learner also waits for promotion. Departing members that are unreachable are
+ * removed first, because they only make a quorum harder to reach; live ones stay until their
+ * successor votes. A departing leader transfers leadership first. Each step is an ordinary
+ * configuration change and must be applied before the next starts.
  */
 import { isJoint } from '../../raft/change.ts';
 import type { ConfigurationChange, ConfigurationState } from '../../raft/configuration.ts';

@@ -1,9 +1,9 @@
 /**
- * Groups that the cluster has removed: what this member holds of them goes, be it open or not, at
- * the next turn after the system group said so, and at a start for those removed meanwhile.
+ * Deletes the local data of removed groups, open or not: in the turn after the system group applies
+ * the removal, and at startup.
  *
- * Ids are counted up and never used again: an id below the next one that no group has is gone for
- * good, however far behind this member is.
+ * Group ids increase and are never reused, so an unused id below the next one is permanently
+ * deleted, however far this member lags.
  */
 import { NOBODY } from '../../raft/entry.ts';
 import type { Appends } from '../appends.ts';

@@ -1,13 +1,13 @@
 /**
- * A cluster that begins with a state from elsewhere. All its founders are given the same state, each
- * in its own machine's store, and the group is founded with the cluster; so the store of each stands
- * at a position that all of them agree on without having talked.
+ * Bootstraps a cluster from restored state. Every initial member has the same state in its
+ * machine's store, and the group is created with the cluster, so all agree on the log position
+ * without communicating.
  *
- * The position is one behind the {@link origin}: the log begins behind it, as it does after a
- * snapshot, and so a member that joins later is sent the state and not the empty beginning.
+ * That position is one after the {@link origin}. The log starts after it, as after a snapshot, so
+ * members that join later receive the restored state rather than the empty one.
  *
- * The cluster's id follows from what was restored too: members with another state, or with none, are
- * in another cluster, and are refused.
+ * The cluster id also depends on the restored state, so members with different or no state are
+ * rejected.
  */
 
 import { emptyConfiguration } from '../../raft/configuration.ts';

@@ -1,9 +1,8 @@
 /**
- * The system group's machine: who the members are, which groups there are.
+ * The system group's state machine: the authoritative list of members and groups.
  *
- * It is the cluster's one truth about both; the groups' configurations follow it (see
- * `reconcile.ts`). Commands are rare, so they are JSON, which people can read in a dump. Ids of
- * members and of groups are counted up here and never used again.
+ * Group configurations follow it (see `reconcile.ts`). Commands are rare, so they are JSON, which
+ * is readable in a dump. Member and group ids are allocated here and never reused.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { type Features, noFeatures } from '../../base/features.ts';

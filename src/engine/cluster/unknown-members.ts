@@ -1,9 +1,8 @@
 /**
- * Members that came while this one was away. It knows nothing of them, and only the leader could tell
- * it, which may be one of them, or need this member's vote first. So each is asked who the members
- * are, and believed, as it has proven that it knows the cluster; once the system group's log has come
- * this far, that says the same. (Raft's followers listen to leaders outside their configuration for
- * the same reason, thesis §4.2.2.)
+ * Accepts members that joined while this one was offline. Only the leader could replicate them, but
+ * it may be one of them or need this member's vote first. So an authenticated unknown peer is asked
+ * for the member list, which is trusted until the system group's log catches up. (Raft followers
+ * accept leaders outside their configuration for the same reason, thesis §4.2.2.)
  */
 import { emptyBytes } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';

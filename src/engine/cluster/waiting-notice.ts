@@ -1,4 +1,4 @@
-/** What is said while others are waited for, and when: soon, and then ever more rarely. */
+/** Logs notices while waiting for peers, at increasing intervals. */
 import type { QuorateError } from '../../base/errors.ts';
 
 const FIRST_MS = 1000;

@@ -1,9 +1,8 @@
 /**
- * Answers as bytes, for machines that bring no form of their own: what a session keeps and a client
- * that is no member is sent.
+ * The default codec for results that are cached in sessions or sent to remote clients.
  *
- * A tagged tree of what JSON has, with bigint, bytes and undefined beside it: everything else is
- * refused, for what comes back must be what went in. Errors keep code, message and details.
+ * It is a tagged tree of JSON values plus bigint, bytes and undefined. Other types are rejected
+ * because they would not round-trip. Errors keep their code, message and details.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { type ErrorCode, errorCodes, QuorateError } from '../../base/errors.ts';

@@ -1,15 +1,14 @@
 /**
- * What the engine writes around a command in an entry's data.
+ * The envelope around a command in a log entry.
  *
  *     kind · origin member · origin sequence · time · [guards] · command
  *
- * The origin says whose proposal it is, so that the member that proposed it can answer it when it
- * applies it, through whichever leader it went. Sequences start at random in each life of a member:
- * an entry of an earlier life is nobody's. The time is the origin's wall clock.
+ * The origin lets the proposing member respond when it applies the entry, whichever leader appended
+ * it. Sequences start at a random value in each process, so entries from before a restart match no
+ * request. The time is the origin's wall clock.
  *
- * Guards are what every replica checks before the machine sees the command: the term that its
- * author requires, and the session in which it takes effect once. Most commands have none, and then
- * carry no byte for them.
+ * Every replica checks the guards before the machine sees the command: the required term, and the
+ * session for deduplication. Most commands have no guards and spend no bytes on them.
  */
 import { ByteReader, ByteWriter, numberBytes } from '../../base/binary.ts';
 import type { ByteSlab } from '../../base/byte-slab.ts';

@@ -1,4 +1,4 @@
-/** Features that are in force, as entries of the log and states of groups name them. */
+/** Encodes the active features in log entries and group state. */
 import type { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type Feature, type Features, knownFeatures } from '../../base/features.ts';

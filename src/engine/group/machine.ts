@@ -1,12 +1,11 @@
 /**
- * What the engine wants of a replicated machine. A machine is deterministic: the same commands in
- * the same order give the same state and the same answers on every member. It does no I/O of its
- * own, asks no clock and draws no lots: time comes with the command.
+ * The contract of a replicated state machine. It must be deterministic: the same commands in the
+ * same order produce the same state and results on every member. It must not use I/O, clocks or
+ * randomness; time comes with the command.
  *
- * A machine's state lives in memory, and then the engine makes snapshot files of it and replays the
- * log behind the newest at a start; or it is {@link Machine.kept} in a store of the machine's own,
- * and then the engine replays the log behind what the store holds, and makes a snapshot file only
- * where another member needs one.
+ * For in-memory state, the engine writes snapshot files and replays the log after the latest one at
+ * startup. For state that is {@link Machine.kept} in a store, it replays the log after the store's
+ * position, and writes a snapshot only when another member needs one.
  */
 import type { QuorateError } from '../../base/errors.ts';
 import type { Features } from '../../base/features.ts';

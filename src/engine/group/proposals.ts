@@ -1,13 +1,13 @@
 /**
- * A member's own proposals to one group, from the request to its answer.
+ * Tracks this member's proposals to one group, from request to response.
  *
  *     queued ──▶ offered to a leader, for its term ──▶ applied here: answered
  *
- * Queued proposals wait for a leader and go out together at the end of the turn, to be appended in
- * the term that is known here and in no other. Those that a leader refused are certain not to be in
- * any log, and so are those of an earlier term that were not applied when the next term's first
- * entry was, whatever became of that leader's answer: both are queued again, unless the requester
- * requires that term. Those whose fate is unknown when the deadline comes fail with `maybeApplied`.
+ * Queued proposals wait for a leader and are sent together at the end of the turn, to be appended
+ * only in the locally known term. Two kinds can never commit: those that the leader rejected, and
+ * those still unapplied when a later term's first entry is applied, even if the leader's response
+ * was lost. Both are requeued unless the caller requires that term. Proposals with an unknown
+ * outcome at their deadline fail with `maybeApplied`.
  */
 import { assert } from '../../base/assert.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';

@@ -1,6 +1,6 @@
 /**
- * A member's linearizable reads of one group: all that wait in a turn share one read index, and are
- * answered once that index is applied here. The read itself is then done on local state.
+ * Linearizable reads of one group. Reads in the same turn share one read index, and run against
+ * local state once it is applied.
  */
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import type { Ticket } from '../ids.ts';

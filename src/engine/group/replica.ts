@@ -1,7 +1,6 @@
 /**
- * One group's part in this member: its Raft core, its machine, and the requests that wait for
- * either. It gathers during a turn, and notes itself as busy; what has gathered goes out when the
- * turn ends (turn.ts).
+ * The local replica of a group: its Raft core, state machine and pending requests. It buffers work
+ * and marks itself busy, and is flushed at the end of the turn (turn.ts).
  */
 import { assert } from '../../base/assert.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';

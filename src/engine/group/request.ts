@@ -1,4 +1,4 @@
-/** What may be asked of a group, each with the ticket that its answer is given under. */
+/** Group request types. Each carries a ticket that identifies its response. */
 import type { MemberId } from '../../raft/entry.ts';
 import type { GroupId, Ticket } from '../ids.ts';
 import type { SessionMark } from './envelope.ts';

@@ -1,15 +1,15 @@
 /**
- * Exactly once: what each client's commands were answered, so that one that is proposed again is
- * answered again, and takes no second effect (thesis §6.3).
+ * Client sessions for exactly-once commands: a retry returns the cached result instead of being
+ * applied again (thesis §6.3).
  *
- * A client counts its commands from 1. The table is part of the replicated state: every replica
- * applies the same commands to it in the same order, evicts the same sessions, and has it in its
- * snapshots. So it survives changes of leader, and holds wherever a retry ends up.
+ * A client numbers its commands from 1. The table is replicated state: every replica updates and
+ * evicts identically and includes it in snapshots. So it survives leader changes and works on any
+ * member.
  *
- * Everything is bounded, by what all replicas have in common. A session keeps its latest
- * {@link SessionLimits.answersPerSessionMax} answers; beyond the limits of the table the session
- * whose last command lies furthest back goes, and only a hash of its client stays. Whatever is
- * asked of an answer that has gone is refused by name (`session-expired`) and takes no effect.
+ * The limits are the same on all replicas. A session retains its latest
+ * {@link SessionLimits.answersPerSessionMax} results. When the table is full, the least recently
+ * used session is evicted and only a hash of its client remains. A retry whose result was evicted
+ * is rejected with `session-expired` and has no effect.
  *
  *     unknown client, sequence 1            a new session, unless its hash is remembered
  *     unknown client, any other sequence    expired
@@ -17,8 +17,8 @@
  *     sequence at or below the floor        expired
  *     any other                             applied, and its answer kept
  *
- * The hashes go too, in the end. A client that must never be taken for a new one, however late it
- * comes, makes its first command one that may take effect twice: then all others are above 1.
+ * Hashes are eventually evicted too. A client that must never be mistaken for a new one should make
+ * its first command idempotent, so that all others have a sequence above 1.
  */
 import { type ByteReader, ByteWriter } from '../../base/binary.ts';
 import { crc32c } from '../../base/crc32c.ts';

@@ -1,7 +1,6 @@
 /**
- * What the engine itself keeps with a group's machine, replicated like its state: the group's time,
- * its sessions, and which features are in force. It stands beside the machine's state in snapshots,
- * and in the store of a machine that is kept in one.
+ * The engine's replicated state for a group: time, sessions and active features. It is stored with
+ * the machine's state, in snapshots or in the machine's store.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,4 +1,4 @@
-/** Requests to hand leadership over, from the asking to the new leader (thesis §3.10). */
+/** Tracks leadership transfer requests until a new leader is known (thesis §3.10). */
 import { QuorateError } from '../../base/errors.ts';
 import { type MemberId, NOBODY } from '../../raft/entry.ts';
 import type { Status } from '../../raft/status.ts';

@@ -1,17 +1,16 @@
 /**
- * Replicas compare their states: a machine that is not deterministic, or memory that fails, must not
- * go unseen until somebody reads two different answers.
+ * Detects replica divergence caused by a nondeterministic machine or faulty memory, before clients
+ * read inconsistent results.
  *
- * The leader of a group that was at work proposes a `hash-check` entry now and then. Applying it,
- * every replica takes its machine's hash at that index, the same place in the same history, and tells
- * the leader. What most voters have is right; where all have answered and no majority agrees, it is
- * what the leader has. Whoever has another is quarantined: it says so loudly, answers requests about
- * the group with `replica-diverged`, and does not lead. Its log is as good as any other's, so it
- * goes on to vote and to hold entries. A restart does not end that (quarantine.ts); a start with
- * `repair` does, by a state from the others.
+ * The leader of an active group periodically proposes a `hash-check` entry. Each replica hashes its
+ * state at that index and reports to the leader. The majority's hash wins; if all have responded
+ * without a majority, the leader's does. A replica with another hash is quarantined: it logs an
+ * error, rejects the group's requests with `replica-diverged` and does not lead. Its log is still
+ * valid, so it keeps voting and storing entries. Quarantine survives restarts (quarantine.ts) until
+ * a start with `repair` fetches the state from peers.
  *
- * A check that is not decided (a member was away, the leader changed) is made up for by the next. Idle
- * groups are not checked: nothing changes in them.
+ * An inconclusive check (a member offline, a leader change) is covered by the next. Idle groups do
+ * not change and are not checked.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';

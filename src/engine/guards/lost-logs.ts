@@ -1,14 +1,13 @@
 /**
- * Groups of which this member lost a part of the log: found when the log was opened and the member
- * told to repair, or when a leader shows that what this member had acknowledged is not here any
- * more. What such a replica may and may not do is Raft's (raft/recovering.ts); here is when it begins
- * and ends, so that no crash in between forgets it.
+ * Tracks groups that lost log entries on this member, detected during repair at startup or when a
+ * leader shows that acknowledged entries are missing. raft/recovering.ts restricts such a replica;
+ * this module makes entering and leaving that state crash-safe.
  *
- * - Found by a leader: without `repair` the member stops with `log-damaged`. With it the mark is
- *   made durable first. Until it is, the replica is held: it hears nothing and no time passes for
- *   it, for who answers as suspect once must not come back as trusted.
- * - Recovered: the mark is taken away with the next batch. Where that is lost, it recovers again.
- * - Where votes may be lost as well, every other voter is asked for its term.
+ * - Detected by a leader: without `repair`, the member stops with `log-damaged`. With it, the
+ *   replica gets no messages or ticks until the mark is durable, because a replica that has
+ *   responded as suspect must not restart as trusted.
+ * - Recovered: the next batch clears the mark. If that batch is lost, recovery repeats.
+ * - If votes may also be lost, every other voter is asked for its term.
  */
 
 import { ByteReader, ByteWriter } from '../../base/binary.ts';

@@ -1,12 +1,12 @@
 /**
- * Which replicas are quarantined (hash-checks.ts): kept in the file `quarantine`, so that a restart
- * does not forget what was found. The file is written whole and atomically whenever that changes.
+ * Persists the quarantined replicas (hash-checks.ts) across restarts in the file `quarantine`,
+ * which is replaced atomically on every change.
  *
  *     magic, 8 bytes · format version (4) · count (4) · for each: group (8), index (8) · CRC32C (4)
  *
- * The way out is repair from the others: a member that is started with `repair` begins such a group
- * anew, empty and suspect (raft/recovering.ts), and gets its state from the leader, as a snapshot or
- * as all entries. The record goes when the replica has caught up; a crash before repairs it again.
+ * A start with `repair` resets such a group to empty and suspect (raft/recovering.ts), and fetches
+ * a snapshot or the full log from the leader. The record is removed once the replica has caught up,
+ * so an earlier crash repeats the repair.
  */
 import { crc32c } from '../../base/crc32c.ts';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,7 +1,6 @@
 /**
- * A member whose disk or event loop stalls makes a poor leader: it gives leadership away. After a
- * stall it has heard nobody for long, so it may take a moment until it knows who can follow it; it
- * goes on trying for an election timeout.
+ * Transfers leadership away from a member whose disk or event loop stalls. Its view of its peers is
+ * stale after a stall, so it keeps trying for an election timeout.
  */
 import { NOBODY } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';

@@ -1,7 +1,7 @@
 /**
- * Puts the next batch together: what waits in the queue; where groups' logs begin now; groups that
- * are gone; entries that are moved out of the oldest segment; and, as the first batch of a segment,
- * how every group stands. Chooses the segment, and says which older ones are not needed any more.
+ * Assembles the next batch from queued writes, compaction points, group removals, entries relocated
+ * from the oldest segment and, at the start of a segment, a checkpoint of every group. It also
+ * chooses the segment and reports which older ones are obsolete.
  */
 import { ENTRY_OVERHEAD_BYTES, type HardState } from '../../raft/entry.ts';
 import type { GroupId } from '../ids.ts';

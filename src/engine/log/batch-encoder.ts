@@ -1,9 +1,9 @@
 /**
- * Turns what waits into one batch: the table first, with each entry's checksum, then the data
- * behind it in the same buffer; great entries are not copied but written from where they are.
+ * Encodes pending writes as one batch: the table with each entry's checksum, then the data in the
+ * same buffer. Large entries are written without copying.
  *
- * Encoding moves each group's `written` state on, and the segments' knowledge of who needs them.
- * There is one buffer, for there is only one batch on its way to the disk at any time.
+ * Encoding advances each group's `written` state and the segments' references. One buffer suffices
+ * because only one batch is in flight.
  */
 import { assert } from '../../base/assert.ts';
 import { NeighbourHasher } from '../../base/xxhash32.ts';

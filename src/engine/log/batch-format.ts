@@ -1,39 +1,35 @@
 /**
- * Batches: what is written and synced at once, for all groups together. A batch counts wholly or
- * not at all.
+ * The batch format. A batch is the atomic unit that is written and synced for all groups.
  *
- *     0   magic · checksum of the head · number · syncedThrough · vote sequence ·
- *         oldest segment · position · length of the table · length of the data · kind
- *     64  table: what the batch says, see below, with a checksum for each entry's data
- *         data: the entries' bytes, one behind the other
- *         commit mark: magic · checksum of head and table
+ *     0   magic · header checksum · number · syncedThrough · vote sequence ·
+ *         oldest segment · position · table length · data length · kind
+ *     64  table: the records listed below, with a checksum for each entry's data
+ *         data: the concatenated entries
+ *         commit mark: magic · checksum of header and table
  *         zeros up to the next multiple of 64
  *
- * Each byte is under one checksum: the data under those in the table, so that one entry can be read
- * back and checked alone; the table under the commit mark; the head under its own, since it must
- * speak for itself when the rest is torn: it says which batch it is and through which one the log
- * is known to be synced. Data have XXH32, which costs a quarter of the CRC32C that all else has.
- * The latter start from the segment's seed, and the head holds its position, so that a batch from
- * elsewhere (a former life of the file, a misdirected write) is never taken for one that belongs
- * here.
+ * Every byte is checksummed. Entry checksums are in the table, so one entry can be read and
+ * verified alone. The commit mark covers the table. The header has its own checksum, so that its
+ * batch number and `syncedThrough` are usable if the rest is torn. Data uses XXH32, at a quarter of
+ * the cost of the CRC32C used elsewhere. The CRCs start from the segment's seed and the header
+ * holds its position, so a stale or misdirected batch is never accepted.
  *
- * A **seal** is a head alone. It stands where the next batch will begin, vouches for the last one,
- * and is overwritten by the next: both heads lie in the same bytes of one sector, so at every moment
- * one of them is there and vouches. Its twin stands in the segment's last block: it is written at
- * once when nothing follows a batch, for no later batch must wait for it; and a sector may go bad
- * that holds both the last batch's end and the seal behind it.
+ * A **seal** is a header without a body. It is written where the next batch will start, and proves
+ * that the previous one is durable. The next header overwrites it within one sector, so one of the
+ * two is always present. A twin in the segment's last block is written as soon as the queue is
+ * empty, because later batches need not wait for it. The twin also survives the loss of a sector
+ * that holds both the end of the last batch and its seal.
  *
- * The table of a batch: records of what changes, group by group, to be taken in order.
+ * The table lists per-group records, applied in order.
  *
- *     entries     group, first index, count, then for each: head (length × 4, + 2 where the term
- *                 differs from the one before, + 1 for a configuration), term where it differs,
- *                 checksum of the data. What stands at the first index and behind is replaced.
+ *     entries     group, first index, count, then for each: header (length × 4, + 2 if the term
+ *                 differs from the previous one, + 1 for a configuration), term if it differs,
+ *                 data checksum. Replaces existing entries from the first index onwards.
  *     state       group, term, vote, commit
- *     base        group, index, term: entries up to here are not needed any more
- *     reset       group, index, term: a snapshot stands for everything up to here, and nothing
- *                 follows it
- *     checkpoint  group, base and last entry, each with index and term, and its state; for every
- *                 group at the head of a segment, so that older segments can go
+ *     base        group, index, term: entries up to here are compacted
+ *     reset       group, index, term: a snapshot replaces the log, and no entries follow it
+ *     checkpoint  group, base and last entry, each with index and term, and its state; written
+ *                 for every group at the start of a segment, so that older ones can be deleted
  *     removed     group
  */
 import { crc32c } from '../../base/crc32c.ts';

@@ -1,4 +1,4 @@
-/** The named refusals of a log that cannot be believed. */
+/** The errors reported for a corrupt log. */
 import { QuorateError } from '../../base/errors.ts';
 
 /** Something that was vouched for is not what was written. */

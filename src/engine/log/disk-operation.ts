@@ -1,10 +1,10 @@
 /**
- * What the engine wants done on the disk, as data: a driver carries it out through the Disk port and
- * reports back. Paths are the port's. Operations that are out at the same time may run in any order
- * and side by side: whoever asks waits for one before asking for what must come after it.
+ * Disk operations as data, which a driver executes through the Disk port, using the port's paths.
+ * In-flight operations may run concurrently and in any order, so callers must wait for one before
+ * issuing another that depends on it.
  *
- * A driver keeps files open between operations, by path, and closes what it wants when it is idle;
- * before `rename` and `remove` it closes the files concerned, as Windows demands.
+ * A driver caches open files by path and may close them when idle. It closes the affected files
+ * before `rename` and `remove`, as Windows requires.
  */
 import type { QuorateError } from '../../base/errors.ts';
 import type { FileFacts, Space } from '../../ports/disk.ts';

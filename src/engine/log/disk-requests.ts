@@ -1,6 +1,6 @@
 /**
- * The engine's door to its disk: operations go out as data, results come in by number, and whoever
- * asked goes on from there. One for a member, shared by log, snapshots and the rest.
+ * Issues disk operations and matches their results to callbacks by id. Each member has one
+ * instance, shared by the log, snapshots and other components.
  */
 import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';

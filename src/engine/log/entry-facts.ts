@@ -1,7 +1,4 @@
-/**
- * What a log knows of its entries beside the entries themselves: how much memory they take, where on
- * disk each of them lies, and numbers that neighbours share.
- */
+/** Metadata of log entries: memory size, disk location, and values shared by adjacent entries. */
 
 import { assert } from '../../base/assert.ts';
 import type { Entry } from '../../raft/entry.ts';

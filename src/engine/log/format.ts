@@ -1,4 +1,4 @@
-/** Every file says its format; this program reads those it knows, and all before them. */
+/** Checks file format versions. A release reads its own format and all earlier ones. */
 import { QuorateError } from '../../base/errors.ts';
 
 /** Where snapshots lie, below the member's directory. */

@@ -1,4 +1,4 @@
-/** What lies in a directory before the log is read: its segments, other files there, the votes. */
+/** The inventory of a directory before recovery: segments, other files and votes. */
 
 import { QuorateError } from '../../base/errors.ts';
 import type { DiskRequests } from './disk-requests.ts';

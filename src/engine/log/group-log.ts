@@ -1,12 +1,12 @@
 /**
- * One group's part of the log, as Raft sees it: where it begins and ends and the term of every entry
- * are always at hand, the newest entries are in memory, older ones are read back when asked for.
+ * Raft's view of one group's log. Its bounds and all terms are always available. Recent entries are
+ * cached, and older ones are read from disk on demand.
  *
  *     base │ on disk only │ on disk and in memory │ in memory, being written
  *          firstIndex     cacheFirst                                    lastIndex
  *
- * It changes when something is handed to the log, before that is durable: Raft itself remembers
- * what it was not yet told to be stable, and reads only what was.
+ * It is updated when a write is submitted, before it is durable. Raft tracks unstable entries
+ * itself and reads only stable ones from here.
  */
 import { assert } from '../../base/assert.ts';
 import { type ConfigurationState, emptyConfiguration } from '../../raft/configuration.ts';

@@ -1,12 +1,12 @@
 /**
- * Who a directory belongs to: the file `identity`, which is written atomically as the last step of
- * founding a directory, and read before anything else in it is believed.
+ * The `identity` file names a directory's owner. It is written atomically as the last step of
+ * initialization, and read before any other file is trusted.
  *
  *     magic, 8 bytes · format version · cluster id · member id · incarnation · name · CRC32C
  *
- * The incarnation is drawn at random when the directory is made: a member that comes back with
- * another one has lost its disk, and its peers refuse it. Checksums in the log start from all of
- * these (see segment-format.ts), so that another directory's files are never taken for its own.
+ * The incarnation is chosen at random when the directory is created. A member that returns with a
+ * different one has lost its disk, and its peers reject it. Log checksums are seeded from the
+ * identity (see segment-format.ts), so files from another directory are never accepted.
  */
 import { crc32c } from '../../base/crc32c.ts';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,4 +1,4 @@
-/** What all groups of a log share: the memory for entries, reading back, and news about them. */
+/** Resources shared by all groups of a log: the entry cache, disk reads and notifications. */
 import type { QuorateError } from '../../base/errors.ts';
 import type { Entry } from '../../raft/entry.ts';
 import type { DiskRequests } from './disk-requests.ts';

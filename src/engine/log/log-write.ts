@@ -1,4 +1,4 @@
-/** What the engine gives the log to write, in the words of Raft's append task. */
+/** A write request to the log, mirroring Raft's append task. */
 
 import type { Entry, HardState, Position } from '../../raft/entry.ts';
 import type { GroupId } from '../ids.ts';

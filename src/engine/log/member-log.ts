@@ -1,16 +1,16 @@
 /**
- * The log of a whole member: what all its groups have to make durable becomes one batch, one write
- * and one sync. While a batch is on its way the next one gathers; load makes batches larger, not
- * the queue longer.
+ * A member's write-ahead log, with group commit: the writes of all groups become one batch, one
+ * write and one sync. The next batch accumulates while one is in flight, so load increases batch
+ * size rather than queue length.
  *
- * One turn of the disk: the votes, if any changed, are written and synced; then the batch that rests
- * on them; then everybody is told. Nothing is durable before both are.
+ * Each cycle writes and syncs changed votes, then the batch that depends on them, and then notifies
+ * the writers. Nothing counts as durable until both are.
  *
- * Any failure to write or sync ends the log's life with a named {@link MemberLog.fault}: what the
- * file holds is unknown then (see ports/disk.ts), so the member stops and recovers. Only want of
- * space for another segment is survived: then batches wait, and nothing is lost or acknowledged.
+ * A failed write or sync is fatal and sets {@link MemberLog.fault}: the file's contents are then
+ * unknown (see ports/disk.ts), so the member must stop and recover. The exception is a lack of
+ * space for a new segment: batches then wait, and nothing is lost or acknowledged.
  *
- * Length: one object, whose queues and marks are all of one state; its parts stand in their files.
+ * Length: the queues and marks form one state; the separable components have their own files.
  */
 import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';

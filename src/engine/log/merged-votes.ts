@@ -1,7 +1,4 @@
-/**
- * The votes as they are known after recovery: from the vote file, and from the log, where each
- * change stands as well, in the batch that rests on it.
- */
+/** Recovers votes by merging the vote file with the log, whose batches also record each change. */
 import { type HardState, NOBODY } from '../../raft/entry.ts';
 import type { GroupId } from '../ids.ts';
 import type { GroupLog } from './group-log.ts';

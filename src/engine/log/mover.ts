@@ -1,7 +1,6 @@
 /**
- * A quiet group may need a few entries in an old segment and so keep it and all that follow from
- * being given up. When the log is long for such a reason, the few are written again into the
- * newest segment.
+ * Relocates entries from an old segment to the newest one. Otherwise a few entries of an idle group
+ * could prevent that segment and all later ones from being deleted.
  */
 import type { Entry } from '../../raft/entry.ts';
 import type { GroupId } from '../ids.ts';

@@ -1,6 +1,6 @@
 /**
- * Opening a member's directory, and founding one. The identity is the last thing that founding
- * writes: a directory without one holds nothing that ever mattered, and is founded from scratch.
+ * Opens or initializes a data directory. The identity is written last, so a directory without one
+ * holds no important data and is initialized from scratch.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { DiskTask } from './disk-operation.ts';

@@ -1,10 +1,9 @@
 /**
- * Entries that are no longer in memory, read back from the segments: for a follower that lags, or
- * for applying after a restart. What was asked for is read with what follows it, and kept as a
- * window until newer windows need the room.
+ * Reads evicted entries from the segments, for a lagging follower or for replay after a restart. It
+ * reads ahead and caches each window until newer ones evict it.
  *
- * Each entry is checked against the checksum that was kept in memory since it was written or
- * recovered, so a damaged one is noticed here at the latest, and named.
+ * Each entry is verified against the checksum held in memory since it was written or recovered, so
+ * corruption is reported here at the latest.
  */
 
 import { QuorateError } from '../../base/errors.ts';

@@ -1,8 +1,7 @@
 /**
- * The groups as the log's batches tell them, while it is read from the oldest segment on. That
- * segment begins with a checkpoint: how each group stood when the segments before it were left.
- * What lay there must since have been compacted or written again; whether it was is known at the
- * end.
+ * Rebuilds group state while batches are replayed from the oldest segment, which starts with a
+ * checkpoint of every group. Entries from earlier segments must since have been compacted or
+ * relocated, which is verified at the end.
  */
 import type { HardState, Position } from '../../raft/entry.ts';
 import type { GroupId } from '../ids.ts';

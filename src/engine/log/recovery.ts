@@ -1,20 +1,18 @@
 /**
- * From what lies in the directory to a log that may be written on, or a refusal that names a file
- * and a place in it. The rules:
+ * Recovers a writable log from the directory, or fails with the file and offset of the corruption.
  *
- * 1. What is intact is kept: batches are taken as long as each is whole and has the next number.
- * 2. Where that ends, everything behind is searched for heads that are whole. If none says that the
- *    missing batch was synced, it was on its way when the member stopped: nobody heard of it. It
- *    is torn, and cut: overwritten with zeros, durably, before anything new is written.
- * 3. If something says so (a later batch, a seal, a vote slot), what is missing was promised:
- *    `log-damaged`. The same for votes that a batch rests on: `vote-damaged`.
- * 4. A last batch that nothing vouches for is written once more, for an earlier process may have
- *    died of a failed sync, after which what is read is not what the disk holds. The votes are
- *    written anew, and a first batch that vouches for all of it, before the log is handed out.
+ * 1. Batches are accepted while each is intact and has the next number.
+ * 2. The remainder is scanned for intact headers. If none shows that the missing batch was synced,
+ *    it is an unacknowledged torn write. It is durably zeroed before any new write.
+ * 3. If a later batch, seal or vote slot shows that it was synced, acknowledged data is lost:
+ *    `log-damaged`. The same for votes that a batch depends on is `vote-damaged`.
+ * 4. A last batch that is not proven durable is rewritten, because after a failed sync the page
+ *    cache may differ from the disk. The votes are rewritten too, followed by a batch that proves
+ *    all of this durable, before the log is returned.
  *
- * **Repair** (only where the member's peers can give back what is lost): the log is cut at the
- * damage, and every group is suspect from then on: it must neither vote nor count until it has
- * caught up. That is written with the votes before anything is cut, and survives restarts.
+ * **Repair** requires peers that have the lost data. The log is truncated at the corruption, and
+ * every group becomes suspect: it neither votes nor counts towards a quorum until it has caught up.
+ * That mark is persisted with the votes before truncation.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { batchBytes } from './batch-format.ts';

@@ -1,9 +1,8 @@
 /**
- * What is done to a damaged log when it shall be used all the same, because the member's peers
- * have what is lost: it is cut where the damage is, or begun anew where nothing before the damage
- * can be used. First the votes are written, with every group marked as suspect, into both slots
- * (the older version would still vouch for what is being cut); only then anything is changed, so
- * that a crash in between leaves a log that is still refused.
+ * Repairs a corrupt log whose lost entries are available from peers, by truncating it, or
+ * recreating it if nothing is usable. First both vote slots are rewritten with every group marked
+ * as suspect (an old slot would still claim that the truncated data is durable). Only then is the
+ * log changed, so a crash in between leaves a log that is still rejected.
  */
 import type { QuorateError } from '../../base/errors.ts';
 import type { DiskTask } from './disk-operation.ts';

@@ -1,7 +1,6 @@
 /**
- * The reserve: a file that only takes up space, so that there is some to give up when the disk is
- * full. A member that had to give it up takes no new proposals, but can still write what it must,
- * take a snapshot and compact, which is what makes room again.
+ * A ballast file that is released when the disk is full. The member then rejects new proposals, but
+ * can still make essential writes, snapshot and compact, which frees space.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { DiskRequests } from './disk-requests.ts';

@@ -1,19 +1,17 @@
 /**
- * Segments: the log's files, `log/<16 hex digits>.log`, numbered without gaps, each of a fixed size
- * that is allocated before its first use, so that writing a batch changes no metadata.
+ * Segments are the log's files, `log/<16 hex digits>.log`, numbered consecutively. Each is
+ * preallocated at a fixed size, so writing a batch changes no metadata.
  *
  *     0     magic, 8 bytes · format · checksum · cluster id · member id · incarnation ·
- *           sequence · size of the file · number of the first batch, where that is known
- *     4096  batches, one behind the other (see batch-format.ts)
+ *           sequence · file size · number of the first batch, if known
+ *     4096  consecutive batches (see batch-format.ts)
  *
- * The header has a page of its own: no later write can tear it. A file under preparation is called
- * `.new` and gets its name only when its header is durable, so a file called `.log` that is shorter
- * than its header says has lost its tail.
+ * The header has its own page, so later writes cannot tear it. A file is named `.new` until its
+ * header is durable, so a `.log` file that is shorter than its header states has been truncated.
  *
- * Segments are used again (writing 64 MiB of zeros for each would double what the disk has to
- * do), so behind the last batch there may be batches of the file's former life. Every batch's
- * checksum therefore starts from {@link segmentSeed}: whose directory it is and which segment.
- * What was written anywhere else fails its checksum here.
+ * Segments are recycled, because zeroing 64 MiB for each would double disk writes. Stale batches
+ * may therefore follow the last valid one. Checksums start from {@link segmentSeed}, which depends
+ * on the directory and segment, so a batch written anywhere else fails verification.
  */
 import { crc32c } from '../../base/crc32c.ts';
 import { QuorateError } from '../../base/errors.ts';

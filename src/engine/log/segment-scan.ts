@@ -1,7 +1,6 @@
 /**
- * Reads one segment after a start, a stretch at a time: first the chain of intact batches, each
- * with the number that must come next; then, behind where the chain ends, everything that may
- * still vouch for something: the heads of batches and seals that are whole.
+ * Scans one segment in chunks during recovery: first the run of intact, consecutive batches, then
+ * the remainder for intact batch headers and seals that may prove earlier data durable.
  */
 
 import { QuorateError } from '../../base/errors.ts';

@@ -1,22 +1,21 @@
 /**
- * The chain of segments: the one being written, those before it that somebody still needs, the next
- * one, prepared ahead, and files that wait to be used again.
+ * Manages segment files: the active one, older ones still in use, the preallocated next one, and
+ * spares for reuse.
  *
- * A segment is prepared under another name and gets its own only when it is whole and its header
- * durable; the directory is synced before it is used. A segment goes only when a durable batch
- * says that it is not needed. So, whatever a power loss undoes, the segments from the oldest
- * needed to the newest used are there, without gaps.
+ * A segment is prepared under a temporary name and renamed once it is complete and its header
+ * durable. The directory is synced before use. A segment is deleted only after a durable batch
+ * marks it obsolete. So the needed segments are contiguous after any power loss.
  *
- * Seals: what vouches for the last batch while no other follows it. See batch-format.ts for the two
- * places in which they stand.
+ * Seals prove the last batch durable until another follows. See batch-format.ts for their two
+ * locations.
  *
- * 1. As soon as nothing else is to be written, the twin at the end of the segment is written, not
- *    synced: the next batch need not wait for it, and should the process die it is there.
- * 2. Once the log has been idle for a tick, a seal is written behind the batch, and the twin again,
- *    now synced: from then on a power loss takes neither the batch nor what vouches for it.
+ * 1. When the queue is empty, the twin at the end of the segment is written without a sync. It does
+ *    not delay the next batch, and survives a process crash.
+ * 2. After an idle tick, the seal after the batch and the twin are written and synced. Both the
+ *    batch and its proof then survive a power loss.
  *
- * So an acknowledged batch can be taken for a torn one only if, within a tick of its sync, the power
- * goes and the disk damages this very batch. The member finds out from its leader, and stops with
+ * So an acknowledged batch can be mistaken for a torn one only if the power fails within a tick of
+ * its sync and the disk corrupts that batch. The member learns this from its leader and stops with
  * `log-damaged`; see guards/lost-logs.ts.
  */
 import { assert } from '../../base/assert.ts';

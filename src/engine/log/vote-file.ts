@@ -1,11 +1,10 @@
 /**
- * The votes as they stand in memory, and how they get to disk.
+ * Holds the votes in memory and persists them.
  *
- * A version is written and synced first, then the batch that rests on it, which carries the
- * version's number; only when both are durable may anybody hear of the vote. So a version that
- * mattered is always vouched for by a batch: should its slot be lost later, the log says so, and
- * the member refuses to start rather than vote twice from the older slot. A version that no batch
- * speaks of was never acted upon, torn or not.
+ * A version is synced first, then the dependent batch, which records the version number. A vote is
+ * sent only when both are durable. If its slot is lost later, the log reveals that, and the member
+ * refuses to start rather than vote twice from the older slot. A version that no batch refers to
+ * was never acted on, whether or not it is torn.
  */
 import { assert } from '../../base/assert.ts';
 import type { QuorateError } from '../../base/errors.ts';

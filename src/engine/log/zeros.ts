@@ -1,4 +1,4 @@
-/** Overwriting a stretch of a file with zeros, durably, without a large buffer. */
+/** Durably zeroes a file range without allocating a large buffer. */
 import type { DiskTask } from './disk-operation.ts';
 
 const pieceBytes = 2 ** 20;

@@ -1,6 +1,6 @@
 /**
- * Where a member is reached, as text: `host:port`, `[IPv6]:port`; and whether a certificate names
- * a host. Names are resolved by whoever dials, anew each time.
+ * Parses `host:port` and `[IPv6]:port`, and matches hosts against certificates. The dialer resolves
+ * names on every attempt.
  */
 import { QuorateError } from '../../base/errors.ts';
 

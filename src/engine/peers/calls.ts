@@ -1,7 +1,7 @@
 /**
- * Questions between members, beside Raft's messages: a member asks another one by kind, and gets
- * bytes or a coded error. A question that was never sent fails as `unreachable` and may be asked
- * again; one whose link broke, or that was not answered in time, has an unknown outcome.
+ * RPCs between members. A call has a kind and returns bytes or a coded error. One that was never
+ * sent fails with `unreachable` and is safe to retry. After a broken link or a timeout, the outcome
+ * is unknown.
  *
  *     call: id · kind (1) · in bulk or not (1) · [payload, or its checksum (4)]
  *     answer: id · 0 error, 1 in place, 2 in bulk (1) · [error, payload, or checksum (4)]

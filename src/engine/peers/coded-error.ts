@@ -1,4 +1,4 @@
-/** Errors as they cross a link: a code keeps its meaning on the other side. */
+/** Serializes errors for peer links, preserving their codes. */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { type ErrorCode, errorCodes, QuorateError } from '../../base/errors.ts';
 

@@ -1,17 +1,16 @@
 /**
- * Frames: what members send each other over a stream.
+ * The framing of the peer protocol.
  *
  *     type (1) · length of the meta part (3) · length of the bulk part (4)
  *     checksum of the meta part (4) · checksum of the 12 bytes before (4) · meta part · bulk part
  *
- * Numbers are little-endian, checksums XXH32. The bulk part is checked by whoever reads it: what
- * lies in it (blocks of entries, chunks) has its checksum in the meta part, so that bytes that go to
- * several members are summed once. The head has a checksum of its own because a damaged length
- * would otherwise have its reader wait for bytes that never come.
+ * Numbers are little-endian and checksums are XXH32. The consumer verifies the bulk part: its entry
+ * blocks and chunks have their checksums in the meta part, so data sent to several members is
+ * hashed once. The header has its own checksum, because a corrupt length would leave the reader
+ * waiting for bytes that never arrive.
  *
- * A frame that is too long, damaged, or of an unknown type is a fault of the link, which is closed
- * by name; nothing behind it is looked at. Types from 128 on are for what a later version may say
- * to one that need not understand it: these are passed over.
+ * An oversized, corrupt or unknown frame closes the link with a coded error, and later data is
+ * discarded. Types from 128 are reserved for optional extensions and are skipped.
  */
 
 import { assert } from '../../base/assert.ts';

@@ -1,21 +1,20 @@
 /**
- * The handshake's rules: who may talk to whom.
+ * The peer handshake, and what each side verifies.
  *
  *     dialer                         listener
- *     magic, hello ──────────────▶   versions, cluster, who is meant, secret or not
- *     the same, and the member: known, not removed, its directory
- *     the same one, named by its certificate  ◀───────── welcome
+ *     magic, hello ──────────────▶   versions, cluster, addressee, use of a secret
+ *     the same, and the member: known, not removed, same
+ *     directory, named by its certificate  ◀───────── welcome
  *     proof ─────────────────────▶   the proof, then the member
  *     the proof       ◀───────────── proof
  *
- * Everything that is wrong has a name, which both sides log. Where a join secret is shared, a proof
- * is a MAC over who proves (dialer or listener) and both hellos as they were sent: fresh nonces keep
- * it from being replayed, its side keeps it from being reflected, and what was said is covered. Of
- * who is a member nothing is told to those who do not know the secret, and a refusal that comes with
- * a proof is one that a member may act upon. Without a secret proofs are empty.
+ * Every failure has an error code that both sides log. With a shared secret, a proof is a MAC over
+ * the prover's role and both hellos as sent. Fresh nonces prevent replay, and the role prevents
+ * reflection. Membership is not disclosed to unauthenticated peers, and a member may act on a
+ * rejection that carries a proof. Without a secret, proofs are empty.
  *
- * The secret keeps strangers out; it does not protect what follows against those who can change
- * bytes on their way. That takes TLS.
+ * The secret authenticates peers but does not protect later traffic from tampering. That requires
+ * TLS.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';

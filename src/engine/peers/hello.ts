@@ -1,9 +1,9 @@
 /**
- * What two members say of themselves when they meet. The dialer says `hello`, the other one
- * `welcome`, both in this form; then each proves itself, first the dialer. See handshake.ts.
+ * The format of the dialer's `hello` and the listener's `welcome`. Both sides then authenticate,
+ * the dialer first; see handshake.ts.
  *
- * The magic, the head of a frame and the first two numbers of a hello stay as they are in every
- * version of the protocol, so that two versions can always tell each other that they do not match.
+ * The magic, the frame header and the first two numbers of a hello are fixed across protocol
+ * versions, so a version mismatch can always be reported.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';

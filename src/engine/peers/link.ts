@@ -1,7 +1,4 @@
-/**
- * One stream to another process, from the first byte to the last: who is at the other end, what
- * has come, what waits to leave.
- */
+/** The state of one peer connection: the remote identity, and the receive and send buffers. */
 import type { QuorateError } from '../../base/errors.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import { FrameReader, Outbox } from './frame.ts';

@@ -1,8 +1,8 @@
 /**
- * The links themselves: dialing, accepting, meeting, keeping alive, ending. What travels on them is
- * the owner's.
+ * Manages peer links: dialing, accepting, handshakes, keepalives and closing. The owner handles the
+ * payloads.
  *
- * Length: the life of a link, which is easier to follow in one piece.
+ * Length: the lifecycle of a link, which is easier to follow in one piece.
  */
 
 import { QuorateError } from '../../base/errors.ts';

@@ -1,7 +1,4 @@
-/**
- * What is said once, and not each time it happens: whoever is refused goes on trying for as long as it
- * runs.
- */
+/** Suppresses repeated log messages, because a rejected peer retries indefinitely. */
 
 const AGAIN_MS = 10 * 60_000;
 const KEPT_MAX = 256;

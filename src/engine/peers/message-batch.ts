@@ -1,13 +1,13 @@
 /**
- * Raft's messages to one peer, of all groups, gathered over a turn into one frame; into several
- * where one would be too long. A heartbeat takes a few bytes.
+ * Batches one turn's Raft messages to a peer, across groups, into one frame, or several if it would
+ * be too large. A heartbeat takes a few bytes.
  *
  *     meta part: ( head (1) · [group − group before] · [block's length · checksum (4)] · numbers )…
  *     bulk part: the blocks of all messages, one after the other
  *
- * The head holds the message's type in five bits, whether its group is the one before (32), whether
- * it has a lower number (64), and whether the message has a block (128). Groups mostly come in ascending order, so
- * the difference takes a byte.
+ * The head byte has the message type in five bits, plus flags: same group as the previous message
+ * (32), lower group number (64), has a block (128). Groups are usually ascending, so the delta
+ * takes one byte.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,17 +1,16 @@
 /**
- * Raft's messages as they lie in a frame. A message is a few numbers, written one behind the other into whatever
- * gathers the messages of a turn, and at most one block of bytes (an append's entries, a snapshot,
- * proposals), which travels beside them, so that one block can serve many messages uncopied.
+ * Encodes Raft messages within a frame. A message is a few numbers in the turn's batch, plus at
+ * most one block (entries, a snapshot or proposals). Blocks are sent separately, so many messages
+ * can share one without copying.
  *
- * Sender and receiver are not in it: a link between two members knows them, and takes no one's word
- * for who else might have sent something.
+ * Sender and receiver are implied by the link, so a peer cannot claim another sender.
  *
- * Entries are a block of bytes, made once and sent to every follower that needs the same:
+ * An entry block is encoded once for all followers that need it:
  *
  *     count · ( length · 4 + configuration · 2 + new term · 1 · [term − term before] · data )…
  *
- * Numbers are varints. Indexes are not in it: an append says where its entries begin, and they
- * follow each other without gaps.
+ * Numbers are varints. Indexes are omitted: an append gives the first, and the rest are
+ * consecutive.
  */
 
 import { assert } from '../../base/assert.ts';

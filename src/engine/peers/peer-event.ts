@@ -1,4 +1,4 @@
-/** What the driver of streams tells, and what it is told to do. */
+/** The events and effects of the stream driver. */
 import type { QuorateError } from '../../base/errors.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import type { LinkId } from './link.ts';

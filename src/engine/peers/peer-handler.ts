@@ -1,4 +1,4 @@
-/** What {@link file://./peers.ts Peers} tells the engine. */
+/** The callbacks from {@link file://./peers.ts Peers} to the engine. */
 import type { QuorateError } from '../../base/errors.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import type { Message } from '../../raft/message.ts';

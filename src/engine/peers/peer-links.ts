@@ -1,12 +1,10 @@
 /**
- * Which link to a peer is used. Both sides dial while there is none, so two may come up; then both
- * use the one whose dialer has the lower id, without telling each other, and the lower one closes
- * the other link, the spare, once that is drained.
+ * Chooses between links to a peer. Both sides dial, so two links may open. Each side independently
+ * prefers the one dialed by the lower id, and that member closes the spare once it has drained.
  *
- * The preferred link may have died without a sign (half-open) while the other side, who noticed, has
- * just dialed: so it is pinged, and where nothing comes in time the spare takes its place. A second
- * link of the same dialer shows that the older one is dead. For links from another process, see
- * identity-claims.ts.
+ * The preferred link may be half-open, which is why the peer redialed. So it is pinged, and the
+ * spare replaces it on timeout. A second link from the same dialer means that the older one is
+ * dead. For links from another process, see identity-claims.ts.
  */
 import type { MemberId } from '../../raft/entry.ts';
 import type { Link } from './link.ts';

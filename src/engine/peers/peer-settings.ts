@@ -1,4 +1,4 @@
-/** The limits and times of a member's links, each with its reason. */
+/** Limits and timeouts of peer links, with their rationale. */
 
 export interface PeerSettings {
   /** The largest frame, and so the largest message between members. */

@@ -1,9 +1,8 @@
 /**
- * What travels on the member's links to the others: Raft's messages of all groups, questions and
- * answers. See links.ts for the links themselves.
+ * The peer transport for Raft messages and RPCs. See links.ts for connection management.
  *
- * One link a peer carries everything of all groups. Nothing is kept for a peer without a link: Raft
- * sends again what is lost. A slow peer's queue is bounded, and costs nobody else anything.
+ * One link per peer multiplexes all groups. Nothing is buffered for a disconnected peer, because
+ * Raft retransmits. A slow peer's queue is bounded and does not affect other peers.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Feature, Features } from '../../base/features.ts';

@@ -1,7 +1,6 @@
 /**
- * What is known of reaching a peer: when to dial it again, and what went wrong last. The wait doubles
- * from one failure to the next, and half of it is drawn, so that members that lost each other do not
- * meet in step. The side whose link would not be kept anyway dials later than the other one.
+ * A peer's reconnect state and last error. The backoff doubles on each failure, with 50% jitter so
+ * that peers do not redial in lockstep. The side whose link would be discarded dials later.
  */
 import type { QuorateError } from '../../base/errors.ts';
 import type { Random } from '../../ports/random.ts';

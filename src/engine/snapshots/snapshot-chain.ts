@@ -1,7 +1,4 @@
-/**
- * Follows the pieces of a snapshot from the first to the last, whoever brings them: each must be
- * whole, of a kind that may come now, and continue the one before.
- */
+/** Validates the integrity, order and checksum chain of a snapshot's frames, from any source. */
 import { QuorateError } from '../../base/errors.ts';
 import {
   decodeEnd,

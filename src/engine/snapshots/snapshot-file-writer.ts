@@ -1,7 +1,6 @@
 /**
- * Writes a snapshot's pieces into a file under another name, in order, and at the end makes it
- * durable and gives it its own: what has the name is complete. It syncs now and then on the way, so
- * that the sync at the end does not hold the log's syncs up.
+ * Writes a snapshot to a temporary file, then syncs and renames it, so a file with the final name
+ * is complete. It syncs periodically so that the last sync does not delay the log's syncs.
  */
 import { assert } from '../../base/assert.ts';
 import type { QuorateError } from '../../base/errors.ts';

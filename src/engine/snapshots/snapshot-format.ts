@@ -1,18 +1,17 @@
 /**
- * Snapshot files, `snapshots/<group>-<index>`: a row of pieces, each small enough to be kept in
- * memory, sent and checked by itself.
+ * The format of `snapshots/<group>-<index>`: a sequence of frames, each small enough to buffer,
+ * send and verify separately.
  *
- *     piece: magic · kind · length · checksum before · checksum · the piece's bytes
+ *     frame: magic · kind · length · previous checksum · checksum · payload
  *
  *     header  format · cluster · group · index · term · configuration
- *     engine  what the engine keeps beside the machine, in parts
+ *     engine  the engine's state, in chunks
  *     chunks  the machine's state, in order
- *     end     how many pieces, how many bytes of state
+ *     end     the number of frames and of state bytes
  *
- * A piece's checksum goes on from that of the piece before, which stands in it as well: so one
- * piece can be checked alone, none can be missing or out of place, and the last one is the
- * checksum of everything. A file without an end is incomplete. Snapshots are sent as they lie on
- * disk, piece by piece.
+ * Each checksum is chained to the previous one, which the frame also stores. So a frame can be
+ * verified alone, missing or reordered frames are detected, and the last checksum covers the file.
+ * A file without an end frame is incomplete. Snapshots are transferred in this same format.
  */
 
 import { ByteReader, ByteWriter } from '../../base/binary.ts';

@@ -1,8 +1,4 @@
-/**
- * Reads a snapshot piece by piece, one at a time, when its owner asks: to load the state, or to
- * send the pieces on as they are. Never more than a piece is in memory, and the owner sets the
- * pace.
- */
+/** Reads a snapshot on demand, to restore or transfer it. Only one frame is in memory at a time. */
 import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { DiskRequests } from '../log/disk-requests.ts';

@@ -1,7 +1,7 @@
 /**
- * Takes a snapshot from another member, piece by piece as it lies on the other's disk. Each piece
- * is checked before it is written, so whatever has been taken is good, and a broken connection
- * costs only the piece that was on its way: {@link SnapshotReceiver.goodBytes} says where to go on.
+ * Receives a snapshot in its on-disk format. Each frame is verified before it is written, so a
+ * broken connection loses only the frame in flight. The transfer resumes at
+ * {@link SnapshotReceiver.goodBytes}.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { DiskRequests } from '../log/disk-requests.ts';

@@ -1,6 +1,6 @@
 /**
- * A snapshot's way back into a machine: from its file, piece by piece, or from the message that
- * holds how a group begins. What the engine keeps beside the machine comes back with it.
+ * Restores machine and engine state from a snapshot file, or from the message that carries a
+ * group's initial state.
  */
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';

@@ -1,9 +1,9 @@
 /**
- * Snapshots on their way from a leader to a member: the file's pieces as they lie on disk, each
- * named by its offset, so that a broken connection goes on where it stopped; one piece is on its
- * way at a time, and no faster than a rate, so that other messages are never held up for long.
+ * Sends snapshot files from the leader to a follower. Frames are addressed by offset, so a transfer
+ * resumes after a broken connection. One frame is in flight at a time, under a rate limit, so other
+ * messages are not delayed for long.
  *
- *     begin (which) → how much is there already · piece (offset, bytes) → ok · end → ok
+ *     begin (which) → bytes already received · piece (offset, bytes) → ok · end → ok
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';

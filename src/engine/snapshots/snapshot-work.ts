@@ -1,10 +1,9 @@
 /**
- * A member's snapshots, beside everything else it does: made when enough has been applied, a chunk
- * a turn; sent to members that are too far behind for the log; received, installed, loaded at the
- * start.
+ * Background snapshot work: creating snapshots one chunk per turn after enough entries, sending
+ * them to followers that the log cannot catch up, receiving and installing them, and loading them
+ * at startup.
  *
- * How a group begins is a snapshot too, but one without a file: its state travels in the message,
- * or is nothing at all.
+ * A group's initial state is a snapshot without a file: it is empty or carried in the message.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { emptyBytes, NOBODY, type Position, type Snapshot } from '../../raft/entry.ts';

@@ -1,4 +1,4 @@
-/** Makes a snapshot file of this member's own state, as fast as its owner gives the state. */
+/** Writes a snapshot file of the local state, at the pace at which the caller supplies it. */
 import type { QuorateError } from '../../base/errors.ts';
 import type { DiskRequests } from '../log/disk-requests.ts';
 import { SnapshotFileWriter } from './snapshot-file-writer.ts';

@@ -1,10 +1,10 @@
 /**
- * Machines whose state lives in a store of their own: a start goes on from what the store holds, the
- * log is compacted only as far as the store is synced, and the store is flushed when enough has been
- * applied or too much of it waits in memory.
+ * Checkpoints for store-backed machines. Startup resumes from the store's position, and the log is
+ * compacted only up to what the store has synced. The store is flushed after enough entries or when
+ * too much is buffered.
  *
- * What the engine keeps (time, sessions, configuration) is synced with the machine's effects, in one
- * batch: so the store stands at one position, whole, and nothing is ever applied to it twice.
+ * Engine state (time, sessions, configuration) is synced in the same batch as the machine's writes,
+ * so the store is consistent at one position and no entry is applied twice.
  */
 
 import { QuorateError } from '../../base/errors.ts';

@@ -1,8 +1,7 @@
 /**
- * The requests that matter for speed, read by hand: what the generated code does is an order of
- * magnitude slower. Only the usual form is read here; whatever is unusual, or malformed, is left to
- * the generated code, so that there is one place that says what it means. A property test holds the
- * two together.
+ * Specialized decoders for hot-path requests; the generated code is an order of magnitude slower.
+ * Unusual or malformed input falls back to the generated code, which remains the authority. A
+ * property test checks that the two agree.
  */
 import type * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
 

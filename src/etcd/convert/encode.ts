@@ -1,11 +1,9 @@
 /**
- * The answers that matter for speed as bytes, written for each message: key-value pairs, events and
- * what holds them. The generated code does the same an order of magnitude slower; a property test
- * holds the two together.
+ * Specialized encoders for hot-path responses: key-value pairs, events and their containers. The
+ * generated code is an order of magnitude slower. A property test checks that the two agree.
  *
- * Protobuf in short: a field is its number and kind as a varint, then a varint, or a length and as
- * many bytes. What lies inside another message needs its length first, so sizes are worked out
- * before anything is written. Fields of value zero are left out.
+ * A protobuf field is a varint tag followed by a varint or length-prefixed bytes. Nested messages
+ * need their length first, so sizes are computed before writing. Zero values are omitted.
  */
 import { prefixBytes } from '../../grpc/frame.ts';
 import { roomBytes } from '../../mvcc/key-pages.ts';

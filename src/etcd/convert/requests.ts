@@ -1,6 +1,6 @@
 /**
- * Requests of etcd's protocol in the words of the key-value model. Numbers of 64 bits become exact
- * ones: what lies beyond 2^53 is as good as 2^53, since no revision, version or limit gets there.
+ * Converts etcd requests to the key-value model. 64-bit integers are clamped to 2^53, which no
+ * revision, version or limit reaches.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type {

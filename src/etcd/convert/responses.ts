@@ -1,8 +1,8 @@
 /**
- * Answers of the key-value model as messages of etcd's protocol.
+ * Converts results of the key-value model to etcd responses.
  *
- * Headers: the revision is the answer's own where it has one, else the member's current one. Inside
- * a transaction headers have the revision alone, and those of nested transactions nothing at all.
+ * A header has the result's revision, or else the member's current one. Headers inside a
+ * transaction have only the revision, and those of nested transactions are empty.
  */
 import { create } from '@bufbuild/protobuf';
 import type { HeaderFacts } from '../../kv/api.ts';

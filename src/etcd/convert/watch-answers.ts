@@ -1,6 +1,6 @@
 /**
- * What watches are told, as messages of etcd's protocol. When a key that many watch is put, all of
- * them are told the same events in answers with the same header: both are put into bytes once.
+ * Encodes watch responses. Watchers of one key receive the same events and header, so both are
+ * encoded only once.
  */
 import type { Kv, WatchResponse } from '../../kv/api.ts';
 import type { KeyEvent } from '../../mvcc/request.ts';

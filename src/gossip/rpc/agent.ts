@@ -1,6 +1,4 @@
-/**
- * What Serf's agent RPC needs of the agent that it commands.
- */
+/** The agent interface that the RPC server depends on. */
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { KeyOperation, LogLevel, Member, QueryKey } from '../../swim/api.ts';
 import type { Coordinate } from '../../swim/coordinate.ts';

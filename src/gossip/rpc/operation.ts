@@ -1,6 +1,4 @@
-/**
- * Requests of Serf's agent RPC that take their time: joining, leaving, keys.
- */
+/** Long-running requests of Serf's agent RPC: join, leave and key operations. */
 import { QuorateError } from '../../base/errors.ts';
 import { isError } from '../../base/type-checks.ts';
 import type { KeyOperation } from '../../swim/api.ts';

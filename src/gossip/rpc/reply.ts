@@ -1,6 +1,6 @@
 /**
- * What Serf's agent RPC answers and streams, written to the wire: a header `{Error, Seq}` and for
- * most commands a body, each a msgpack map with Go's field names.
+ * Encodes responses and stream records of Serf's agent RPC: a header `{Error, Seq}` and usually a
+ * body, each a msgpack map with Go's field names.
  */
 
 import type { Member, MemberChange, Outcome } from '../../swim/api.ts';

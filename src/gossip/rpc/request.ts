@@ -1,9 +1,9 @@
 /**
- * What clients ask over Serf's agent RPC, read from the wire.
+ * Decodes requests of Serf's agent RPC.
  *
- * The wire is a row of msgpack maps without any framing: a header `{Command, Seq}` and, for most
- * commands, a body. Fields that are not known are passed over, and missing ones have Go's zero
- * values, so that older and newer clients are understood.
+ * The stream is a sequence of unframed msgpack maps: a header `{Command, Seq}` and usually a body.
+ * Unknown fields are skipped and missing ones get Go's zero values, for compatibility with older
+ * and newer clients.
  */
 import { type MsgpackReader, textOf } from '../../swim/wire/msgpack-reader.ts';
 import { WireError } from '../../swim/wire/wire-error.ts';

@@ -1,9 +1,8 @@
 /**
- * Serf's agent RPC on a port, so that the stock `serf` command works on our agents.
+ * Serves Serf's agent RPC, so that the stock `serf` command works.
  *
- * It has no encryption, and whoever reaches it commands the agent: it belongs on loopback, and
- * elsewhere only with a key. Each connection is bounded in what it may send and in what may wait
- * for it; a client that reads too slowly is cut off.
+ * It is unencrypted and gives full control of the agent, so bind it to loopback or require a key.
+ * Each connection has bounded input and output buffers, and slow clients are disconnected.
  */
 import type { QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../ports/clock.ts';

@@ -1,9 +1,9 @@
 /**
- * One client of Serf's agent RPC: the conversation with it, without the connection.
+ * The transport-independent protocol state of one agent RPC client.
  *
- * A handshake comes first, then, where the agent has a key, `auth`; then any number of requests,
- * which are carried out at once and side by side, and streams, whose records bear the number of the
- * request that opened them. The texts of errors are those that clients of Serf know.
+ * The handshake comes first, then `auth` if the agent has a key. Later requests run concurrently.
+ * Stream records carry the sequence number of the request that opened the stream. Error messages
+ * match Serf's.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';

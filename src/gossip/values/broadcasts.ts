@@ -1,10 +1,10 @@
 /**
- * Fresh entries on their way to the others. Each is sent `retransmitMult · ceil(log10(n + 1))` times
- * in all, to a few members at random each interval, the least often sent first: the same law by
- * which SWIM spreads its news, so that an entry reaches everybody in a handful of intervals. What is
- * lost on the way is repaired by comparing stores.
+ * The broadcast queue of new entries. As in SWIM, each is sent
+ * `retransmitMult · ceil(log10(n + 1))` times, to a few random members per interval, least
+ * transmitted first. It reaches all members within a few intervals, and anti-entropy repairs any
+ * losses.
  *
- * Bound: one broadcast a key, so never more than the store has entries.
+ * There is one broadcast per key, so the queue is bounded by the store's size.
  */
 import { type Entry, type EntryKey, encodeEntry } from './entry.ts';
 import { deltaOverheadBytes } from './message.ts';

@@ -1,13 +1,12 @@
 /**
- * How the values that applications share are turned into bytes and back.
+ * The binary codec of shared values.
  *
- * One byte says the kind, then follows the content. Unlike JSON it keeps bigints, bytes, dates,
- * maps, sets, `undefined`, −0 and NaN. A value is encoded once, by its writer, and travels as those
- * bytes, so nothing depends on two members encoding alike.
+ * A type byte precedes the content. Unlike JSON, it preserves bigints, bytes, dates, maps, sets,
+ * `undefined`, −0 and NaN. Only the writer encodes a value, so the encoding need not be canonical.
  *
- * What it refuses, with `malformed-message`: functions, symbols, instances of other classes (they
- * would come back as something else), cycles and anything nested deeper than {@link depthMax}.
- * Lone surrogates in a text become U+FFFD, as everywhere in UTF-8.
+ * It throws `malformed-message` for functions, symbols, instances of other classes (which would not
+ * round-trip), cycles and nesting beyond {@link depthMax}. Lone surrogates become U+FFFD, as usual
+ * in UTF-8.
  */
 
 import { ByteReader, ByteWriter } from '../../base/binary.ts';

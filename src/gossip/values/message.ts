@@ -1,18 +1,16 @@
 /**
- * What members say to each other about shared values. Each message stands alone: it may be lost,
- * doubled or overtaken without harm.
+ * Messages of the shared-values protocol. Each tolerates loss, duplication and reordering.
  *
- * - `delta`: entries, fresh from a writer or asked for.
- * - `summary`: the hash of the whole store; starts a comparison.
- * - `same`: the answer where the hashes agree.
- * - `buckets`: the answer where they differ: the hash of every bucket.
- * - `keys`: all keys of the buckets that differ, with stamps.
- * - `exchange`: the entries in which the answering member is ahead, and the keys in which it is
- *   behind; these are answered with a `delta`.
+ * - `delta`: new or requested entries.
+ * - `summary`: the hash of the entire store; starts a comparison.
+ * - `same`: the reply if the hashes match.
+ * - `buckets`: the reply if they differ, with the hash of every bucket.
+ * - `keys`: all keys of the differing buckets, with stamps.
+ * - `exchange`: the responder's newer entries, and the keys that it wants in a `delta`.
  *
- * `round` is chosen by the member that started and repeated by the other. Every message says who
- * sent it, because packets of Serf do not; answers go to the address that membership knows for that
- * name and never to where a packet came from, so that a forged source is sent nothing.
+ * The initiator chooses `round` and the peer echoes it. Every message names its sender, because
+ * Serf packets do not. Replies go to that member's known address, never to the packet's source, so
+ * a spoofed source receives nothing.
  */
 
 import { ByteReader, ByteWriter } from '../../base/binary.ts';

@@ -1,13 +1,13 @@
 /**
- * One member's part in the sharing of values, without any I/O: bytes of messages go in, messages to
- * send come out, and whoever drives it owns the timers and the network.
+ * One member's replica of the shared values, without I/O. It consumes and produces messages, and
+ * the driver owns the timers and network.
  *
  * Two mechanisms, as in "Epidemic Algorithms for Replicated Database Maintenance" (Demers and
  * others, 1987). Rumours: {@link ValuesReplica.gossip} sends fresh entries to a few members at each
  * interval. Anti-entropy: {@link ValuesReplica.compare} compares hashes with one member and
  * exchanges what differs, in both directions, so that whatever rumours missed is repaired.
  *
- * Invariant: what is in the store depends on the set of entries received and on nothing else.
+ * Invariant: the store's contents depend only on the set of entries received.
  */
 import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,7 +1,6 @@
 /**
- * The sharing of values on a running agent: gives a {@link ValuesReplica} its timers, its peers and
- * its way to the network. It sleeps until a value or map is first opened; until then the agent takes
- * no part, and does not say that it would.
+ * Connects a {@link ValuesReplica} to an agent's timers, peers and network. Until a value or map is
+ * opened, the agent neither participates nor advertises support.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';

@@ -1,9 +1,9 @@
 /**
- * Shared values as applications use them: a single value with a name, or a map with a name.
+ * The application API of named shared values and maps.
  *
- * They are eventually consistent: a write takes effect here at once and everywhere soon, and of
- * concurrent writes the last one, by hybrid clock, wins everywhere. Whoever needs more than that (a
- * counter, a lock, a balance) needs the strongly consistent half of this library.
+ * They are eventually consistent: a write is visible locally at once, and conflicts resolve as
+ * last-writer-wins by hybrid clock. Counters, locks and balances need the strongly consistent APIs
+ * instead.
  */
 
 import { QuorateError } from '../../base/errors.ts';

@@ -1,15 +1,14 @@
 /**
- * Stamps: when a shared value was written, in an order that every member agrees on.
+ * Totally ordered timestamps for shared values.
  *
- * A stamp is a reading of a hybrid logical clock (Kulkarni and others, "Logical Physical Clocks",
- * 2014): the writer's wall clock, a counter for what happened within one millisecond or while the
- * wall clock stood still or ran backwards, and the writer's name. A member's clock never falls
- * behind a stamp that it has seen, so whoever overwrites a value that he has read gets a greater
- * stamp, however wrong his wall clock is.
+ * A stamp comes from a hybrid logical clock (Kulkarni and others, "Logical Physical Clocks", 2014):
+ * the writer's wall clock, a counter for when that clock has not advanced, and the writer's name. A
+ * clock never falls behind a stamp that it has seen, so overwriting a value after reading it yields
+ * a greater stamp despite clock skew.
  *
  * Invariants: {@link compareStamps} is a total order; a clock's stamps strictly increase; a clock
- * takes in no stamp further ahead of its wall clock than the drift that is allowed, so that one
- * member with a clock in the next century cannot push the others there.
+ * ignores stamps beyond the allowed drift, so one faulty clock cannot push the others into the
+ * future.
  */
 import { assert } from '../../base/assert.ts';
 

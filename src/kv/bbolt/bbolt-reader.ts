@@ -1,14 +1,12 @@
 /**
- * Reads a bbolt file (see `page.ts`), page by page, without holding it. The file may be damaged or
- * be something else: whatever its bytes are, reading ends, takes memory for one page of a bounded
- * size at a time, and refuses with `snapshot-damaged` what cannot be so. For that
+ * A streaming reader of untrusted bbolt files (see `page.ts`). For any input it terminates, holds
+ * one bounded page at a time, and rejects invalid structure with `snapshot-damaged`:
  *
- * - every number is held against what it leads to: the file, the page, the count of pages;
- * - no page is visited twice, so that a circle of pages comes to an end;
- * - keys come in order, without one twice.
+ * - Every offset and count is checked against the file, the page or the page count.
+ * - No page is visited twice, which detects cycles.
+ * - Keys must be strictly ascending.
  *
- * What structure cannot show, such as a changed byte in a value, is the business of the checksum
- * that follows the file in a snapshot.
+ * Other corruption, such as a changed byte in a value, is left to the snapshot's trailing checksum.
  */
 import { compareBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,11 +1,10 @@
 /**
- * Writes a bbolt file from its beginning to its end, without holding it: what comes first depends on
- * what comes later, so the contents are walked twice, once to lay the pages out and once to write
- * them. Of the first walk only the first key of each leaf is remembered, for the branches.
+ * A streaming bbolt writer. Early pages depend on later ones, so it makes two passes: one for the
+ * layout and one to write. The first retains only each leaf's first key, for the branch pages.
  *
  *     0, 1  meta · 2  freelist · 3  the buckets · then for each bucket its leaves, then its branches
  *
- * A bucket that is small lies within its entry among the buckets, as long as these fit a page.
+ * Small buckets are stored inline, as long as the bucket list fits in one page.
  */
 import { assert } from '../../base/assert.ts';
 import { joinBytes } from '../../base/join-bytes.ts';

@@ -1,6 +1,6 @@
 /**
- * The state as etcd has it in its database: which buckets there are, and what lies in them. So a
- * snapshot of ours can be restored into an etcd cluster, all revisions and leases kept.
+ * Maps the state to etcd's database buckets, so that a Quorate snapshot can be restored into etcd
+ * with all revisions and leases.
  *
  * | Bucket | Key | Value |
  * |---|---|---|

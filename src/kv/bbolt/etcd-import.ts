@@ -1,9 +1,8 @@
 /**
- * Takes etcd's database over into a store of the model: the way back of `etcd-database.ts`, which has
- * the table of buckets. Of the alarms and the members nothing is taken, for the members are others.
+ * Imports an etcd database into the model's store. It is the inverse of `etcd-database.ts`, which
+ * lists the buckets. Alarms and members are skipped, because the new cluster has different members.
  *
- * What a record says is not trusted more than the file's structure: whatever does not fit is refused
- * with `snapshot-damaged`.
+ * Records are untrusted, and invalid ones are rejected with `snapshot-damaged`.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { AuthPermission, AuthRole, AuthUser } from '../../mvcc/auth-table.ts';

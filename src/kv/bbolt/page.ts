@@ -1,7 +1,8 @@
 /**
- * The pages of a bbolt file, the format of etcd's database (bbolt's `page.go` and `db.go` say it):
- * a copy-on-write B+ tree, little-endian. Page 0 and 1 are meta pages of which the newer valid one
- * counts; a freelist; and branch and leaf pages of the tree of buckets, each the root of a tree.
+ * The page format of bbolt, etcd's database (defined in bbolt's `page.go` and `db.go`): a
+ * little-endian, copy-on-write B+ tree. Pages 0 and 1 are meta pages, and the newer valid one is
+ * used. The rest are the freelist and the branch and leaf pages of the bucket tree, in which each
+ * bucket is the root of another tree.
  *
  *     page:    id u64 · flags u16 · count u16 · overflow u32 · elements · keys and values
  *     leaf:    flags u32 (1: a bucket) · pos u32 · key size u32 · value size u32
@@ -9,7 +10,7 @@
  *     meta:    magic u32 · version u32 · page size u32 · flags u32 · root page u64 · root sequence u64
  *              · freelist page u64 · pages u64 · transaction u64 · FNV-1a-64 of all that u64
  *
- * `pos` counts from its own element. A page that needs more room goes on over `overflow` pages.
+ * `pos` is relative to its element. A large page extends over `overflow` more pages.
  */
 
 /** What is written here; what is read may have any power of two. */

@@ -1,7 +1,7 @@
 /**
- * A snapshot as etcd streams it: the database in chunks, then its SHA-256. The state is kept as it
- * was by a snapshot of the store and walked twice, with pauses, so that neither memory nor the event
- * loop feels how large it is.
+ * Streams a snapshot as etcd does: the database in chunks, then its SHA-256. A point-in-time view
+ * of the store is scanned twice, with yields, so memory use and event loop delay are independent of
+ * its size.
  */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';

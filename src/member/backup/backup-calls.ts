@@ -21,7 +21,7 @@ export interface BackupAsked {
   readonly consistency?: 'linearizable' | 'local';
   /** Waits until the member has applied this index. Default: none. */
   readonly at?: number;
-  /** The request timeout. Default: `requestTimeoutMs`. */
+  /** The timeout of each request to the member. Default 30,000. */
   readonly timeoutMs?: number;
 }
 
