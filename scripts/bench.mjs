@@ -1,4 +1,6 @@
-/** `npm run bench -- NAME`: sets up what is needed and runs bench/NAME.ts, with what follows. */
+/**
+ * `npm run bench -- NAME`: sets up the checkout and runs bench/NAME.ts with the other arguments.
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';

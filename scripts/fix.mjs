@@ -1,4 +1,4 @@
-/** `npm run fix [-- PATH…]`: formats, and mends what lint can mend by itself. */
+/** `npm run fix [-- PATH…]`: formats the code and applies automatic lint fixes. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { root } from './set-up/root.mjs';

@@ -1,7 +1,7 @@
 /**
- * `npm run generate`: makes TypeScript of the `.proto` files in src/etcd/proto, and the table in
- * docs/errors.md of the code. The results are committed, so that neither users nor `npm test` need
- * the generator; tests compare them.
+ * `npm run generate`: generates TypeScript from the `.proto` files in src/etcd/proto, and the table
+ * in docs/errors.md from the source. The output is committed, so users and `npm test` do not need
+ * the generator. Tests check that it is current.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';

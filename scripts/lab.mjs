@@ -1,6 +1,6 @@
 /**
- * `npm run lab [-- RECORDING]`: sets up what is needed and serves the laboratory to this machine until
- * ctrl-C; with a recording, such as a failed run of the simulator leaves, it plays that.
+ * `npm run lab [-- RECORDING]`: sets up the checkout and serves the laboratory locally until
+ * Ctrl-C. It can replay a recording, such as one from a failed simulation.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';

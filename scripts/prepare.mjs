@@ -1,6 +1,6 @@
 /**
- * What npm runs before it packs this package, and after it installed it from a git address or in a
- * clone: the build, for what users import lies in dist/, which git does not hold.
+ * npm's `prepare` hook, run before packing and after installing from git or in a clone. It builds
+ * dist/, which is not committed.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

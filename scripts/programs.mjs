@@ -1,4 +1,4 @@
-/** Programs of this repository that scripts start, by the source they are built from. */
+/** Locates the built programs that scripts start, by source path. */
 import { join } from 'node:path';
 import { root } from './set-up/root.mjs';
 

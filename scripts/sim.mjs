@@ -1,6 +1,6 @@
 /**
- * `npm run sim`: sets up what is needed and runs the simulator, with what follows. `--bugs` builds
- * planted bugs in, one after the other, and shows that each is found; `--cost` tells how soon.
+ * `npm run sim`: sets up the checkout and runs the simulator with the given arguments. `--bugs`
+ * injects known bugs one at a time and verifies that each is found; `--cost` reports how quickly.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * `npm run try -- FILE.ts`: sets up what is needed, checks the types of a file that imports `quorate`,
- * and runs it in the folder where it was asked for.
+ * `npm run try -- FILE.ts`: sets up the checkout, type-checks a file that imports `quorate`, and
+ * runs it in the caller's working directory.
  */
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

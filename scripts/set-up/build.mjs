@@ -1,7 +1,6 @@
 /**
- * The build: tsc into dist/, and of the program a bundle beside that, run only if a source was
- * changed, added or removed since. A fingerprint of the sources' names, sizes and times, written
- * after a build that succeeded, tells.
+ * Compiles into dist/ with tsc and bundles the CLI. The build is skipped if a fingerprint of the
+ * sources' names, sizes and times matches that of the last successful build.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';

@@ -1,7 +1,6 @@
 /**
- * What is installed, held against the lockfile. npm leaves an account of what it installed in
- * node_modules/.package-lock.json, in the lockfile's own form, so that comparing the two needs
- * neither npm nor the network.
+ * Compares the lockfile with node_modules/.package-lock.json, npm's record of the installed
+ * packages. Both have the same format, so the check needs neither npm nor the network.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';

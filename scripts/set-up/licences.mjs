@@ -1,4 +1,4 @@
-/** What the licences of bundled packages ask for: that their texts come with the copies. */
+/** Collects the licence texts that must ship with bundled packages. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 

@@ -1,6 +1,6 @@
 /**
- * One at a time: a lock that scripts of the same checkout take before they install or build. It
- * is a file that holds its owner's process id, so that one left by a killed process is noticed.
+ * Serializes installs and builds within a checkout. The lock file holds its owner's PID, so a stale
+ * lock can be detected.
  */
 import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Says in a sentence that Node is too old, before newer syntax fails with a riddle. */
+/** Reports an unsupported Node version before newer syntax causes a confusing error. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 

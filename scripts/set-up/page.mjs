@@ -1,6 +1,6 @@
 /**
- * The pages, bundled by Vite into dist/console/: the console, and the laboratory as one file. They are
- * built beside the compiler, and only if their own sources have changed.
+ * Bundles the console and the single-file laboratory into dist/console/ with Vite. It runs in
+ * parallel with tsc, and only if their sources have changed.
  */
 import { spawn } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';

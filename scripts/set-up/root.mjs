@@ -1,4 +1,4 @@
-/** Where the checkout lies, whatever folder a script was started from. */
+/** The checkout's root directory, independent of the working directory. */
 import { fileURLToPath } from 'node:url';
 
 /** Absolute path of the repository's root, without a slash at its end. */

@@ -1,4 +1,4 @@
-/** Runs one program of a suite: its output is shown and kept, its time is limited. */
+/** Runs a suite's program with a timeout, and both prints and captures its output. */
 import { spawn } from 'node:child_process';
 import { root } from '../set-up/root.mjs';
 

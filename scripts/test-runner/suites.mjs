@@ -1,7 +1,4 @@
-/**
- * The suites and how each is run. A suite is a name, and a function that runs it and says what
- * came of it.
- */
+/** The test suites. Each has a name and a function that runs it and returns its results. */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -1,7 +1,4 @@
-/**
- * The line that every program with tests in it ends with: `N passed, N failed`, and `, N skipped`
- * where something was.
- */
+/** The summary line of every test program: `N passed, N failed`, optionally with `, N skipped`. */
 
 /**
  * Reads a program's last line.

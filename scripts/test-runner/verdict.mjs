@@ -1,13 +1,13 @@
 /**
- * From what the suites report to one verdict. Pure, so that its rules are tested by themselves:
+ * Combines suite results into one verdict. It is pure, so its rules can be unit-tested:
  *
- * - a suite that crashed counts as one failure, whatever it reported before;
- * - a suite in which nothing ran counts as one failure, unless only some tests were asked for;
- *   that nothing at all ran is always a failure;
- * - a skipped test must say why, everywhere; on a continuous-integration machine (`strictSkips`) it
- *   must moreover be expected there by name, or it counts as a failure.
+ * - A crashed suite counts as one failure, whatever it reported earlier.
+ * - A suite that ran nothing counts as one failure, unless a filter was given. Running no tests at
+ *   all always fails.
+ * - A skipped test must give a reason. In CI (`strictSkips`) it must also be listed as expected, or
+ *   it counts as a failure.
  *
- * A runner that may say "0 failed" for any other reason than success is worse than none.
+ * The runner must report "0 failed" only on real success.
  */
 
 /**

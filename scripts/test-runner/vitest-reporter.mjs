@@ -1,7 +1,7 @@
 /**
- * A reporter for vitest that leaves the outcome of every test in the file named by
- * `QUORATE_TEST_RESULTS`. It is written after every test file, so that a run that is ended from
- * outside still says what failed and what was under way; until the end it counts as interrupted.
+ * A vitest reporter that writes all results to the file in `QUORATE_TEST_RESULTS`. It updates the
+ * file after each test file, so a killed run still shows what failed and what was running. The run
+ * is marked as interrupted until it ends.
  */
 import { renameSync, writeFileSync } from 'node:fs';
 import { relative, sep } from 'node:path';

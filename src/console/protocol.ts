@@ -7,7 +7,7 @@
 /** Bytes in base64. */
 export type Base64 = string;
 
-/** What whoever looks may do. */
+/** The access level of a console user. */
 export type Rights = 'none' | 'read' | 'write';
 
 /** The most keys, leases or changes that one answer holds. */

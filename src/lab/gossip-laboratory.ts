@@ -1,7 +1,7 @@
 /**
- * A hundred members that only talk: the shipping core of gossip, on a network in memory. Somebody is
- * told something, and it spreads; members suspect, give up and find each other again. What is recorded
- * is how the news travels, and what members believe of others; their chatter would hide it.
+ * A gossip laboratory with a hundred members, running the production core on an in-memory network.
+ * It records how events propagate and how members suspect, fail and rediscover each other. Routine
+ * traffic is omitted because it would obscure that.
  */
 import type { Fact, Recorded, Recording } from '../recording/recording.ts';
 import type { GossipEffect, MemberChange } from '../swim/api.ts';

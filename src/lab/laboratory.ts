@@ -1,4 +1,4 @@
-/** What a page needs of a laboratory, whatever is in it. */
+/** The interface between the web UI and any kind of laboratory. */
 import type { Recorded, Recording } from '../recording/recording.ts';
 import type { Act, Session, TimedAction } from './session.ts';
 

@@ -1,7 +1,6 @@
 /**
- * A cluster of whole members in virtual time, for people to look at and to disturb: the code that
- * ships, on a network slow enough to be watched. What is recorded is one group, which holds notes; the
- * cluster's own group works beside it, unseen.
+ * An interactive cluster of production members in virtual time, on a network slow enough to watch.
+ * It records one group, which stores notes; the system group runs unrecorded.
  */
 import type { QuorateError } from '../base/errors.ts';
 import { machine } from '../machine/definition.ts';

@@ -1,7 +1,7 @@
 /**
- * What a laboratory is: a seed, and what was done to its members, when. The same session gives the same
- * events, byte for byte. It is plain data and travels in a link, which anybody may have made: so it is
- * read strictly, and says nothing but names, times and short texts.
+ * A laboratory session: a seed and a list of timed actions, which reproduce the same events byte
+ * for byte. Sessions are shared in untrusted links, so they are validated strictly and contain only
+ * names, times and short strings.
  */
 import { QuorateError } from '../base/errors.ts';
 

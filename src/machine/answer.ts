@@ -1,4 +1,4 @@
-/** What commands answer and throw, as their callers get it. */
+/** Converts the results and errors of commands for their callers. */
 import { QuorateError } from '../base/errors.ts';
 import { Refusal } from './refusal.ts';
 import { decodeValue } from './value-reader.ts';

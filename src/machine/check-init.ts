@@ -1,4 +1,4 @@
-/** What `machine()` is given, looked at for those who have no compiler that does it. */
+/** Runtime validation of `machine()` arguments, for callers without a type checker. */
 
 import { QuorateError } from '../base/errors.ts';
 import { meantBy } from '../base/known-options.ts';

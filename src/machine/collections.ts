@@ -1,8 +1,8 @@
 /**
- * The collections that a machine's state is made of. They behave like JavaScript's own, with three
- * differences that replication asks for: keys are compared by content and walked in their order,
- * which is the same on all replicas; a value that was put in is a copy, and one that was got is
- * frozen or a copy, so that the state only changes by `set` and its like; and only commands write.
+ * The collections of a machine's state. They differ from JavaScript's in three ways that
+ * replication requires. Keys are compared by value and iterated in sorted order. Values are copied
+ * on write and frozen or copied on read, so only methods such as `set` change the state. Only
+ * commands may write.
  */
 import type { Key } from './key.ts';
 import { absent } from './page-tree.ts';

@@ -1,10 +1,10 @@
 /**
- * What a typed machine's entries hold:
+ * The log entry format of a typed machine:
  *
  *     kind byte 1 · version · version needed · name · input      a command
- *     kind byte 2 · member · version                             a member says what it can run
- *     kind byte 3 · version                                      a version becomes active
- *     kind byte 4 · version                                      the same, and plain values go on
+ *     kind byte 2 · member · version                             announces a supported version
+ *     kind byte 3 · version                                      activates a version
+ *     kind byte 4 · version                                      the same, keeping plain values
  *
  * Kind 3 gives all plain values of the new version their initial value. It is written for a machine
  * with `prefill: false`, and while a member may not know kind 4.

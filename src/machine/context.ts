@@ -1,6 +1,4 @@
-/**
- * What a command may know of the world: the same on every replica, for it comes from the log.
- */
+/** The context passed to commands. It derives from the log, so it is the same on every replica. */
 import { SeededRandom } from '../base/seeded-random.ts';
 import type { CommandContext } from '../engine/group/machine.ts';
 

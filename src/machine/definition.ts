@@ -1,12 +1,10 @@
 /**
- * A machine as its application states it: what its state is made of, what commands do to it, what
- * queries read of it. All types flow from here: those of the calls on a group, on a client, in the
- * simulator.
+ * An application's state machine definition: its state, commands and queries. The call types of
+ * groups, clients and the simulator are inferred from it.
  *
- * Versions. A definition has a version and may name the one before it (`from`), with what turns
- * that one's state into its own (`migrate`). A member of the new version carries both: it behaves
- * as the old one does until the log says that the new one is active (see `typed-machine.ts`), so
- * that all replicas change over at the same entry.
+ * A definition has a version, and may name its predecessor (`from`) and a migration (`migrate`). An
+ * upgraded member runs the old version until the log activates the new one (see
+ * `typed-machine.ts`), so all replicas switch at the same entry.
  */
 import { checkInit, invalid } from './check-init.ts';
 import { Part } from './parts.ts';

@@ -1,7 +1,7 @@
 /**
- * A typed machine's state as lines of JSON, from its snapshot alone: no definition is needed, so that
- * a backup can be read years later. First a head, then a line for each entry, then an end that tells
- * how many there were: an export without it is incomplete.
+ * Converts a typed machine's snapshot to JSON Lines. It needs no definition, so old backups stay
+ * readable. The output is a header, one line per entry and a trailer with the count. An export
+ * without the trailer is incomplete.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { PartFacts } from '../engine/group/machine.ts';

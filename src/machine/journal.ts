@@ -1,8 +1,7 @@
 /**
- * What a command has changed so far: for each change the table, the key and what was there before.
- * A command that throws is undone from it, backwards; one that succeeds leaves from it what readers
- * of changes are told. Nothing may be written while no command runs, which is how a query that
- * would write is refused.
+ * The undo journal of the running command: the table, key and previous value of each change. It is
+ * replayed in reverse if the command throws, and feeds `changes()` if it succeeds. Writes outside a
+ * command are rejected, which keeps queries read-only.
  */
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';

@@ -1,6 +1,6 @@
 /**
- * Values as JSON for other programs. What JSON has stands as it is; all else is an object with one
- * field whose name begins with `$` and says what it is, so that nothing is lost or mistaken:
+ * A lossless JSON encoding for exports. A value that JSON lacks becomes an object with a single
+ * `$`-prefixed type tag:
  *
  *     {"$bigint":"123"}  {"$bytes":"AQI="}  {"$date":"2026-11-21T08:00:00.000Z"}  {"$date":null}
  *     {"$number":"NaN"}  {"$undefined":true}  {"$map":[[key,value]]}  {"$set":[value]}

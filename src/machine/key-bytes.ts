@@ -1,12 +1,12 @@
 /**
- * Keys as bytes whose own order is the order of the keys (`key.ts`), for a store that compares bytes:
+ * An order-preserving byte encoding of keys (`key.ts`), for stores that compare bytes:
  *
  *     false 10 · true 11 · number 20 and 8 bytes · bigint 30/31, length, magnitude · string 40 …
  *     bytes 50 … · list 60 and its elements
  *
- * Strings, bytes and lists end in 00, which is before anything that may follow in them: a 00 of their
- * own is written as 00 FF. Strings are written by code units, each in one to three bytes as UTF-8
- * would, so that lone surrogates keep their place too.
+ * Strings, bytes and lists end with 00, which sorts before any content; a literal 00 is escaped as
+ * 00 FF. Each UTF-16 code unit is encoded in one to three bytes as in UTF-8, so lone surrogates
+ * also sort correctly.
  */
 import { QuorateError } from '../base/errors.ts';
 import { type Key, keyDepthMax } from './key.ts';

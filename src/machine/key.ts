@@ -1,9 +1,9 @@
 /**
- * Keys of collections, and their one order: booleans, numbers, bigints, strings (by code units),
- * bytes, lists of keys; among lists a prefix comes before what it begins. Collections in memory and
- * on disk walk in this order, so that every replica does.
+ * The total order of collection keys: booleans, numbers, bigints, strings (by code unit), bytes,
+ * then lists, where a prefix sorts first. Collections iterate in this order in memory and on disk,
+ * so all replicas agree.
  *
- * On disk a key is bytes whose own order is that order: `key-bytes.ts`.
+ * `key-bytes.ts` has the order-preserving encoding for disk.
  */
 import { QuorateError } from '../base/errors.ts';
 

@@ -1,14 +1,14 @@
 /**
- * Which commands of a log a definition can run.
+ * Checks that a definition supports the commands in the log.
  *
- * A name comes into the log only by a program that has the command. So where the log names one that
- * the machine lacks, the machine is another one than that which wrote the log: to pass over the
- * entry would lose what it did, for good. The member stops there instead.
+ * Only a program that has a command can log it. An unknown name therefore means that a different
+ * machine wrote the log. Skipping the entry would lose its effect permanently, so the member stops
+ * instead.
  *
- * Members of the first release took clients' commands without a look at their names. Those that
- * nobody had were refused when they were applied, and still are, up to where the feature
- * `commands-known` comes into force. That release also skipped commands that a program had dropped,
- * so clusters that it created skip them up to the same entry.
+ * The first release did not validate the names of client commands, and rejected unknown ones on
+ * apply. That still applies to entries before the feature `commands-known` is activated. It also
+ * skipped commands that a program had dropped, so clusters that it created skip them up to the same
+ * entry.
  */
 import { QuorateError } from '../base/errors.ts';
 import { inForce } from '../base/features.ts';

@@ -1,4 +1,4 @@
-/** Versions of a machine: what members can run, and which states a definition can take. */
+/** Tracks which machine versions members support, and which states a definition can restore. */
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { MachineFacts } from '../engine/group/machine.ts';

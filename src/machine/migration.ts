@@ -1,4 +1,4 @@
-/** How a state of one version becomes that of a later one: step by step, by each one's `migrate`. */
+/** Migrates a state to a later version by running each version's `migrate` in turn. */
 import { refusalFrom } from './answer.ts';
 import { Refusal } from './refusal.ts';
 import type { DefinitionFacts } from './shape.ts';

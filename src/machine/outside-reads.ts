@@ -1,6 +1,7 @@
 /**
- * Finds commands that read the clock or roll dice of their own: each replica would come to another
- * state. The text of a command tells most of them, and costs nothing while commands run. So does whether one is `async`.
+ * Detects commands that use the real clock or randomness, which would make replicas diverge, and
+ * commands that are `async`. It inspects the source text, which catches most cases and costs
+ * nothing while commands run.
  */
 import type { DefinitionFacts } from './shape.ts';
 

@@ -1,14 +1,13 @@
 /**
- * An ordered map in memory whose state can be frozen in no time: a B+ tree of pages that are copied
- * when they are written for the first time after a freeze (copy on write).
+ * An in-memory ordered map with O(1) snapshots: a copy-on-write B+ tree.
  *
- * A page carries the epoch in which it was made. Freezing hands out the root and begins a new epoch;
- * a page of an earlier epoch may be seen by a frozen view and is copied before it is changed. So a
- * freeze costs nothing, and while a view is being walked each page is copied at most once.
+ * Each page records the epoch in which it was created. Freezing returns the root and starts a new
+ * epoch. Pages of earlier epochs may be shared with a frozen view and are copied before a write, at
+ * most once per freeze.
  *
- * Pages hold up to {@link PAGE_ENTRIES_MAX} entries. A page that falls below a quarter of that is
- * merged with a neighbour, or shares with it evenly; so none but the root is ever empty, save the
- * newest at the right end, which is split behind its last entry: keys that come in order fill pages.
+ * Pages hold up to {@link PAGE_ENTRIES_MAX} entries. A page below a quarter of that is merged or
+ * rebalanced with a neighbour. Only the root and a new rightmost page can be empty: the rightmost
+ * page splits after its last entry, so that sequential inserts fill pages.
  */
 import { assert } from '../base/assert.ts';
 import { compareKeys, type Key } from './key.ts';

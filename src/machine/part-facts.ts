@@ -1,4 +1,4 @@
-/** The parts of a state, as snapshots and backups describe them. */
+/** Describes the fields of a state in snapshots and backups. */
 import type { PartFacts } from '../engine/group/machine.ts';
 import { Part } from './parts.ts';
 import type { StateShape } from './shape.ts';

@@ -1,4 +1,4 @@
-/** What a state may be made of: `map()`, `orderedMap()`, `set()`, `list()` and `cell()`. */
+/** Declarations of state fields: `map()`, `orderedMap()`, `set()`, `list()` and `cell()`. */
 
 import type { NamesOf } from '../base/known-options.ts';
 import { readOptions } from '../base/lenient-options.ts';

@@ -1,4 +1,4 @@
-/** How a command refuses: an error with one of the application's own codes. */
+/** The error that rejects a command with an application-defined code. */
 
 /** Options of the {@link Refusal} constructor. */
 export interface RefusalFacts {

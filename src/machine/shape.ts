@@ -1,6 +1,6 @@
 /**
- * The types that a definition is made of, apart from the definition itself, so that those who run
- * one need not know how it is made.
+ * The component types of a definition. They are separate so that code that runs a definition does
+ * not depend on its construction.
  */
 import type { MachineContext } from './context.ts';
 import type { Part } from './parts.ts';

@@ -1,7 +1,6 @@
 /**
- * A replica's state of one version of a machine: the collections, and the plain values, which are
- * kept in their wire form as well. After each command the plain values are written anew and compared
- * with what they were, which is why they must stay small.
+ * A replica's state for one machine version: collections, and plain values with their encoded form.
+ * Plain values are re-encoded and compared after every command, so they must stay small.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { StoreRange } from '../ports/store.ts';

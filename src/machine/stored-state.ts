@@ -1,7 +1,6 @@
 /**
- * What a machine with its state on disk stores beside the entries of its tables. These facts are added
- * at each flush, so that they are written in the same batch as the mark that says how far the state
- * reaches.
+ * The metadata of an on-disk state. It is written on each flush, in the same batch as the applied
+ * position.
  */
 import type { Kept, KeptMark } from '../engine/group/machine.ts';
 import type { Done } from '../ports/callbacks.ts';

@@ -1,7 +1,7 @@
 /**
- * A table in a store on disk, below a layer in memory that is written behind. Its entries lie under
- * a prefix of its own; keys are in an order-preserving form, values in their wire form. Size and
- * hash are kept in memory and written with every flush, in the same batch.
+ * An on-disk table behind a write-back layer. Its entries share a prefix, with order-preserving
+ * keys and encoded values. Its size and hash are kept in memory and written in the batch of every
+ * flush.
  */
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';

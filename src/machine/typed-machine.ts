@@ -1,12 +1,10 @@
 /**
- * A replica of a typed machine: what a definition makes for the engine to drive.
+ * One replica of a typed machine, which the engine drives.
  *
- * Which version is active is part of the replicated state. Before the first command none is; that
- * command makes the oldest version that knows it active. From then on only an `activate` entry
- * raises it, at which every replica migrates its state. A replica that does not know the active
- * version stops there by name (`machine-too-old`): it never guesses. That members say what they can
- * run before one of them raises the version is courtesy, so that none has to stop; see
- * `TypedGroup`, which does both.
+ * The active version is replicated state. The first command activates the oldest version that has
+ * that command. After that, only an `activate` entry raises it, and every replica migrates at that
+ * entry. A replica that lacks the active version stops with `machine-too-old`. Members announce
+ * their versions before activation only to avoid such stops; `TypedGroup` handles both steps.
  */
 
 import { assert } from '../base/assert.ts';

@@ -1,7 +1,7 @@
 /**
- * Hashes of what a state holds. A collection's hash is the sum of its entries' hashes: it does not
- * depend on the order in which they came, a change costs one subtraction and one addition, and two
- * replicas are compared by one number. It finds accidents, not forgeries.
+ * Incremental state hashes. A collection's hash is the sum of its entries' hashes, so it is
+ * independent of insertion order, a change costs one subtraction and one addition, and replicas
+ * compare a single number. It detects accidental divergence, not tampering.
  *
  * Mixing is that of MurmurHash3 (Austin Appleby, public domain), in two lanes.
  */

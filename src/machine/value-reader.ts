@@ -1,7 +1,6 @@
 /**
- * The wire form of values, reading; see `value-writer.ts`. Bad bytes are a `malformed-message`:
- * nothing is read beyond the input, no length is believed before its bytes are there, and a property
- * named `__proto__` is a property like any other.
+ * Decodes values; see `value-writer.ts`. Invalid input throws `malformed-message`. Every read and
+ * length is bounds-checked, and `__proto__` is treated as an ordinary property.
  */
 import { QuorateError } from '../base/errors.ts';
 import { tags, valueDepthMax } from './value-writer.ts';

@@ -1,10 +1,10 @@
 /**
- * The wire form of values, writing: a tag byte and then what the tag says. It keeps what JSON loses
- * (undefined, -0, NaN, bigint, Date, Map, Set, bytes, lone surrogates) and refuses by name what has
- * no meaning on another machine (functions, symbols, instances of classes, circles).
+ * Encodes values as a tag byte and a payload. It preserves what JSON loses (undefined, -0, NaN,
+ * bigint, Date, Map, Set, bytes, lone surrogates), and rejects functions, symbols, class instances
+ * and cycles with a coded error.
  *
- * The same value, with its properties, keys and elements in the same order, always gives the same
- * bytes. `value-reader.ts` is the other half; the tags are the wire's numbers and only ever grow.
+ * Equal values with the same property and element order give the same bytes. `value-reader.ts`
+ * decodes them. Tags are part of the wire format and may only be added.
  */
 import { QuorateError } from '../base/errors.ts';
 import { isDate, isMap, isPlainObject, isSet } from '../base/type-checks.ts';

@@ -1,6 +1,6 @@
 /**
- * What an application says to open a member, looked at before anything begins: with a wrong option, or
- * wrong peers, it would wait or do something else, and never say why.
+ * Validates member options before startup. A wrong option or peer list would otherwise cause a
+ * silent hang or unexpected behaviour.
  */
 
 import { QuorateError } from '../base/errors.ts';

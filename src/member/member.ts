@@ -1,8 +1,7 @@
 /**
- * A running member: the engine on ports, with promises, signals and a life cycle around it.
+ * A running member: wraps the engine and its ports with promises, signals and a lifecycle.
  *
- * Length: what an application may ask of a member stands here in one class, with what is said of it;
- * the work itself is done in files of their own.
+ * Length: the member's documented public API in one class; other files do the work.
  */
 
 import type { Registry } from 'prom-client';

@@ -1,6 +1,6 @@
 /**
- * How a member comes to be: its directory is locked, its listener stands, and only then is it made.
- * What fails on the way gives back what was taken.
+ * Opens a member: locks its directory, starts its listener, then constructs it. A failure releases
+ * everything acquired so far.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Event } from '../engine/event.ts';

@@ -1,4 +1,4 @@
-/** What an application says to open a member. */
+/** The options of `openMember()` and related types. */
 import type { NamesOf } from '../base/known-options.ts';
 import type { LogOptions } from '../engine/log/settings.ts';
 import type { EngineSettings } from '../engine/settings.ts';

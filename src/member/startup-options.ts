@@ -1,4 +1,4 @@
-/** What an application said of its member, as the engine wants to be told. */
+/** Converts member options to the engine's startup options. */
 import type { LogOptions } from '../engine/log/settings.ts';
 import { type EngineSettings, engineDefaults } from '../engine/settings.ts';
 import type { Beginning, StartupOptions } from '../engine/startup.ts';

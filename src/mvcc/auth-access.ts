@@ -1,7 +1,7 @@
 /**
- * What a request needs to be allowed: the keys it reads and writes, down to the deepest nested
- * transaction. Asking for what was there before is reading, and attaching a lease to a key gives
- * whoever may revoke the lease power over it, so that it needs the right to write all its keys.
+ * Computes the permissions that a request needs: the keys it reads and writes, including nested
+ * transactions. Requesting the previous value counts as a read. Attaching a lease lets its revoker
+ * delete the key, so it requires write access to all of the lease's keys.
  */
 import type { AuthIdentity, AuthStore } from './auth-store.ts';
 import type { TxnOperation } from './request.ts';

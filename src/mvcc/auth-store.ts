@@ -1,11 +1,10 @@
 /**
- * Users, roles and what they may do: etcd's rules of access, as part of the replicated state. Every
- * change raises the revision of the rules, so that a request that was let in under older rules can
- * be refused when it is applied.
+ * etcd's role-based access control, as replicated state. Every change increments the auth revision,
+ * so a request authorized under older rules can be rejected on apply.
  *
- * The rules are few and asked at every request: they are held in memory, and each change is written
- * through to the table below as it is made. Passwords arrive here hashed. The user and the role
- * `root` may do everything, and cannot be taken away while access control is on.
+ * The rules are small and checked on every request, so they are held in memory and written through
+ * to the table. Passwords arrive hashed. The `root` user and role have all permissions, and cannot
+ * be deleted while authentication is enabled.
  */
 import { ByteReader } from '../base/binary.ts';
 import { compareBytes } from '../base/compare-bytes.ts';

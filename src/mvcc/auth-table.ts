@@ -1,6 +1,4 @@
-/**
- * How the rules of access lie in the store: a row for the facts, one for each user and each role.
- */
+/** The storage layout of access rules: one row of metadata, and one for each user and role. */
 import { type ByteReader, ByteWriter } from '../base/binary.ts';
 
 export type PermissionType = 'read' | 'write' | 'read-write';

@@ -1,9 +1,9 @@
 /**
- * What a request must fulfil by itself, whatever the state is: checked in full before anything is
- * proposed or written. The rules and their order are etcd's.
+ * Stateless request validation, completed before anything is proposed or written. The rules and
+ * their order follow etcd.
  *
- * One of them is narrower here: etcd overlooks that a deletion up to the end of all keys (`rangeEnd`
- * a zero byte) covers a key that is put; here that is a duplicate key like any other.
+ * One rule is stricter: etcd misses that an open-ended delete (`rangeEnd` of one zero byte)
+ * overlaps a put. Here that is a duplicate key.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import { type ErrorCode, QuorateError } from '../base/errors.ts';

@@ -1,9 +1,9 @@
 /**
- * Commands of the key-value model, and their form in the Raft log. A command says who asked for it,
- * for the rules of access are looked up when it is applied. A put, by far the most common, is a byte
- * for its kind and flags, key, value, and a lease if there is one.
+ * The key-value model's commands and their log encoding. A command names its caller, because
+ * permissions are checked on apply. A put, the most common, is one byte for kind and flags, the
+ * key, the value and an optional lease.
  *
- * Kinds from {@link foreignKinds} on belong to others who apply their own commands in the same log.
+ * Kinds from {@link foreignKinds} upwards belong to other components that share the log.
  */
 import { ByteReader } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';

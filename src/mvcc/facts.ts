@@ -1,6 +1,6 @@
 /**
- * The few facts that belong to the whole model. They are saved with everything else whenever the
- * store is flushed, not with each command: what they tell must fit the state at the store's mark.
+ * The model's global metadata. It is saved on each flush rather than each command, and must match
+ * the state at the store's mark.
  */
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { equalBytes } from '../base/compare-bytes.ts';

@@ -1,12 +1,11 @@
 /**
- * A hash over the keys up to a revision, by which members, also etcd's own, can be compared. It is
- * etcd's: the CRC32C of the word `key` and of all keys and values in the order of revisions, as etcd
- * has them in its database. That is main and sub as 8 bytes each with `_` between them, and `t` behind
- * them for a deletion; and the key-value as a protobuf message. Of what lies at or below the last
- * compaction only what is still the state of a key at that revision counts, so that it does not matter
- * how far the removal of the rest has come.
+ * etcd's HashKV, for comparing members up to a revision. It is the CRC32C of the word `key`
+ * followed by all records in revision order, in etcd's database encoding: main and sub revision as
+ * 8 bytes each, joined by `_` and followed by `t` for a deletion, then the protobuf key-value. At
+ * or below the last compaction, only records still live at that revision count, so the hash does
+ * not depend on the progress of cleanup.
  *
- * The state is walked in steps; it is a snapshot, so that nobody has to wait.
+ * It scans a snapshot incrementally, so it blocks no requests.
  */
 import { crc32c } from '../base/crc32c.ts';
 import type { StorePair, StoreSnapshot } from '../ports/store.ts';

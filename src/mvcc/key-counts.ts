@@ -1,12 +1,11 @@
 /**
- * How many keys lie in a range, without walking over them: etcd's answers tell the count of the whole
- * range however small their limit is, and a list in pages would walk the whole range for each page.
+ * Counts the keys in a range without scanning it. etcd returns the full count regardless of the
+ * limit, so pagination would otherwise scan the entire range for each page.
  *
- * The keys are cut into buckets of up to {@link bucketKeysMax}; a bucket begins at a key (the first
- * at the empty one) and knows how many keys there are from there to the next one's beginning. The
- * count of a range is the sum of the buckets that lie in it, and a walk in the two at its ends. The
- * table of buckets is small, an entry for a hundred keys, and is held in memory; what has changed in it is
- * saved when the model is.
+ * Keys are divided into buckets of up to {@link bucketKeysMax}, each with a start key (empty for
+ * the first) and a count. A range's count is the sum of its inner buckets plus a scan of the two at
+ * its ends. The table has about one entry per hundred keys and is held in memory; its changes are
+ * saved with the model.
  */
 import { assert } from '../base/assert.ts';
 import { ByteReader, ByteWriter } from '../base/binary.ts';

@@ -1,13 +1,13 @@
 /**
- * The index: every key that is, or was since the last compaction, with its present state, in the
- * order of the keys.
+ * The ordered index of every key that has existed since the last compaction, with its current
+ * state.
  *
- * A user's key may be longer than a key of the store, so long ones are cut into slices of
- * {@link sliceBytes}, and make a tree of layers as in Mao, Kohler and Morris, "Cache Craftiness for
- * Fast Multicore Key-Value Storage" (Masstree, 2012): under a slice followed by a byte that no slice
- * has room for lies the number of a layer, in which what follows the slice is looked up likewise.
- * Keys up to the size of a slice, all that matter for speed, are in the first layer and are stored as
- * they are. Walks meet all keys in their order: a slice comes right before those that go on behind it.
+ * User keys may exceed the store's key limit, so long ones are split into slices of
+ * {@link sliceBytes} that form a tree of layers (Mao, Kohler and Morris, "Cache Craftiness for Fast
+ * Multicore Key-Value Storage", Masstree, 2012). A full slice plus one marker byte maps to the
+ * number of the layer that indexes the remainder. Keys of up to one slice, the hot path, are stored
+ * unchanged in the first layer. Scans stay in key order, because a slice sorts directly before its
+ * extensions.
  */
 import { assert } from '../base/assert.ts';
 import { ByteReader, ByteWriter } from '../base/binary.ts';

@@ -1,12 +1,10 @@
 /**
- * A bounded cache for ranges over many keys at the present revision: the keys of one bucket of
- * `key-counts.ts` with their values, as they are answered (`pair-bytes.ts`), in the order of the keys.
- * A range is then a few pages copied one behind the other, instead of a walk over the index and a
- * read of the store for each key.
+ * A bounded cache for large ranges at the current revision. A page holds one bucket of
+ * `key-counts.ts`, sorted and in response encoding (`pair-bytes.ts`). A range read then
+ * concatenates a few pages instead of scanning the index and reading each key.
  *
- * A page is right but for its *stale* keys: whatever changes a key says so, and before the page is
- * next read those are looked up anew. So what a page tells never depends on whether it was there:
- * the cache is no part of the replicated state.
+ * Every write marks its key as *stale*, and stale keys are reloaded before the page is next read.
+ * So the cache never affects results and is not replicated state.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import type { StoreView } from '../ports/store.ts';

@@ -1,8 +1,8 @@
 /**
- * Writes one transaction: every change gets the next sub-revision of one main revision, a record, a
- * new entry in the index, and an event for those who watch.
+ * Writes one transaction. Each change gets the next sub-revision of one main revision, a record, an
+ * index entry and a watch event.
  *
- * Whoever uses it has checked everything before: nothing here refuses.
+ * The caller must validate first: nothing here rejects a request.
  */
 import { assert } from '../base/assert.ts';
 import { crc32c } from '../base/crc32c.ts';

@@ -1,19 +1,19 @@
 /**
- * Where things lie in the store. The first byte of a key says what it holds:
+ * The store's key layout. The first byte of a key identifies its contents:
  *
  * | first byte | then | holds |
  * |---|---|---|
- * | 0x01 | – | facts of the whole model |
+ * | 0x01 | – | global metadata |
  * | 0x10 | a user's key | what the key is now: see `key-index.ts` |
  * | 0x11 | layer, rest of a long key | the same, see `key-index.ts` |
  * | 0x20 | lease | a lease |
  * | 0x21 | lease, place of a key in the index | a key that is attached to it |
  * | 0x30 | a user's key | how many keys there are from it on: see `key-counts.ts` |
  * | 0x40 | a record's key | state of `quorate/store` without history: see `record-table.ts` |
- * | 0xe0 | | the rules of access |
+ * | 0xe0 | | access rules |
  * | 0xf0 | revision | what a key became at that revision: see `record.ts` |
  *
- * Revisions come last, so that the many bytes of new ones append at the end of a B+tree.
+ * Revisions sort last, so new records, the bulk of the data, append at the end of the B+tree.
  */
 
 export const factsPrefix = 0x01;

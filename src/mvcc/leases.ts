@@ -1,9 +1,8 @@
 /**
- * Leases: keys attached to one are deleted when it ends. Here is what is replicated of them: that
- * they exist, for how long they were granted, how much was left when that was last written down, and
- * which keys are attached. When they expire is the business of the leader's clock.
+ * The replicated state of leases: the granted TTL, the last checkpointed remaining time, and the
+ * attached keys, which are deleted with the lease. The leader's clock decides expiry.
  *
- * They are looked up in the store when they are needed, not held in memory: there may be a million.
+ * Leases are read from the store on demand, because there may be a million.
  */
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { compareBytes } from '../base/compare-bytes.ts';

@@ -1,9 +1,9 @@
 /**
- * A command that changes very many keys, done in small steps beside the state that everybody reads, and
- * then made the present all at once: so it holds nobody up, and nobody sees half of it. What it does and
- * answers is what it would do in one go.
+ * Applies a command that changes many keys incrementally in a staging layer, then publishes it
+ * atomically. Readers are not blocked and never see a partial result. The effect and response are
+ * the same as for a single-step apply.
  *
- * Nothing else may change the state meanwhile. If the process ends, nothing has happened.
+ * No other write may run meanwhile. A crash discards the staged changes.
  */
 import { QuorateError } from '../base/errors.ts';
 import { StagedLayer } from '../storage/staged-layer.ts';

@@ -1,6 +1,6 @@
 /**
- * Requests for callers inside the process, with only what matters said: texts stand for their UTF-8
- * bytes, and what is left out is what etcd's clients leave out.
+ * Request builders for in-process callers. Strings are encoded as UTF-8, and omitted fields get
+ * etcd's defaults.
  */
 import { prefixEnd } from '../base/compare-bytes.ts';
 import type {

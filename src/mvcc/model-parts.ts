@@ -1,4 +1,4 @@
-/** What a model is made of, all of it in one store. */
+/** The components of a model, which share one store. */
 import type { LayeredStore } from '../storage/layered-store.ts';
 import { Facts } from './facts.ts';
 import { KeyCounts } from './key-counts.ts';

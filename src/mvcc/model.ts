@@ -1,16 +1,16 @@
 /**
- * The revisioned key-value model of etcd's v3 API: keys with versions, a revision for every
- * transaction, reads of earlier revisions until they are compacted away, leases, and history for
- * watches. It is a deterministic object over a layered store, and knows nothing of time or network:
+ * The MVCC key-value model of etcd's v3 API: versioned keys, one revision per transaction,
+ * historical reads until compaction, leases and watch history. It is deterministic, runs on a
+ * layered store and uses no clock or network.
  *
- * - {@link Model.apply} takes a command, the same on every replica in the same order. A refusal throws
- *   a QuorateError and changes nothing.
- * - Reads are synchronous; {@link Model.snapshot} keeps a state for those that take longer.
- * - What takes long is a continuation: {@link Model.compactionStep}, {@link Model.hashKv},
- *   {@link Model.history}, the revocation of a lease with many keys.
+ * - {@link Model.apply} takes the same commands in the same order on every replica. A rejected
+ *   command throws a QuorateError and changes nothing.
+ * - Reads are synchronous. Long ones use {@link Model.snapshot}.
+ * - Slow operations are incremental: {@link Model.compactionStep}, {@link Model.hashKv},
+ *   {@link Model.history} and revoking a lease with many keys.
  *
- * What commands change stays in the store's layer until the engine flushes it, see
- * {@link Model.save}. Revisions begin at 1, before the first write.
+ * Changes stay in the store's memory layer until the engine flushes it; see {@link Model.save}. The
+ * revision is 1 before the first write.
  */
 
 import { prefixEnd } from '../base/compare-bytes.ts';

@@ -1,10 +1,9 @@
 /**
- * Puts, deletions and transactions, as etcd does them: all comparisons of a transaction, those of
- * transactions inside it too, look at the state before it; then all that the chosen branches will do
- * is checked; only then the first write happens. Reads among the operations see the writes before
- * them.
+ * Puts, deletes and transactions with etcd's semantics. All comparisons, including nested ones, see
+ * the state before the transaction. The chosen branches are then validated before the first write.
+ * Reads see the transaction's earlier writes.
  *
- * What deletes many keys pauses now and then, for those who do it in steps: see `long-write.ts`.
+ * Large deletes yield periodically for incremental execution; see `long-write.ts`.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import { type ErrorCode, QuorateError } from '../base/errors.ts';

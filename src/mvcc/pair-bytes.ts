@@ -1,10 +1,9 @@
 /**
- * Key-value pairs in the form in which etcd's clients are told them: `mvccpb.KeyValue`, each as an
- * element of field 2 of `RangeResponse`. To put an answer together is then to copy bytes.
+ * Pre-encodes key-value pairs as `mvccpb.KeyValue` elements of `RangeResponse` field 2, so building
+ * a response only copies bytes.
  *
- * Protobuf in short: a field is its number and kind as one byte here, then a varint, or a length as a
- * varint and as many bytes; fields of value zero are left out. A pair begins with its key, which is
- * never empty.
+ * Each protobuf field here is a one-byte tag followed by a varint or length-prefixed bytes. Zero
+ * values are omitted. A pair starts with its key, which is never empty.
  */
 import { assert } from '../base/assert.ts';
 import { numberBytes } from '../base/binary.ts';

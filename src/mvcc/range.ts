@@ -1,11 +1,9 @@
 /**
- * Reading ranges, at the present revision or an earlier one. As etcd has it: `count` tells of the
- * whole range whatever the limit and the bounds on revisions are; those bounds come first, then the
- * order, then the limit, and `more` says that the limit cut something off.
+ * Range reads at the current or an earlier revision. As in etcd, `count` ignores the limit and
+ * revision filters. Filters apply first, then sorting, then the limit; `more` indicates truncation.
  *
- * As few records as possible are read: the index alone counts, and where nothing has to be sorted
- * the walk ends with the limit. At an earlier revision the count is worked out from the present one
- * and what has happened since, if that is less work.
+ * To read few records, counting uses only the index and unsorted scans stop at the limit. A
+ * historical count is derived from the current count and later changes if that is cheaper.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';

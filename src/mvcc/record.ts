@@ -1,13 +1,11 @@
 /**
- * What the store holds of a key: its state at each revision (a record), and its present state (an
- * entry of the index), which has no value but all that is needed to write the next record.
+ * The stored forms of a key: one record per revision, and an index entry that has no value but
+ * enough metadata to write the next record.
  *
- * The revisions of a key form a list from the latest to the first: each names the one before it.
- * That a state long ago can be found without walking them all, each also names one further back, its
- * *jump*, chosen as in E. W. Myers, "An applicative random-access stack" (1983): the way to any
- * predecessor then has O(log n) steps. A jump never changes, so that nothing is rewritten. Jumps may
- * lead to revisions that were compacted away; nobody goes there, since nobody asks for states below
- * the compaction.
+ * A key's records form a backward linked list. Each also has a *jump* pointer, chosen as in E. W.
+ * Myers, "An applicative random-access stack" (1983), so any predecessor is reachable in O(log n)
+ * steps. Jumps are immutable, so nothing is rewritten. They may point to compacted revisions, but
+ * those are never requested.
  */
 import { ByteReader, type ByteWriter } from '../base/binary.ts';
 import { PackedWriter } from '../base/packed-writer.ts';

@@ -1,9 +1,9 @@
 /**
- * What may be asked of the key-value model, and what it answers: the words of etcd's v3 API with
- * absent fields filled in, so that no layer above or below has to know protobuf.
+ * Request and response types of the key-value model. They mirror etcd's v3 API with defaults filled
+ * in, so other layers need not know protobuf.
  *
- * Keys and values are bytes. Revisions, versions and counts are exact whole numbers below 2^53;
- * lease ids are any signed 64 bits, hence bigint, with 0n for "none".
+ * Keys and values are bytes. Revisions, versions and counts are integers below 2^53. Lease ids are
+ * signed 64-bit bigints, with 0n for none.
  */
 
 /** A key as it is at some revision. */

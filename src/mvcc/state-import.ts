@@ -1,8 +1,7 @@
 /**
- * Fills an empty store with a model's state that comes from elsewhere: what keys became, in the order
- * of revisions, with leases. It may begin anywhere, for what came before may have been compacted:
- * versions and creation revisions are as they are told. The same input gives the same store, and the
- * same hash, on every member.
+ * Imports key history in revision order, with leases, into an empty store. Earlier history may have
+ * been compacted, so versions and create revisions are taken from the input. The same input gives
+ * the same store and hash on every member.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';

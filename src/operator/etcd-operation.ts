@@ -1,4 +1,4 @@
-/** Servers in the hands of an operator, in the words of etcd's protocol. */
+/** Implements the operator API for servers, over etcd's protocol. */
 
 import { create } from '@bufbuild/protobuf';
 import { QuorateError } from '../base/errors.ts';

@@ -1,4 +1,4 @@
-/** What operators know of a cluster's members, and may do to them, whatever the cluster is made of. */
+/** The membership operations common to servers and embedded members. */
 import type { TxnRequest } from '../mvcc/request.ts';
 
 /** The status of a cluster member. */

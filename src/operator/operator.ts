@@ -1,4 +1,4 @@
-/** What operators do with a cluster, whatever it is made of: look at it, and say who belongs to it. */
+/** The operator API: cluster status and membership changes, for servers and embedded members. */
 
 import type { Client } from '../client/client.ts';
 import { parseClientUrls } from '../etcd/urls.ts';

@@ -1,4 +1,4 @@
-/** Embedded members in the hands of an operator, through the listener of any of them. */
+/** Implements the operator API for embedded members, through any member's listener. */
 
 import { QuorateError } from '../base/errors.ts';
 import type { TxnRequest } from '../mvcc/request.ts';

@@ -1,6 +1,6 @@
 /**
- * Inflating on Node: zlib's thread pool, with its own limit on what comes out. Loaded when somebody has
- * compressed something, which hardly any client does.
+ * Decompression on zlib's thread pool, using its output size limit. It loads lazily, because few
+ * clients compress.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Answer } from '../ports/callbacks.ts';

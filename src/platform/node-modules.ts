@@ -1,7 +1,7 @@
 /**
- * Modules of Node that are asked for and not imported, for an import reads everything that a module
- * exports. One export of `http` is `WebSocket`, for which Node 22 and later load all of `fetch`: more than
- * the rest of the process costs until then. One of `tls` is the text of all authorities.
+ * Node modules that are required rather than imported, because an import evaluates every export. On
+ * Node 22 and later, `http.WebSocket` loads all of `fetch`, which costs more than the rest of
+ * startup so far. An export of `tls` loads all root certificates.
  */
 import { packageRequire } from './package-require.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Node's functions give Buffers. They pass for a Uint8Array and are none where it matters: `slice`
- * of a Buffer shares its memory, that of a Uint8Array copies. So none leaves the platform.
+ * Converts Buffers to plain Uint8Arrays at the platform boundary. `Buffer.slice` shares memory
+ * while `Uint8Array.slice` copies, so Buffers must not reach other layers.
  */
 export function plainBytes(buffer: Uint8Array): Uint8Array {
   return new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.length);

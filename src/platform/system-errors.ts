@@ -1,6 +1,6 @@
 /**
- * The system's errors in the project's words. The system's own name stays in `details.system`, and
- * the error itself is the cause.
+ * Converts system errors to `QuorateError`s, with the original code in `details.system` and the
+ * original error as the cause.
  */
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import { isError } from '../base/type-checks.ts';

@@ -1,15 +1,14 @@
 /**
- * How the ports answer. They use plain callbacks, because the member's engine is driven by events
- * and a promise for each write would cost more than the write's own share of the CPU; the layers
- * above wrap them in promises where that reads better.
+ * The callback conventions of the ports. The engine is event-driven, and a promise per write would
+ * cost more CPU than the write itself. Higher layers wrap callbacks in promises for readability.
  *
- * Rules that hold for every callback of every port, and that the conformance suites check:
- * 1. It is called exactly once (a handler of events: once for each event), unless the process
- *    dies or the object that it belongs to says otherwise.
- * 2. It is never called before the function that was given it has returned.
- * 3. An operating error arrives as a {@link QuorateError}; a port throws only for misuse
- *    (a negative position, a closed file), which is a bug and an `AssertionError`.
- * 4. Bytes are plain `Uint8Array`s, never of a class of the platform's that behaves otherwise.
+ * The conformance suites check these rules for every callback:
+ * 1. It is called exactly once (or once per event), unless the process dies or its owner documents
+ *    otherwise.
+ * 2. It is never called synchronously.
+ * 3. Operational errors are passed as a {@link QuorateError}. A port throws only for misuse, such
+ *    as a negative position or a closed file, with an `AssertionError`.
+ * 4. Bytes are plain `Uint8Array`s, never a platform subclass.
  */
 import type { QuorateError } from '../base/errors.ts';
 

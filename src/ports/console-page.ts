@@ -1,4 +1,4 @@
-/** The console's own page: files that the build has made, given out as they are. */
+/** Access to the web console's built static assets. */
 
 /** One file of the page. */
 export interface PageFile {

@@ -1,11 +1,9 @@
 /**
- * HTTP: requests and answers over HTTP/2, and over HTTP/1.1 on the same port. gRPC stands on it, and
- * so do the JSON gateway and health pages; what stands below (Node's own HTTP/2, or one written for
- * gRPC on bare sockets) is the platform's business.
+ * The HTTP port: HTTP/2 and HTTP/1.1 on one listener, used by gRPC, the JSON gateway and the health
+ * endpoints. The platform chooses the HTTP/2 implementation.
  *
- * Without TLS the first bytes say which protocol is spoken (RFC 9113, section 3.4: the client's
- * preface); with TLS the handshake says it (ALPN), and where it does not, the first bytes again.
- * Everything that a client could send without end has a limit.
+ * The protocol is negotiated by ALPN if available, or else detected from the client preface (RFC
+ * 9113, section 3.4). All client input is bounded.
  */
 import type { QuorateError } from '../base/errors.ts';
 import type { Answer, Done } from './callbacks.ts';

@@ -1,4 +1,4 @@
-/** What all our own loggers share: levels, and facts that are bound. */
+/** The base of the built-in loggers: level filtering and bound fields. */
 import type { LogFacts, Logger } from './logger.ts';
 
 const ranks = { debug: 0, info: 1, warn: 2, error: 3, silent: 4 } as const;

@@ -1,7 +1,6 @@
 /**
- * Logger: lines for people and for programs, in the shape of pino, so that a pino logger can be
- * given as it is. Facts go into the object, by name; the message is a constant text that can be
- * searched for. Secrets (passwords, tokens, keys, values of users) are never among the facts.
+ * The logger port, which a pino logger satisfies. Variable data goes into named fields, and the
+ * message is a constant, searchable string. Never log passwords, tokens, keys or user values.
  */
 
 /** The fields of a log line. Pass an `Error` as `err`. */

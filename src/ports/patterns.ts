@@ -1,7 +1,7 @@
 /**
- * Patterns: regular expressions in the syntax of RE2, which Serf's members send each other. They come
- * from others, so matching takes linear time, and memory is bounded: JavaScript's own engine would
- * need years for `(a*)*b` on a long text.
+ * Regular expressions in RE2 syntax, as exchanged by Serf members. They are untrusted, so matching
+ * must take linear time and bounded memory. JavaScript's engine would take years for `(a*)*b` on a
+ * long input.
  */
 
 /** An expression that was understood. */

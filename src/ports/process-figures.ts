@@ -1,4 +1,4 @@
-/** What this process takes of its machine, for those who watch it. */
+/** The resource usage of this process, for metrics. */
 
 export interface ProcessFigures {
   readonly residentBytes: number;

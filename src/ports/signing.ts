@@ -1,4 +1,4 @@
-/** Signatures under tokens (RFC 7518): made and checked by one pinned algorithm. */
+/** Signs and verifies tokens (RFC 7518) with one pinned algorithm. */
 
 /** Algorithms of JWTs that may be chosen; `none` is not among them. */
 export const signatureAlgorithms: readonly string[] = [

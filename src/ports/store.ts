@@ -1,10 +1,9 @@
 /**
- * OrderedStore: an ordered map from bytes to bytes on disk, for state that outlives the process and may be
- * larger than memory. Keys are compared byte by byte, a prefix before what it begins.
+ * OrderedStore: a persistent, lexicographically ordered map from bytes to bytes, which may be
+ * larger than memory.
  *
- * Reads are synchronous and see one consistent state; a batch is atomic and synced as a whole, or
- * not there at all after a power loss. Nothing else is promised: what was never synced is what the
- * Raft log is for.
+ * Reads are synchronous and consistent. A batch is synced atomically, even across a power loss.
+ * Unsynced changes are recovered from the Raft log.
  *
  * Keys are 1 … {@link storeKeyBytesMax} bytes. Errors: `disk-failed`, `disk-full`, `store-damaged`.
  */

@@ -1,4 +1,4 @@
-/** Small files of text that somebody else writes: certificates, keys, configuration. */
+/** Reads small, externally managed text files: certificates, keys and configuration. */
 import type { Answer, Cancel } from './callbacks.ts';
 
 /** The most that such a file may have. */

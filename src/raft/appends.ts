@@ -1,6 +1,4 @@
-/**
- * Log replication (§5.3): the follower's answer to an append, and what the leader learns from it.
- */
+/** Log replication (§5.3): handles appends on followers and their responses on the leader. */
 import type { Core } from './core.ts';
 import { advanceCommit } from './leader-log.ts';
 import type { Append, AppendReply } from './message.ts';

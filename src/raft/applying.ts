@@ -1,7 +1,4 @@
-/**
- * What follows when the host reports work as done: entries durable, a snapshot installed, entries
- * applied.
- */
+/** Handles the host's completion reports: entries durable, snapshot installed, entries applied. */
 import { QuorateError } from '../base/errors.ts';
 import type { Core } from './core.ts';
 import { emptyBytes, entriesBytes, payloadBytes } from './entry.ts';

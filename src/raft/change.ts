@@ -1,12 +1,11 @@
 /**
- * The membership rule: how a configuration may change (thesis chapter 4).
+ * The rules for configuration changes (thesis chapter 4).
  *
- * A *simple* change moves at most one voter, for then every majority of the old configuration
- * meets every majority of the new one (§4.1). Anything larger goes through a *joint*
- * configuration, in which both decide (§4.3): enter it, let it commit, leave it. One change is
- * under way at a time; the proposer's side of that rule is in `proposals.ts`.
+ * A *simple* change affects at most one voter, so all old and new majorities intersect (§4.1).
+ * Larger changes enter, commit and leave a *joint* configuration, which needs both majorities
+ * (§4.3). Only one change may be pending; `proposals.ts` enforces that for proposers.
  *
- * These functions take a membership and give a new one; the one taken stays as it was.
+ * These functions return a new membership and do not modify their input.
  */
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';

@@ -1,9 +1,8 @@
 /**
- * Bad input is refused with a coded error before anything changes: numbers out of range, messages
- * that break the rules of their type, senders that cannot be, entries above the maximum.
+ * Rejects invalid input with a coded error before any state changes: out-of-range numbers,
+ * malformed messages, impossible senders and oversized entries.
  *
- * What is checked here the rules behind it may rely on; what they find wrong nevertheless is a bug
- * and fails an assertion.
+ * Handlers rely on these checks, and treat any remaining violation as an assertion failure.
  */
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import type { Core } from './core.ts';

@@ -1,11 +1,10 @@
 /**
- * Who takes part in a group: the words of membership (thesis chapter 4).
+ * The types of group membership (thesis chapter 4).
  *
- * A *voter* counts towards quorums. A *learner* receives the log and counts for nothing, so that a
- * newcomer can catch up without endangering the group. While a *joint* configuration is in force
- * (§4.3), a decision needs a majority of the incoming voters and one of the outgoing voters; a
- * voter that shall become a learner keeps its outgoing vote until the joint configuration is left,
- * and waits in `learnersNext`.
+ * A *voter* counts towards quorums. A *learner* only receives the log, so a new member can catch up
+ * safely. In a *joint* configuration (§4.3), a decision needs majorities of both the incoming and
+ * the outgoing voters. A voter that is being demoted stays in `learnersNext`, and keeps its
+ * outgoing vote until the joint configuration ends.
  */
 /** A member's id in 1 … 2^53 − 1. Ids are never used again, even for the same machine. */
 export type MemberId = number;

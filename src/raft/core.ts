@@ -1,7 +1,6 @@
 /**
- * The state of one Raft instance, under the headings of the paper's figure 2, and the two queues
- * through which it speaks. The rules that move it stand in the files beside this one, one subject
- * each; `step.ts` calls them.
+ * The state of one Raft instance, grouped as in the paper's figure 2, and its two output queues.
+ * `step.ts` dispatches to the transition rules in the sibling files.
  */
 import { assert } from '../base/assert.ts';
 import { isJoint, type Membership, restoreMembership } from './change.ts';

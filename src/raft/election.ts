@@ -1,6 +1,4 @@
-/**
- * Leader election (§5.2, §5.4.1; thesis §9.6): who stands, who votes for whom, who wins.
- */
+/** Leader election (§5.2, §5.4.1; thesis §9.6): campaigning, voting and counting votes. */
 import type { Core } from './core.ts';
 import { NOBODY, noPosition } from './entry.ts';
 import type { Vote, VoteReply } from './message.ts';

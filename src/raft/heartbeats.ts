@@ -1,4 +1,4 @@
-/** Heartbeats: the leader is alive, and so is who answers (§5.2). */
+/** Heartbeats and their responses, which show that leader and followers are alive (§5.2). */
 import type { Core } from './core.ts';
 import type { Heartbeat, HeartbeatReply } from './message.ts';
 import type { Progress } from './progress.ts';

@@ -1,9 +1,9 @@
 /**
- * The window of appends on their way to one member: a ring of (last index, bytes), limited by
- * messages and by bytes. It fills as appends are sent and empties as they are acknowledged.
+ * The window of in-flight appends to one member: a ring of (last index, bytes), limited by message
+ * count and size. Acknowledgements free its slots.
  *
- * Invariant: `messages ≤ messagesMax`; `bytes` is the sum over the ring. The byte limit is soft by
- * one message: a message that starts below it may go beyond, so that one of any size can leave.
+ * Invariant: `messages ≤ messagesMax`; `bytes` is the sum over the ring. One message may overshoot
+ * the byte limit, so that a message of any size can be sent.
  */
 import { assert } from '../base/assert.ts';
 

@@ -1,6 +1,4 @@
-/**
- * What may be stepped into the core: messages from other members, and the host's own inputs.
- */
+/** The core's input types: peer messages and local inputs from the host. */
 import type { Entry, HardState, MemberId, Position, Proposal, Snapshot } from './entry.ts';
 import type { Message } from './message.ts';
 

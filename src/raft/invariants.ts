@@ -1,6 +1,6 @@
 /**
- * What must hold after every step, checked in production too: the properties of figure 3 that one
- * member can see. All of it is constant work.
+ * Constant-time checks of the locally observable invariants of figure 3. They run after every step,
+ * including in production.
  */
 import { assert } from '../base/assert.ts';
 import type { Core } from './core.ts';

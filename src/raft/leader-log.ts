@@ -1,7 +1,4 @@
-/**
- * What a leader does to its own log: it appends, never rewrites (leader append-only, §5.3), and it
- * commits by the commit rule.
- */
+/** Appends to the leader's own log (leader append-only, §5.3) and advances its commit index. */
 import type { Core } from './core.ts';
 import { type Entry, type Proposal, payloadBytes } from './entry.ts';
 import { jointCommitted } from './quorum.ts';

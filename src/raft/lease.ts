@@ -1,12 +1,11 @@
 /**
- * The leader's lease for reads without a round (thesis §6.4.1): while a quorum has heard the leader
- * within the shortest election timeout, none of its members grants a vote, so nobody else leads.
+ * The leader lease, for reads without a heartbeat round (thesis §6.4.1). A quorum that heard from
+ * the leader within the minimum election timeout grants no votes, so there is no other leader.
  *
  * The lease starts when the confirming heartbeats were *sent*, on the leader's monotonic clock, so
- * that a pause anywhere counts against it. It lasts one tick less than the election timeout, for a
- * follower's first tick may come right after the heartbeat, and less by the allowed drift. Once
- * the leader has asked another member to campaign, there is no lease for the rest of the term: that
- * member's election ignores who has heard whom.
+ * any pause shortens it. It lasts the election timeout minus the allowed drift and one tick,
+ * because a follower may tick right after the heartbeat. Once the leader asks another member to
+ * campaign, leases are disabled for the term, since that election ignores recent leader contact.
  */
 import type { Settings } from './options.ts';
 

@@ -1,8 +1,7 @@
 /**
- * Configurations take effect when they are applied (thesis chapter 4). What makes that safe: one
- * change is under way at a time, a leader proposes none before its term's first commit, and nobody
- * campaigns with a committed change not yet applied. How configurations follow each other is in
- * `change.ts`.
+ * Applies configurations when their entries are applied (thesis chapter 4). This is safe because
+ * only one change is pending at a time, a leader proposes none before its term's first commit, and
+ * no member campaigns with an unapplied committed change. `change.ts` has the transitions.
  */
 import { applyChange, type Membership } from './change.ts';
 import type { ConfigurationChange, ConfigurationState } from './configuration.ts';

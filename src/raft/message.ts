@@ -1,10 +1,9 @@
 /**
- * What members say to each other: one type for each RPC and each reply, as a discriminated union.
+ * Raft messages: a discriminated union with one type for each RPC and reply.
  *
- * Every message carries `from`, `to` and the sender's `term`. Three are requests for the leader
- * that any member may pass on (`forward`, `read-index`, `transfer`); like local inputs they hold in
- * whatever term they arrive. All but those follow the paper's rule for terms: a higher one makes
- * the receiver a follower, a lower one is refused or ignored (§5.1).
+ * Every message has `from`, `to` and the sender's `term`. Any member may relay `forward`,
+ * `read-index` and `transfer` to the leader; like local inputs, they are valid in any term. For the
+ * rest, a higher term makes the receiver a follower, and a lower one is rejected or ignored (§5.1).
  */
 import type { Entry, MemberId, Position, Proposal, Snapshot } from './entry.ts';
 

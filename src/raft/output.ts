@@ -1,7 +1,4 @@
-/**
- * The way out: collects what the host has to do into a {@link Ready}, and remembers what was said
- * already.
- */
+/** Collects pending work into a {@link Ready}, and tracks what has already been returned. */
 import { assert } from '../base/assert.ts';
 import type { Core } from './core.ts';
 import type { Entry, HardState, Snapshot } from './entry.ts';

@@ -1,6 +1,4 @@
-/**
- * Proposals: what may enter the log, and why something may not.
- */
+/** Validates proposals and admits them to the log. */
 import { QuorateError } from '../base/errors.ts';
 import { isJoint } from './change.ts';
 import type { ConfigurationChange } from './configuration.ts';

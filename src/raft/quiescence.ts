@@ -1,13 +1,13 @@
 /**
- * Quiescence: an idle group falls quiet by agreement, so that thousands of groups cost nothing.
+ * Quiescence: an idle group stops its timers by agreement, so thousands of groups cost nothing.
  *
- * When nothing has happened for `quiesceAfterTicks` and all members have all entries, committed
- * and applied, the leader sends `quiesce` in place of heartbeats. A member that has the same log
- * agrees and stops its election timer; when all have agreed the leader stops too. Any message or
- * request wakes whom it reaches: a leader goes on with heartbeats, which wake the others.
+ * After `quiesceAfterTicks` idle ticks, with all entries replicated, committed and applied, the
+ * leader sends `quiesce` instead of heartbeats. A member with the same log agrees and stops its
+ * election timer. The leader stops once all have agreed. Any message or request wakes its receiver,
+ * and a woken leader's heartbeats wake the rest.
  *
- * Safety is not touched: being quiet is only being slow. Liveness rests on the host, which must
- * step `wake` into a quiet follower when it suspects that the leader's process is gone.
+ * Safety is unaffected, because a quiesced member is merely slow. For liveness, the host must step
+ * `wake` into a quiesced follower when it suspects that the leader has died.
  */
 import { isJoint } from './change.ts';
 import type { Core } from './core.ts';

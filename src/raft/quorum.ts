@@ -1,9 +1,9 @@
 /**
- * Quorums: pure arithmetic over who has what and who said what.
+ * Pure quorum calculations over match indexes and votes.
  *
- * A majority of a set decides; a joint configuration (thesis §4.3) asks a majority of the incoming
- * *and* one of the outgoing voters. An empty set decides everything at once, so that a joint
- * configuration with one empty half behaves like the other half alone.
+ * A decision needs a majority; a joint configuration (thesis §4.3) needs majorities of both the
+ * incoming *and* the outgoing voters. An empty set always agrees, so a joint configuration with one
+ * empty half behaves like the other half.
  *
  * Invariant relied on everywhere: two majorities of one set share a member.
  */

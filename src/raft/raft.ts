@@ -1,9 +1,8 @@
 /**
- * Raft as a function: inputs in, a list of things to do out, and nothing in between that waits,
- * reads a clock or touches a disk.
+ * The Raft core: inputs in, pending work out, with no waiting, clock access or I/O.
  *
- * A host 1. steps inputs as they come, 2. asks `ready()` what there is to do and does it in the
- * order that `Ready` states, 3. in simple mode calls `advance()`; and ticks at a steady pace.
+ * The host steps inputs as they arrive, processes `ready()` in the order that `Ready` specifies,
+ * and in simple mode calls `advance()`. It also ticks at a fixed interval.
  *
  * "Paper" and § alone cite Ongaro and Ousterhout, "In Search of an Understandable Consensus
  * Algorithm (Extended Version)"; "thesis" cites Ongaro, "Consensus: Bridging Theory and Practice".

@@ -1,9 +1,9 @@
 /**
- * Reads on their way through read index (thesis §6.4). The rules are in `reads.ts`.
+ * Pending ReadIndex requests (thesis §6.4). The rules are in `reads.ts`.
  *
- * Leader: a read is *postponed* until the term's first commit, then waits in a *round*: heartbeats
- * that left after the read came in, and that a quorum must answer. Follower: a read was *asked* of
- * the leader under an id that is never used again.
+ * On the leader, a read is *postponed* until the term's first commit, then waits for a quorum to
+ * acknowledge a *round* of heartbeats sent after it arrived. On a follower, it is forwarded to the
+ * leader under an id that is never reused.
  */
 import type { MemberId } from './entry.ts';
 import type { ReadState } from './ready.ts';

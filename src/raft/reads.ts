@@ -1,17 +1,16 @@
 /**
- * Linearizable reads without log entries (thesis §6.4): the leader notes its commit index, makes
- * sure that it still leads, and whoever asked may read once it has applied that far.
+ * Linearizable reads without log entries (thesis §6.4). The leader records its commit index and
+ * confirms its leadership; the requester reads after applying that index.
  *
- * 1. The commit index means something only once an entry of this term is committed; earlier reads
- *    are postponed, for a lone member too: what it acknowledged before a restart may lie beyond
- *    the commit index that it stored.
- * 2. That it still leads, a quorum says by answering heartbeats that left *after* the read came.
- *    Rounds of heartbeats are numbered and never used again, and an answer confirms its round and
- *    all before, never one behind. All reads that come between two outputs share a round.
- * 3. Or the lease says it; see `lease.ts`.
+ * 1. Reads are postponed until an entry of this term commits. This includes a single member, whose
+ *    stored commit index may lag what it acknowledged before a restart.
+ * 2. A quorum confirms leadership by acknowledging heartbeats sent *after* the read arrived. Round
+ *    numbers are never reused, and a response confirms its round and all earlier ones, never a
+ *    later one. Reads that arrive between two outputs share a round.
+ * 3. Alternatively, the lease confirms it; see `lease.ts`.
  * 4. With `readerConfirms`, a follower that forms a quorum with the leader needs no heartbeats. It
- *    accepts the reply only in the leader's term, so neither had voted in a later term when the read
- *    began, and no later leader can have committed anything by then.
+ *    accepts the reply only in the leader's term, so neither had voted in a later term when the
+ *    read began, and no later leader can have committed anything by then.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Core } from './core.ts';

@@ -1,35 +1,37 @@
 /**
- * Repair: a member that lost a part of its log comes back, and is *suspect* until its peers have
- * given it back what it lost.
+ * Recovery of a member that lost part of its log. It is *suspect* until its peers have restored the
+ * lost entries.
  *
- * It may have acknowledged entries that it does not have any more, so others may count on it for
- * what is committed. Until it has recovered
- * 1. it grants no vote, stands for no election and agrees to no quiet;
- * 2. all that it answers is marked `suspect`, and no leader counts it: not for commits, nor for
- *    rounds of reads, nor for check-quorum. On the first marked message a leader also forgets what
- *    the member had acknowledged before its loss;
- * 3. it takes the commit index only from appends, which prove that the logs match up to there.
+ * Committed entries may depend on acknowledgements for data that it no longer has. Until it
+ * recovers:
+ * 1. It does not vote, campaign or agree to quiesce.
+ * 2. Its responses are marked `suspect`, and leaders do not count it for commits, read rounds or
+ *    check-quorum. On the first marked message, a leader also discards its earlier
+ *    acknowledgements.
+ * 3. It takes the commit index only from appends, which prove that the logs match up to there.
  *
- * It asks the leader for a read index; the question is marked too, so the leader that answers has
- * stopped counting the member before, and others confirmed that it led. When all up to that index
- * is committed and durable here, the member is as good as any other.
+ * It requests a read index. The request is marked too, so the responding leader has already stopped
+ * counting it and was confirmed by other members. Recovery ends when that index is committed and
+ * durable locally.
  *
- * Why that is enough. Let q be a majority of n voters, C the member.
- * - *While suspect*, an entry committed with C's lost acknowledgement is on q − 1 other members; who
- *   is elected without C has q votes of n − 1, and (q − 1) + q > n − 1: one of them has the entry.
- *   So every leader elected since the loss has it; and one elected before, with C's vote, had
- *   everything that C had then (§5.4.1). With further suspect members even fewer can elect.
- * - *After it*: what was committed with C's lost acknowledgements was so before the answering leader
- *   heard of the loss, hence lies up to the index, or in a term of which C, in its durable vote,
- *   has promised to know nothing earlier. What is committed later rests on what C really holds.
+ * Safety argument, for member C and a majority q of n voters:
+ * - *While suspect*: an entry committed with C's lost acknowledgement is on q − 1 other members. A
+ *   leader elected without C has q of n − 1 votes, and (q − 1) + q > n − 1, so one of its voters
+ *   has the entry. Thus every leader elected since the loss has it, and one elected earlier with
+ *   C's vote had everything that C had then (§5.4.1). More suspect members only shrink the
+ *   electorate.
+ * - *Afterwards*: anything committed with C's lost acknowledgements was committed before the
+ *   responding leader learned of the loss. So it is at or below the read index, or in a term before
+ *   which C's durable vote makes it accept nothing. Later commits depend only on what C really
+ *   stores.
  *
- * Where the *votes* may be lost as well, C may have voted in terms that it does not remember. Then
- * the host asks every other voter for its term: whoever still stands for election with a vote of C
- * is in that term or a later one (candidates of an earlier life cannot win with it, see
- * `Vote.incarnation`). C votes only in terms after the highest of them.
+ * If *votes* may be lost too, C may have voted in terms that it has forgotten. The host then asks
+ * every other voter for its term. A candidate that still holds C's vote is in that term or a later
+ * one (a restarted candidate cannot use it; see `Vote.incarnation`). C votes only in terms above
+ * the highest.
  *
- * What this rests on: a host brings messages of a member's earlier life never after those of a
- * later one. Links between members do so: a member's new link ends its old one.
+ * Assumption: the host never delivers a message from a member's earlier process after one from a
+ * later process. Peer links ensure this, because a new link closes the old one.
  */
 import type { Core } from './core.ts';
 import { NOBODY } from './entry.ts';

@@ -1,6 +1,4 @@
-/**
- * What a leader sends to its members: appends, snapshots in their place, and heartbeats.
- */
+/** Sends appends, snapshots and heartbeats from the leader to its followers. */
 import { assert } from '../base/assert.ts';
 import type { Core } from './core.ts';
 import { type Entry, type MemberId, payloadBytes } from './entry.ts';

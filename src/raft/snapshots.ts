@@ -1,5 +1,5 @@
 /**
- * Snapshots on their way (§7): a member takes over a state in place of the entries that made it.
+ * Snapshot installation (§7): a follower receives a state instead of the entries that produced it.
  */
 
 import { acceptUpTo } from './appends.ts';

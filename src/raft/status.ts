@@ -1,4 +1,4 @@
-/** What a member can tell about itself, for people and for machines. */
+/** Builds the status report of a Raft instance. */
 import type { ConfigurationState } from './configuration.ts';
 import type { Core } from './core.ts';
 import type { MemberId } from './entry.ts';

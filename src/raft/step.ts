@@ -1,7 +1,6 @@
 /**
- * The way in: every input goes through here, meets the rule for terms (§5.1), and reaches the
- * handler for its type in this member's role. The tables are complete by type: a message without a
- * handler does not compile.
+ * Dispatches every input: applies the term rule (§5.1), then calls the handler for its type and
+ * this member's role. The tables are exhaustive, so a missing handler is a compile error.
  */
 import { QuorateError } from '../base/errors.ts';
 import { answerDeposedLeader, handleAppend, handleAppendReply } from './appends.ts';

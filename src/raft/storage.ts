@@ -1,6 +1,6 @@
 /**
- * What the core asks of the log that the host keeps: synchronous reads of what is stable. The core
- * itself remembers what it has handed out and not yet been told to be durable.
+ * The host's log interface: synchronous reads of stable entries. The core itself tracks entries
+ * that are not yet reported durable.
  */
 import type { ConfigurationState } from './configuration.ts';
 import type { Entry, HardState, Snapshot } from './entry.ts';

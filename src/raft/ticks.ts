@@ -1,4 +1,4 @@
-/** Time: what happens when it passes (§5.2, §6.2). */
+/** Tick handling for election and heartbeat timeouts (§5.2, §6.2). */
 import { leaveJointIfDue } from './applying.ts';
 import type { Core } from './core.ts';
 import { startElection } from './election.ts';

@@ -1,6 +1,6 @@
 /**
- * The last part of a recording that is too long: it begins with how the cluster stood then, told as
- * facts, so that it plays like a whole one.
+ * Trims a long recording to its tail, prefixed with events that recreate the cluster's state at
+ * that point so that it plays normally.
  */
 import type { MemberMoment, Moment } from './moment.ts';
 import { Playback } from './playback.ts';

@@ -1,6 +1,6 @@
 /**
- * How a cluster stood at one moment of a recording. Each fact makes a new moment's part of the old
- * one's, and leaves the old one as it was: a player may keep any of them.
+ * The cluster's state at one point of a recording. States are immutable: each event derives a new
+ * one, so a player may retain any of them.
  */
 import type {
   LinkFact,

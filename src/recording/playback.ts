@@ -1,6 +1,5 @@
 /**
- * A recording that can be looked at anywhere: after any number of events, or at any time. It keeps a
- * moment every so often and goes on from the nearest, so that a jump costs no more than a few steps.
+ * Seeks in a recording by event count or time. Periodic checkpoints keep each seek to a few steps.
  * The recording may still be growing.
  */
 import { GrowingMoment, type Moment, type Underway } from './moment.ts';

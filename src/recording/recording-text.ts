@@ -1,7 +1,4 @@
-/**
- * A recording as text, and back. What is read may come from anywhere: it is data and nothing else, and
- * everything in it is looked at before a player sees it.
- */
+/** Serializes and parses recordings. Input is untrusted and fully validated before playback. */
 import { QuorateError } from '../base/errors.ts';
 import { type Recorded, type Recording, recordingVersion } from './recording.ts';
 

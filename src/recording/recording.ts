@@ -1,7 +1,6 @@
 /**
- * The recording of a cluster: what happened to its members, one small fact after the other. A run of the
- * simulator, a session in the laboratory and, later, members that are watched in earnest write the same
- * form, and whoever plays it needs nothing else. It is JSON.
+ * The recording format: a self-contained JSON sequence of cluster events, written by both the
+ * simulator and the laboratory.
  */
 
 /** The form that this release writes. A player refuses later ones by name. */

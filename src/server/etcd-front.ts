@@ -1,7 +1,6 @@
 /**
- * What answers etcd's clients: gRPC, JSON gateway and pages over one running key-value service.
- * It is given exchanges by whatever listens, so that it can be put together otherwise: behind
- * several listeners, or beside other services in an application's own server.
+ * Serves gRPC, the JSON gateway and status endpoints from one key-value service. It is independent
+ * of the listener, so it can sit behind several listeners or inside an application's server.
  */
 
 import { statusOfError } from '../etcd/errors.ts';

@@ -1,4 +1,4 @@
-/** Where a server listens for clients: one listener for each of its addresses, all answered alike. */
+/** A server's client listeners: one per address, all with the same handler. */
 
 import type { Endpoint } from '../etcd/urls.ts';
 import { addressText } from '../etcd/urls.ts';

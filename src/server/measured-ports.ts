@@ -1,4 +1,4 @@
-/** Ports that tell how long the disk takes: what makes a server slow is nearly always that. */
+/** Wraps the ports to measure disk latency, the usual cause of a slow server. */
 import { QuorateError } from '../base/errors.ts';
 import type { Answer, Done } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';

@@ -1,4 +1,4 @@
-/** What the settings of a server mean for its member and for the key-value service on it. */
+/** Derives member and key-value service options from server settings. */
 
 import { addressText, type Endpoint, parseUrls } from '../etcd/urls.ts';
 import type { KvOptions } from '../kv/open-kv.ts';

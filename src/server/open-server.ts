@@ -1,9 +1,9 @@
 /**
- * A whole etcd server in one process: a member of a cluster, the key-value service on it, and what
- * answers clients. Its parts can be had one by one: {@link EtcdFront}, {@link Listening}.
+ * A complete etcd-compatible server: a cluster member, the key-value service and the client API.
+ * {@link EtcdFront} and {@link Listening} can also be used separately.
  *
- * The lines `published`, `enabled capabilities for version` and `ready to serve client requests`
- * are what other programs wait for when they start an etcd.
+ * Tools that start etcd wait for the log lines `published`, `enabled capabilities for version` and
+ * `ready to serve client requests`.
  */
 import { QuorateError } from '../base/errors.ts';
 import { clusterVersion, etcdVersion } from '../base/etcd-version.ts';

@@ -1,7 +1,7 @@
 /**
- * When a server says that it serves: once the cluster knows where it is reached, and it knows who
- * leads, so that whoever waited for that can write, and finds it healthy. A member that comes back
- * while a majority is away says so all the same after a while: it can still read what it has.
+ * Reports a server as ready once its URLs are published and it knows the leader, so that writes and
+ * health checks then succeed. A member that restarts without a quorum reports ready after a
+ * timeout, because it can still serve local reads.
  */
 import type { Kv } from '../kv/api.ts';
 import type { Member } from '../member/member.ts';

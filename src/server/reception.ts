@@ -1,7 +1,7 @@
 /**
- * Where a server is asked, from its first moment on: pages such as `/health` answer before there is a
- * service to ask about, so that whoever watches the process sees that it lives, and leaves it the time
- * that its cluster takes. Clients are let in when the service is there, or when it is late.
+ * Handles requests during startup. Endpoints such as `/health` respond before the service exists,
+ * so supervisors see a live process while the cluster forms. Clients are admitted once the service
+ * is ready, or after a timeout.
  */
 import type { HttpExchange } from '../ports/http.ts';
 import type { EtcdFront } from './etcd-front.ts';

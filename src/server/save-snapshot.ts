@@ -1,6 +1,6 @@
 /**
- * Saves the state of a running server of etcd's protocol as a snapshot: its Maintenance service
- * streams the database, and a SHA-256 of it last of all, which is checked on the way.
+ * Saves a snapshot from an etcd-compatible server. The Maintenance service streams the database and
+ * a trailing SHA-256, which is verified during the download.
  */
 import { create } from '@bufbuild/protobuf';
 import { equalBytes } from '../base/compare-bytes.ts';

@@ -1,4 +1,4 @@
-/** The console at `/ui/` of a server: who may do what there, and the way to it. */
+/** Mounts the web console at `/ui/` and decides each request's access level. */
 import { Console } from '../console/console.ts';
 import type { Timeline } from '../console/timeline.ts';
 import type { Kv } from '../kv/api.ts';

@@ -1,12 +1,10 @@
 /**
- * What is to happen, ordered by (time, sequence): the heart of a simulated world. Two events of
- * the same moment happen in the order in which they were planned, so that a run depends on its
- * seed alone.
+ * The simulator's event queue, ordered by (time, sequence). Simultaneous events run in scheduling
+ * order, so a run depends only on its seed.
  *
- * A heap of four children a node, in flat typed arrays: it is shallower than a binary heap, and the
- * children that are compared lie beside each other. An event costs no object of its own: what is to
- * be done lies in a table of slots that are used again. Cancelled events are passed over when their
- * turn comes, and swept out when they are the larger part.
+ * It is a 4-ary heap in typed arrays, which is shallower than a binary heap and keeps siblings
+ * adjacent. Actions are stored in reusable slots, so events allocate no objects. Cancelled events
+ * are skipped when due, and purged once they are the majority.
  */
 import { assert } from '../base/assert.ts';
 

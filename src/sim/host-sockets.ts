@@ -1,6 +1,6 @@
 /**
- * What listens where on a node, for packets and for streams alike: ports that are taken, addresses
- * that are there, and who gets what arrives. It ends with the process.
+ * A simulated process's socket table for packets and streams: bound ports, local addresses and
+ * routing of incoming traffic.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Address } from '../ports/streams.ts';

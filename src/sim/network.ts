@@ -1,7 +1,7 @@
 /**
- * The simulated network: which node can reach which, how fast, and with what faults. Directions are
- * apart: a cut may be one-way. Packets that meet a cut are lost; what meets a clog waits for its
- * end; streams, which send again what is not confirmed, wait in both cases, until they give up.
+ * The simulated network: reachability, latency and faults, per direction. A cut link drops packets
+ * and a clogged link delays them. Streams retransmit, so they wait in both cases until they time
+ * out.
  */
 import { assert } from '../base/assert.ts';
 import type { Random } from '../ports/random.ts';

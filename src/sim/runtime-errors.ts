@@ -1,6 +1,7 @@
 /**
- * Errors that code runs into, as against those that it throws on purpose. Both may be a TypeError: what
- * code makes itself is remembered while a simulation runs, and the JavaScript engine makes the rest.
+ * Distinguishes runtime errors from deliberately thrown ones, although both may be TypeErrors.
+ * Errors that code constructs are tracked during a simulation; the rest come from the JavaScript
+ * engine.
  */
 import { AssertionError } from '../base/assert.ts';
 

@@ -1,8 +1,6 @@
 /**
- * Virtual time and what happens in it: takes the next event from the heap, moves time to it, and
- * lets it happen, unless the process it belongs to is dead or paused. Everything in a world, down to
- * the delay of a packet, is planned here or drawn from a generator made here, so that a run is a
- * function of its seed.
+ * The virtual-time scheduler. It advances to the next event and runs it, unless its process is dead
+ * or paused. All scheduling and randomness originate here, so a run is a function of its seed.
  */
 import { crc32c } from '../base/crc32c.ts';
 import { SeededRandom } from '../base/seeded-random.ts';

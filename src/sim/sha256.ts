@@ -1,6 +1,6 @@
 /**
- * SHA-256 (FIPS 180-4) in plain JavaScript, for worlds that have no other: the simulator runs in a
- * browser too, and takes nothing from the platform. Real members use the platform's.
+ * SHA-256 (FIPS 180-4) in plain JavaScript, because the simulator uses no platform APIs and also
+ * runs in browsers. Real members use the platform's implementation.
  */
 import type { Sha256 } from '../ports/crypto.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Clocks of a node. Virtual time is the truth that no node sees: each has a monotonic clock that
- * runs at a rate of its own, and a wall clock that is off by an offset and may jump.
+ * A simulated node's clocks. Nodes never see virtual time directly: each has a monotonic clock with
+ * its own rate, and a wall clock with an offset that may jump.
  */
 import { assert } from '../base/assert.ts';
 import type { Cancel } from '../ports/callbacks.ts';

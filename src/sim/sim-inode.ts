@@ -1,7 +1,6 @@
 /**
- * A file or directory of a simulated volume, with what is on disk apart from what running processes
- * see. Between the two stand the changes that were made and not yet synced, one by one, because a
- * power loss may keep any subset of them, and any part of each.
+ * A simulated file or directory, with separate durable and visible states. Unsynced changes are
+ * tracked individually, because a power loss may preserve any subset of them, and any part of each.
  */
 import { assert } from '../base/assert.ts';
 import type { Random } from '../ports/random.ts';

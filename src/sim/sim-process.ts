@@ -1,7 +1,6 @@
 /**
- * A simulated process: everything that a program started, and that ends with it. When it crashes,
- * its timers and callbacks never come, and what it calls afterwards, for the rest of the callback
- * in which it died, does nothing: a crash is dropping an object.
+ * A simulated process, which owns everything that its program starts. After a crash its timers and
+ * callbacks never fire, and the remaining calls of the current callback have no effect.
  */
 import { assert } from '../base/assert.ts';
 import type { EventTicket } from './event-heap.ts';

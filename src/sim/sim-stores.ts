@@ -1,9 +1,8 @@
 /**
- * Simulated stores: sorted tables that lie on a node's volume and outlive its processes. A batch
- * becomes durable all at once, some time after it was given, and is answered some time after that:
- * a crash finds it not there, there, or there but not answered. The volume's planned failures and
- * chances of failing writes and syncs count, with the store's path; what stores hold is not counted
- * against the volume's capacity.
+ * Simulated ordered stores, which persist on a node's volume. A batch becomes durable atomically
+ * after one delay and is acknowledged after another, so a crash can fall before, between or after
+ * the two. The volume's write and sync faults apply under the store's path, but its capacity does
+ * not.
  */
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';

@@ -1,7 +1,6 @@
 /**
- * One end of a simulated stream. What is written leaves as far as the window allows, which opens
- * as the other side's program takes what has arrived; the rest is buffered here, as a system call
- * that would block leaves it with the program.
+ * One end of a simulated stream. Writes are sent up to the flow-control window, which opens as the
+ * receiver reads. The rest is buffered here, as with a non-blocking socket.
  */
 import { assert } from '../base/assert.ts';
 import { type ErrorCode, QuorateError } from '../base/errors.ts';

@@ -1,9 +1,8 @@
 /**
- * A simulated volume: files and directories that outlive the processes of a node, and what can
- * happen to them. Names are synced apart from content: each change of a directory waits in a
- * journal until the directory is synced. At a power loss some first part of what waits for each
- * directory survives, since file systems keep the order within one (on the Windows profile, where
- * directories cannot be synced: some first part of all, and syncing any file makes all durable).
+ * A simulated file system that outlives a node's processes. Directory changes are journaled until
+ * the directory is synced, separately from file contents. A power loss preserves a prefix of each
+ * directory's journal, because file systems keep that order. The Windows profile cannot sync
+ * directories: it preserves a prefix of all changes, and syncing any file makes them all durable.
  */
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';

@@ -1,7 +1,7 @@
 /**
- * The simulator for users' own machines: a cluster of real members in a world of faults, clients
- * that do what the user's workload says, and everything that replication promises checked. A machine
- * that answers differently on two replicas is caught, with the command that shows it.
+ * Simulation testing for application state machines: runs the user's workload on real members under
+ * fault injection, and checks the replication guarantees. If replicas return different results, it
+ * reports the command.
  */
 
 import { type NamesOf, wrongValue } from '../base/known-options.ts';

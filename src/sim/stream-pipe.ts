@@ -1,7 +1,6 @@
 /**
- * One direction of a simulated stream between its two ends: pieces arrive in order, later when they
- * were lost on the way, and not before a cut or clog has ended or the other machine is up again. Like
- * TCP, it tries again ever more slowly, and gives up at last.
+ * One direction of a simulated stream. Chunks arrive in order, delayed by loss, cuts, clogs or a
+ * machine that is down. Like TCP, it retransmits with backoff and eventually times out.
  */
 import type { EventTicket } from './event-heap.ts';
 import { type Host, retransmitMs, type SimNetwork, streamPatienceMs } from './network.ts';

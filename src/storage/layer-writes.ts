@@ -1,4 +1,4 @@
-/** Layers on their way into the store. */
+/** Writes in-memory layers to the underlying store. */
 import type { StoreWrite } from '../ports/store.ts';
 import { type Layered, type LayerView, MergedCursor } from './merged-iterator.ts';
 import { SortedTable, SortedView } from './sorted-table.ts';

@@ -1,4 +1,4 @@
-/** A layered store's state as it was: the layers of that moment, over a snapshot of the store. */
+/** A point-in-time view of a layered store: its memory layers over a snapshot of the store. */
 import type { StorePair, StoreRange, StoreSnapshot } from '../ports/store.ts';
 import { type LayerView, MergedIterator } from './merged-iterator.ts';
 

@@ -1,18 +1,16 @@
 /**
- * A store with a layer in memory. The Raft log makes a command durable, so its effects need not be
- * written on the way to the answer: they go into the layer, reads look there first, and now and then
- * the layer is written behind in one large sorted batch, together with the mark that says which
- * command it reaches to. What is in the store is thus always the state after exactly one command,
- * and after a crash the log is replayed from there.
+ * A store with a write-back memory layer. The Raft log already makes commands durable, so their
+ * effects go to the layer, which reads check first. The layer is flushed periodically as one sorted
+ * batch, with a mark of the last applied command. The store therefore always holds the state at a
+ * command boundary, and recovery replays the log from there.
  *
- * Life of a change: `put` and `remove` belong to the command that is being applied, until
- * {@link LayeredStore.commit} or {@link LayeredStore.rollback}; they lie in the *active* table. What a
- * very large command has written elsewhere is {@link LayeredStore.adopt}ed as a whole, and lies between
- * what was there before and a new active table. A flush turns all of these into the *frozen* ones, which
- * are written while the next active table fills. Once the store has them, they are dropped.
+ * `put` and `remove` write to the *active* table, and belong to the current command until
+ * {@link LayeredStore.commit} or {@link LayeredStore.rollback}. {@link LayeredStore.adopt} inserts
+ * a large command's staged writes between the existing tables and a new active one. A flush makes
+ * all of these *frozen*, writes them while the next active table fills, and then drops them.
  *
- * Keys are 1 … 1900 bytes and do not begin with a zero byte, which is the layer's own. Byte strings
- * that are given belong to the layer, and those that are read must not be changed.
+ * Keys are 1 … 1900 bytes, and a leading zero byte is reserved. The layer takes ownership of the
+ * buffers passed in, and callers must not modify those returned.
  */
 import { assert } from '../base/assert.ts';
 import type { QuorateError } from '../base/errors.ts';

@@ -1,6 +1,6 @@
 /**
- * A store that lasts as long as its process: for machines whose state is rebuilt from snapshots and
- * the log, and for tests of what stands on stores.
+ * An in-memory ordered store, for tests and for machines that rebuild their state from snapshots
+ * and the log.
  */
 import type { Done } from '../ports/callbacks.ts';
 import type {

@@ -1,6 +1,6 @@
 /**
- * One walk over several sorted sources that lie on top of each other: of entries with the same key
- * the upper source's counts, and where that is a removal (`null`), there is no entry.
+ * Merges stacked sorted sources. For equal keys the upper source wins, and a tombstone (`null`)
+ * hides the entry.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import type { StorePair, StoreRange, StoreView } from '../ports/store.ts';

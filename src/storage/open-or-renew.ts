@@ -1,7 +1,7 @@
 /**
- * Opens a store whose state other members have as well: one that is damaged is begun anew, and the
- * engine gets its state from them. What is left of it is kept aside until the next start with a
- * whole one, for whoever wants to look, or has nothing else in the end.
+ * Opens a replicated store, or recreates it if it is corrupt so that the engine restores it from
+ * peers. The corrupt copy is kept for inspection or last-resort recovery until the next start with
+ * an intact store.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Logger } from '../ports/logger.ts';

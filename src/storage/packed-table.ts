@@ -1,12 +1,11 @@
 /**
- * An ordered map in memory from bytes to bytes, for very many entries of one command. As objects a
- * hundred thousand entries would cost the garbage collector more than all the rest of the command; here
- * keys and values lie one behind the other in large buffers, and the order is kept in arrays of
- * numbers that say where.
+ * An in-memory ordered byte map for the writes of one large command. Keys and values are packed
+ * into large buffers and ordered by offset arrays, because 100,000 objects would cost more in
+ * garbage collection than the command itself.
  *
- * Entries whose keys share their first byte have arrays of their own: what a command writes are mostly a
- * few rising rows, such as revisions and keys, and each entry then comes behind the last of its row.
- * What is replaced stays in the buffers, so this is nothing for entries that change often.
+ * Each first key byte has its own arrays. Commands mostly write a few ascending runs, such as
+ * revisions and keys, so inserts become appends. Overwritten data is not reclaimed, so the table is
+ * unsuitable for frequent updates.
  */
 import type { Layered } from './merged-iterator.ts';
 import type { TableCursor, TableRange } from './sorted-table.ts';

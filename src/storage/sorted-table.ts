@@ -1,11 +1,9 @@
 /**
- * An ordered map in memory from bytes to values, which can be kept as it is at any moment in no
- * time: the layer above a store.
+ * An in-memory ordered map with O(1) snapshots, used as a store's write-back layer.
  *
- * It has two levels: an array of pages, each a sorted run of at most {@link pageEntriesMax} entries.
- * That is as good as a tree as long as the pages number some tens of thousands, which the bound of
- * a layer sees to. A snapshot shares all pages; a page that is shared is copied before it is
- * changed (copy on write), and so is the array of pages.
+ * It is an array of sorted pages of at most {@link pageEntriesMax} entries. Two levels perform like
+ * a tree up to tens of thousands of pages, which the layer's size limit ensures. Snapshots share
+ * the pages and the array, both copy-on-write.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 

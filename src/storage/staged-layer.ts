@@ -1,6 +1,6 @@
 /**
- * What a very large command writes, beside the store: it is applied bit by bit, while others still read
- * the state before it. Then {@link LayeredStore.adopt} takes all of it at once.
+ * Stages a large command's writes incrementally while readers see the previous state.
+ * {@link LayeredStore.adopt} then publishes them atomically.
  */
 import type { StorePair, StoreRange, StoreView } from '../ports/store.ts';
 import type { LayeredStore } from './layered-store.ts';

@@ -1,7 +1,6 @@
 /**
- * A whole store as a stream of bytes, for snapshots, and back: every entry as its key and its value,
- * each with its length before it, cut into chunks without regard to where entries end. A last length
- * of zero, which no key has, says that the stream is whole.
+ * Serializes and restores a store for snapshots: length-prefixed keys and values, chunked without
+ * regard to entry boundaries. A key length of zero marks the end.
  */
 import { ByteReader, ByteWriter, numberBytes } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';

@@ -1,4 +1,4 @@
-/** Which command a layered store's content is the state after, as the store itself keeps it. */
+/** The persisted position of the last command included in a layered store. */
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
 

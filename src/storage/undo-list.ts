@@ -1,7 +1,7 @@
 /**
- * How to undo the changes of a command: each a key, and what it had before. A large deletion has so
- * many that an object for each would cost more than the change, and most commands so few that a new
- * array for each command would. So one array is used again, unless it has become long.
+ * A command's undo log of keys and previous values. It is one flat, reused array, which avoids an
+ * object per change in large deletes and an array per small command. The array is replaced if it
+ * has grown large.
  */
 import type { Layered } from './merged-iterator.ts';
 

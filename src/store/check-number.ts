@@ -1,4 +1,4 @@
-/** KeyNumbers that users give: a wrong one would show much later, as a call that never ends. */
+/** Validates numeric options early. An invalid one could otherwise surface as a call that hangs. */
 
 import { wrongValue } from '../base/known-options.ts';
 import { durationMsMax } from '../primitives/shape.ts';

@@ -1,4 +1,4 @@
-/** Stores whose backend is elsewhere: in an etcd cluster, or in other instances of the service. */
+/** Connects to a remote store, hosted by an etcd cluster or by other instances of the service. */
 import { QuorateError } from '../base/errors.ts';
 import { checkOptions, type NamesOf } from '../base/known-options.ts';
 import type { Client } from '../client/client.ts';

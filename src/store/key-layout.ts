@@ -1,26 +1,26 @@
 /**
- * Where the store keeps what is its own. This is a data format: processes of different versions work
- * on the same keys, and operators look at them with etcd's tools.
+ * The layout of the store's internal keys. This is a data format: different releases share these
+ * keys, and operators inspect them with etcd's tools.
  *
  * | Key | Value |
  * |---|---|
- * | `quorate/lock/NAME/…` | one key for each who holds or awaits the lock; the eldest holds it |
+ * | `quorate/lock/NAME/…` | one key per holder or waiter; the oldest holds it |
  * | `quorate/lead/NAME/…` | the same for leadership |
  * | `quorate/once/NAME` | when the work was done, by whom, and what it returned; `…/…` as for locks |
  * | `quorate/setting/NAME` | the value, as its format writes it |
  * | `quorate/counter/NAME` | the number, in digits |
  * | `quorate/limit/NAME` | the points that are used, and when the window ends |
- * | `quorate/schedule/NAME` | how far the job is; `quorate/schedule-lead/NAME/…` as for locks |
- * | `quorate/schedule-run/NAME/TIME` | what became of the run for that time; the last 100 |
+ * | `quorate/schedule/NAME` | the job's progress; `quorate/schedule-lead/NAME/…` as for locks |
+ * | `quorate/schedule-run/NAME/TIME` | the result of the run for that time; the last 100 |
  * | `quorate/schedule-request/NAME` | empty; exists while a manual run waits to start |
  * | `quorate/queue/NAME/waiting/DUE-ID` | a line of JSON about the item, then the item |
- * | `quorate/queue/NAME/failed/DUE-ID` | the same, of those that were given up |
- * | `quorate/queue/NAME/worker/…` | the id of the item that one worker is at |
- * | `quorate/turn/counter/NAME/LEASE`, `…/limit/…` | who is always too late to write there: how long he needs |
+ * | `quorate/queue/NAME/failed/DUE-ID` | the same for dead-lettered items |
+ * | `quorate/queue/NAME/worker/…` | the id of the item that a worker has claimed |
+ * | `quorate/turn/counter/NAME/LEASE`, `…/limit/…` | a starved writer's yield request |
  * | `quorate/receipt/LEASE/N` | the last write of a process, so that none takes effect twice |
  *
- * A NAME is the text that the application gave, with `%`, `/` and control characters as `%XX`: no
- * name reaches into the keys of another.
+ * NAME is the application's name with `%`, `/` and control characters escaped as `%XX`, so the keys
+ * of different names never overlap.
  */
 
 import { QuorateError } from '../base/errors.ts';

@@ -1,4 +1,4 @@
-/** A store in memory, for tests, on a clock that the test moves. */
+/** An in-memory store with a virtual clock, for tests. */
 
 import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
 import type { Sha256 } from '../ports/crypto.ts';

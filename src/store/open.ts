@@ -1,4 +1,4 @@
-/** A store whose process is a member of the cluster that keeps it. */
+/** Opens an embedded store, whose process is a cluster member. */
 
 import { QuorateError } from '../base/errors.ts';
 import type { NamesOf } from '../base/known-options.ts';

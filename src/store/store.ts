@@ -1,6 +1,5 @@
 /**
- * A store: keys and values that a fleet of processes shares, and what such a fleet needs, each in one
- * call. It is the same wherever its backend is.
+ * The `Store` class: shared keys and coordination primitives, with the same API on every backend.
  */
 
 import type { Registry } from 'prom-client';

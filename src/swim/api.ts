@@ -1,21 +1,19 @@
 /**
- * What a gossip member takes in and what it asks of the world. `GossipCore.handle(input, nowMs)`
- * is the only way in: it changes the core's own state, synchronously and deterministically, and
- * returns the effects in the order in which they are to be carried out. The core reads no clock,
- * opens no socket and sets no timer. Its driver
+ * The inputs and effects of the gossip core. Its only entry point,
+ * `GossipCore.handle(input, nowMs)`, updates the state synchronously and deterministically, and
+ * returns effects in execution order. The core uses no clock, socket or timer. Its driver must:
  *
- * 1. passes every UDP packet as `packet`, and sends each `send-packet`;
- * 2. passes what happens on TCP connections as `stream-…` inputs, and carries out the
- *    `open-stream`, `write-stream` and `close-stream` effects;
- * 3. calls `handle({ type: 'wake' }, nowMs)` once `core.wakeAtMs` has come (read it again after
- *    every call; a late or an early wake does no harm);
- * 4. passes the application's commands, each with a `request` number of the driver's choice where
- *    an outcome is to come, and settles it at the `done` effect of that number (exactly one comes,
- *    if necessary when a timeout of the settings has passed).
+ * 1. Pass each UDP packet as `packet`, and send each `send-packet`.
+ * 2. Pass TCP events as `stream-…` inputs, and execute `open-stream`, `write-stream` and
+ *    `close-stream`.
+ * 3. Call `handle({ type: 'wake' }, nowMs)` at `core.wakeAtMs`, rereading it after every call.
+ *    Early and late wakes are harmless.
+ * 4. Pass application commands, with a `request` id if they have a result, and settle each at its
+ *    `done` effect. Exactly one arrives, at the latest after a configured timeout.
  *
- * `nowMs` never decreases and may have a fraction (round trips are measured with it). A command
- * that is wrong in itself throws a {@link QuorateError} before anything has changed; a packet or
- * stream never throws: what cannot be used is dropped and counted by reason.
+ * `nowMs` never decreases and may be fractional, since it measures round trips. An invalid command
+ * throws a {@link QuorateError} before any change. Invalid packets and streams never throw; they
+ * are dropped and counted by reason.
  */
 import type { Patterns } from '../ports/patterns.ts';
 import type { Random } from '../ports/random.ts';

@@ -1,12 +1,10 @@
 /**
- * What waits to be gossiped. Each piece is sent retransmitMult · ⌈log10(n + 1)⌉ times: that many
- * rounds of an epidemic reach all n members but for a vanishing share. The least sent come first,
- * among these the largest that still fits, among equals the newest; so news overtakes what most
- * have heard already, and packets are filled well.
+ * The gossip broadcast queue. Each message is sent retransmitMult · ⌈log10(n + 1)⌉ times, which
+ * reaches all n members with high probability. Priority goes to the least transmitted, then the
+ * largest that fits, then the newest, so new information spreads first and packets are well filled.
  *
- * Invariants: at most `piecesMax` pieces wait, each of at most `pieceBytesMax`, since what fits into
- * no packet would wait for ever; of those about one subject only the newest; of one group at most
- * `perGroupMax`.
+ * Invariants: at most `piecesMax` messages are queued, each of at most `pieceBytesMax`, since a
+ * larger one could never be sent; only the newest per subject; at most `perGroupMax` per group.
  */
 
 /** A piece as it is put in. */

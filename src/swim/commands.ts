@@ -1,6 +1,6 @@
 /**
- * What the application asks for, command by command. A command that cannot be carried out throws
- * before anything has changed; one that takes time ends with exactly one `done` effect.
+ * Handles application commands. An invalid command throws before any change, and an asynchronous
+ * one ends with exactly one `done` effect.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Address, GossipCommand, Outcome, QueryKey } from './api.ts';

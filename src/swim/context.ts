@@ -1,7 +1,4 @@
-/**
- * What all parts of a member share while an input is handled: the time, the settings, randomness,
- * the timers, and the list in which effects are gathered.
- */
+/** State shared while handling an input: time, settings, randomness, timers and pending effects. */
 import type { Random } from '../ports/random.ts';
 import type { GossipEffect, LogLevel } from './api.ts';
 import type { GossipSettings } from './settings.ts';

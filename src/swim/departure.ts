@@ -1,8 +1,7 @@
 /**
- * How members go. A graceful leave says so twice, each time waiting until it was gossiped often
- * enough: first Serf's intent, then SWIM's death by one's own word; and stays a little longer, so
- * that what it said can spread. A forced leave says it of a member that failed. Who must go because
- * another holds its name falls silent at once.
+ * Leaving the cluster. A graceful leave broadcasts Serf's leave intent and then SWIM's dead
+ * message, waits for each to be retransmitted, and lingers while they propagate. A forced leave is
+ * announced on behalf of a failed member. A member that loses a name conflict stops immediately.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Context } from './context.ts';

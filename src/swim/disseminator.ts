@@ -1,14 +1,13 @@
 /**
- * Sends messages, and with them what waits to be gossiped. News rides on every packet that goes to
- * a member anyway; besides, every gossipIntervalMs some of it goes to gossipNodes random members.
+ * Sends messages and piggybacks queued broadcasts on them. Broadcasts also go to gossipNodes random
+ * members every gossipIntervalMs.
  *
- * Unlike memberlist's, our rounds do not run while there is nothing to say, and the first news
- * after a pause of an interval leaves at once: the rate is the same, the wait is not. And where one
- * packet does not hold what was never sent (hundreds join at once), a round takes up to four. How
- * often each piece is sent in all, and so what news costs, remains the same.
+ * Unlike in memberlist, rounds stop while the queue is empty, and the first broadcast after an idle
+ * interval is sent immediately, which lowers latency at the same rate. If unsent broadcasts exceed
+ * one packet, as in a mass join, a round sends up to four. The retransmit count, and so the total
+ * cost, is unchanged.
  *
- * Nothing rides on packets to addresses at which no member is known, for otherwise a forged source
- * would turn us into an amplifier.
+ * Nothing is piggybacked to unknown addresses, to prevent amplification through spoofed sources.
  */
 import type { Address } from './api.ts';
 import type { BroadcastQueue } from './broadcast-queue.ts';

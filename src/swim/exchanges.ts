@@ -1,7 +1,7 @@
 /**
- * What goes over TCP: the push/pull in which two members tell each other all they know (to join,
- * and from time to time, so that what gossip missed is repaired), pings where UDP fails, and large
- * user messages. One exchange a connection, each with a deadline, and at most streamsMax at once.
+ * TCP exchanges: push/pull state sync (on join, and periodically for anti-entropy), fallback pings
+ * and large user messages. Each connection carries one exchange with a deadline, and at most
+ * streamsMax run at once.
  */
 import type { Address, StreamId } from './api.ts';
 import type { Context } from './context.ts';

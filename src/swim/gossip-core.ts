@@ -1,6 +1,6 @@
 /**
- * A gossip member as a function: `handle(input, nowMs)` changes its state and returns what is to be
- * done. This module only puts the parts together and leads each input to the part that knows it:
+ * The gossip core: `handle(input, nowMs)` updates the state and returns effects. This module only
+ * wires up the components and routes inputs to them:
  *
  *     packets ── PacketCodec ──┬─ Prober        pings, acks, nacks          SWIM, Lifeguard
  *                              ├─ Membership    alive, suspect, dead        SWIM, Lifeguard

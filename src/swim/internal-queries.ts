@@ -1,7 +1,6 @@
 /**
- * The queries that Serf's members ask each other: to see who is there (`_serf_ping`), who holds a
- * contested name (`_serf_conflict`), and to change the keys of the whole cluster
- * (`_serf_install-key` and its like). They never reach the application.
+ * Serf's internal queries, which the application never sees: liveness (`_serf_ping`), name
+ * conflicts (`_serf_conflict`) and keyring changes (`_serf_install-key` and related).
  */
 import type { Address, KeyOperation, Outcome, QueryKey } from './api.ts';
 import type { Context } from './context.ts';

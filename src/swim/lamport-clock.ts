@@ -1,6 +1,6 @@
 /**
- * A Lamport clock ("Time, Clocks, and the Ordering of Events", 1978) as Serf keeps three of: it
- * orders what has been told by what was known to its teller. Times start at 1 and never decrease.
+ * A Lamport clock ("Time, Clocks, and the Ordering of Events", 1978), which orders messages
+ * causally. Serf uses three. Times start at 1 and never decrease.
  */
 export class LamportClock {
   #time: number;

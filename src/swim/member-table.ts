@@ -1,8 +1,7 @@
 /**
- * All members that SWIM knows of, with what it knows. Two views of them: by name, for the rules;
- * and a shuffled list, for probing in turn and for picking at random. The dead stay on the list as
- * long as they are gossiped to, and by name for longer: whoever still holds a stale record of them
- * shall not be able to revive them (memberlist #312).
+ * SWIM's member records, indexed by name and in a shuffled list for round-robin probing and random
+ * selection. Dead members stay in the list while they receive gossip, and in the index for longer
+ * so that stale state cannot revive them (memberlist #312).
  *
  * Invariants: every record on the list is known by name; `living` counts alive and suspect.
  */

@@ -1,13 +1,13 @@
 /**
- * SWIM's rules of what to believe (Das, Gupta, Motivala 2002, section 4.2): who is alive, suspect,
- * dead or left, by incarnation numbers which only their owner raises.
+ * SWIM's membership rules (Das, Gupta, Motivala 2002, section 4.2). States are ordered by
+ * incarnation numbers, which only their owner increments.
  *
- * - *alive* overrides anything of a lower incarnation.
- * - *suspect* and *dead* override *alive* of the same or a lower incarnation.
- * - About ourselves we believe nothing bad: we refute it, with a higher incarnation.
- * - *dead* that a member says of itself means that it has left.
+ * - *alive* overrides any state with a lower incarnation.
+ * - *suspect* and *dead* override *alive* with the same or a lower incarnation.
+ * - A member refutes *suspect* or *dead* about itself with a higher incarnation.
+ * - *dead* sent by the member itself means that it left.
  *
- * Invariant: our own incarnation never decreases, and exceeds every one at which we were accused.
+ * Invariant: the local incarnation never decreases, and exceeds that of every accusation.
  */
 import type { Address } from './api.ts';
 import type { Awareness } from './awareness.ts';

@@ -1,9 +1,9 @@
 /**
- * What a member does when others know its name at another address. If somebody answers there by
- * that name, two members have one name, and the majority decides which may stay. If nobody does,
- * it was an earlier run of this very member, which crashed and has come back elsewhere, as
- * containers do. Then it speaks for that run: it says that it has left, upon which every member,
- * of whatever make, lets the name have a new address at once rather than after a minute.
+ * Handles the case that peers know this member's name at another address. If a member with that
+ * name responds there, a majority vote resolves the conflict. Otherwise the record is from an
+ * earlier run that crashed and moved, as containers do. This member then announces a leave on its
+ * behalf, so that every implementation accepts the new address immediately instead of after a
+ * minute.
  */
 import type { Address } from './api.ts';
 import type { Context } from './context.ts';

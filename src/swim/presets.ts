@@ -1,8 +1,8 @@
 /**
- * Settings for three kinds of network. Probe timeouts follow the round trips (a local network
- * answers within milliseconds, but a busy process not always: 500 ms); intervals are twice that or
- * more, so that helpers can answer; the rest follows from how fast news must travel and what it may
- * cost. The figures of memberlist and Serf are kept wherever mixed clusters must agree on rhythm.
+ * Presets for three network types. Probe timeouts follow round-trip times (500 ms on a LAN, to
+ * allow for busy processes). Intervals are at least twice that, to leave time for indirect probes.
+ * Other values trade propagation speed against cost. Values that mixed clusters must agree on match
+ * memberlist and Serf.
  */
 import type { GossipSettings } from './settings.ts';
 

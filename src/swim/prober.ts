@@ -1,12 +1,11 @@
 /**
- * SWIM's failure detector. In each interval one member, the next of a shuffled round, is pinged. If
- * its ack is late, k others are asked to ping it in our stead, and TCP is tried; who has not
- * answered by any way when the interval ends becomes a suspect. So each is probed within 2n − 1
- * intervals, at a cost that does not grow with the cluster.
+ * SWIM's failure detector. Each interval it pings the next member of a shuffled list. If the ack is
+ * late, it asks k members to ping indirectly and also tries TCP. A member that has not responded by
+ * the end of the interval becomes suspect. Each member is probed within 2n − 1 intervals, at a cost
+ * independent of cluster size.
  *
- * Lifeguard adds: the interval grows while we are ourselves in bad health; helpers who get no
- * answer say so (a nack), whose absence tells that it is us whom nobody hears; and a suspect learns
- * of the suspicion from the very ping that probes it.
+ * Lifeguard adds three things: the interval grows with poor local health; indirect probers send
+ * nacks, whose absence indicates a local problem; and a ping tells a suspect that it is suspected.
  */
 import type { Address } from './api.ts';
 import type { Awareness } from './awareness.ts';

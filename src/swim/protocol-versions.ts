@@ -1,7 +1,7 @@
 /**
- * Which protocols members speak, and whether all of a cluster can understand each other. Memberlist
- * finds out on every push/pull; its responder tells nobody, so that an incompatible member joins
- * with apparent success and is never seen. We say so, on both sides.
+ * Checks that all members have compatible protocol versions. Memberlist checks on each push/pull,
+ * but its responder reports nothing, so an incompatible member appears to join and stays invisible.
+ * Here both sides report the error.
  */
 import type { ProtocolVersions } from './api.ts';
 import { isGone, type MemberRecord } from './member-table.ts';

@@ -1,11 +1,9 @@
 /**
- * Queries: a question that is gossiped to everybody, and answers that come back to the asker
- * directly. A query is known by its Lamport time and a random id. Where packets get lost, answers
- * can travel through a few other members besides; so each answer may come several times, and counts
- * once for each member.
+ * Serf queries: a request is gossiped to all members, which respond directly to the sender. A
+ * Lamport time and random id identify it. Responses may also be relayed to tolerate packet loss,
+ * and are deduplicated per member.
  *
- * Answers go only to addresses of members: a query with a forged address would else aim the whole
- * cluster at somebody.
+ * Responses go only to member addresses, to prevent reflection through a spoofed query.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Patterns } from '../ports/patterns.ts';

@@ -1,4 +1,4 @@
-/** Whom a query is for: conditions on names and tags, all of which must hold. */
+/** Query filters on member names and tags. All conditions must match. */
 import type { Patterns } from '../ports/patterns.ts';
 import type { QueryFilter } from './api.ts';
 import type { WireFilter } from './wire/serf-messages.ts';

@@ -1,12 +1,10 @@
 /**
- * A filter for news that was heard a moment ago, byte for byte. Gossip brings each piece to a member
- * about as often as it may be sent, a dozen times at 200 members, and all but the first say nothing
- * new: reading them was most of what a storm of joins cost.
+ * Drops exact duplicates of recent broadcasts. A member receives each about a dozen times in a
+ * cluster of 200, and decoding the duplicates would dominate the cost of a mass join.
  *
- * Only news of a kind that is idempotent may be asked about. Pieces are known by a hash of 64 bits:
- * two that share one by chance would have to meet within seconds, and a lost piece is repaired like
- * any other that a network loses. What was heard is forgotten after a few seconds, so that nothing
- * is kept from a member whose record of it was dropped meanwhile.
+ * Use it only for idempotent messages. They are identified by a 64-bit hash; a collision would have
+ * to occur within seconds, and is repaired like packet loss. Entries expire after a few seconds, so
+ * a member that has since dropped the record can learn it again.
  */
 import { messageTypes } from './wire/messages.ts';
 import { serfTypes } from './wire/serf-messages.ts';

@@ -1,7 +1,6 @@
 /**
- * What was heard already, so that gossip, which tells everything several times, is taken once. A
- * ring of 512 Lamport times: the slot of a time is its remainder, and what is more than a ring's
- * length behind the clock counts as old, and is dropped unheard.
+ * Deduplicates gossiped messages in a ring of 512 slots, indexed by Lamport time modulo its length.
+ * Messages more than one ring length older than the clock are dropped.
  *
  * Invariant: a slot holds entries of one Lamport time only; at most `perTimeMax` of them.
  */

@@ -1,7 +1,6 @@
 /**
- * Serf, as it stands on memberlist: what travels in its user messages and in the opaque part of a
- * push/pull, and what it makes of the members that SWIM finds. This module leads each message to
- * the part that knows it.
+ * The Serf layer on top of memberlist. It routes user messages, push/pull user state and SWIM's
+ * membership changes to Serf's components.
  */
 import type { Patterns } from '../ports/patterns.ts';
 import type { Address, LamportTimes } from './api.ts';

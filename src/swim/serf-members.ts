@@ -1,9 +1,8 @@
 /**
- * Serf's view of members, above SWIM's. A member that means to leave says so first, by an *intent*
- * with a Lamport time: when SWIM then finds it gone, it has left, and did not fail. Intents may
- * come before or after what they are about, by gossip or by push/pull, several times and out of
- * order; so each member has the time of the last intent that was heeded, and older ones are
- * ignored.
+ * Serf's member states, on top of SWIM's. A member broadcasts a leave *intent* with a Lamport time,
+ * so that its departure counts as a leave and not a failure. Intents may arrive early, late,
+ * duplicated or reordered, by gossip or push/pull. Each member record therefore stores the time of
+ * the last applied intent, and older ones are ignored.
  *
  * Invariants: a member's `statusTime` never decreases; `failed` and `left` members have `goneMs`.
  */

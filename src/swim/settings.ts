@@ -1,8 +1,8 @@
 /**
- * The settings of gossip: every knob with its unit, its formula and what it trades. The values
- * themselves, for three kinds of network, stand in {@link file://./presets.ts presets}. They are
- * validated as a whole, because most mistakes are contradictions: memberlist takes a probe timeout
- * above the probe interval in silence (memberlist #149) and then declares nobody or everybody dead.
+ * Gossip settings, with units, formulas and trade-offs. Their values are in
+ * {@link file://./presets.ts presets}. They are validated together, because most mistakes are
+ * inconsistencies: memberlist silently accepts a probe timeout above the probe interval (memberlist
+ * #149), and then declares either no member or every member dead.
  */
 import { QuorateError } from '../base/errors.ts';
 

@@ -1,11 +1,11 @@
 /**
- * A suspicion, and how long it lasts before the suspect counts as dead. Lifeguard's "dogpile"
- * (section IV-B): the more members suspect independently, the sooner; a member that is alone with
- * its suspicion, because it is itself cut off or slow, waits up to six times as long.
+ * The timeout after which a suspect is declared dead. With Lifeguard's "dogpile" (section IV-B),
+ * independent confirmations shorten it. An isolated or slow member gets none, and waits up to six
+ * times as long.
  *
  *     timeout(c) = max(min, max − (max − min) · ln(c + 1) / ln(k + 1))
  *
- * for c confirmations by others than the first accuser, of which k are expected.
+ * Here c counts confirmations other than the first accuser's, and k is the number expected.
  */
 
 /** ⌈log10⌉-like growth with the cluster: news needs that many rounds to reach everybody. */

@@ -1,6 +1,6 @@
 /**
- * The suspicions that run, one for each suspect: when each ends, who is told before it does, and
- * that the suspect is declared dead when nobody has refuted it.
+ * Manages one timer per suspect: sends notifications before it expires, and declares the suspect
+ * dead unless it refutes.
  */
 import type { Address } from './api.ts';
 import type { Awareness } from './awareness.ts';

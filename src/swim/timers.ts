@@ -1,7 +1,6 @@
 /**
- * All that a member will do later, in the order of its time. The core has no timers of its own:
- * its driver wakes it when the earliest of these is due. A binary heap; cancelled entries stay in
- * it until they surface, which is soon, since nothing here waits longer than minutes.
+ * The core's timer queue, a binary heap. The driver wakes the core when the earliest is due.
+ * Cancelled entries remain until they reach the top, which takes minutes at most.
  *
  * Invariant: entries of the same time run in the order in which they were set.
  */

@@ -1,7 +1,6 @@
 /**
- * User events: told once, heard by everybody once, in no order but that of their Lamport times. Some
- * say the same again and again ("deploy the newest version"); told with `coalesce`, only the newest
- * of a name is handed on while they come in a burst.
+ * User events, delivered once to each member and ordered only by Lamport time. With `coalesce`, a
+ * burst of events with one name delivers only the newest.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { BroadcastQueue } from './broadcast-queue.ts';

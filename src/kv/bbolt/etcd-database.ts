@@ -4,13 +4,13 @@
  *
  * | Bucket | Key | Value |
  * |---|---|---|
- * | key | revision: main and sub, 8 bytes each, `_` between, `t` behind a deletion | mvccpb.KeyValue |
+ * | key | revision: main and sub, 8 bytes each, `_` between, `t` after a deletion | mvccpb.KeyValue |
  * | lease | id, 8 bytes | leasepb.Lease |
  * | meta | consistent_index, term, storageVersion, scheduledCompactRev, finishedCompactRev | |
  * | auth, authUsers, authRoles | authEnabled, authRevision; names | authpb.User, authpb.Role |
  * | quorate | a row of the store's records, which etcd ignores | the row |
  * | alarm | etcdserverpb.AlarmMember | nothing |
- * | members, members_removed, cluster | left empty: whoever restores makes a cluster anew | |
+ * | members, members_removed, cluster | left empty: a restore creates a new cluster | |
  */
 import { clusterVersion } from '../../base/etcd-version.ts';
 import type { AuthStore } from '../../mvcc/auth-store.ts';

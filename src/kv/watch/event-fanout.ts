@@ -1,4 +1,4 @@
-/** Who is to hear what of one revision: found out at once, or bit by bit where it has very many events. */
+/** Matches one revision's events to their watchers, incrementally if there are many. */
 import type { KeyEvent, KeyEvents } from '../../mvcc/request.ts';
 import type { RangeIndex } from './range-index.ts';
 import type { Watch } from './watch.ts';

@@ -1,4 +1,4 @@
-/** A backup as a file, whatever platform it lies on. */
+/** A platform-independent backup file. */
 import type { Sha256 } from '../../ports/crypto.ts';
 import { type BackupInfo, type BackupSource, inspectBackup } from './backup-source.ts';
 

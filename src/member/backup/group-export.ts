@@ -1,4 +1,4 @@
-/** A typed group's state as lines of JSON: of a running member, or out of a backup. */
+/** Exports a typed group's state as JSON Lines, from a running member or a backup. */
 import { QuorateError } from '../../base/errors.ts';
 import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import { ExportLines } from '../../machine/export-lines.ts';

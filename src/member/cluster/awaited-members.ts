@@ -1,4 +1,4 @@
-/** What a member tells of its cluster while it waits for that to begin: what it was told itself. */
+/** The member list reported during bootstrap, which comes from the configured peers. */
 import { foundingState } from '../../engine/cluster/founding.ts';
 import type { MemberOptions } from '../options.ts';
 import type { MemberInfo } from './member-info.ts';

@@ -1,9 +1,9 @@
 /**
- * What operators ask a member from a process that is no member: who belongs to the cluster, changes of
- * that, and what the application answers itself, such as a store.
+ * Operator RPCs from non-members: listing and changing members, and calls that the application
+ * handles, such as store requests.
  *
- *     0 · a question about the cluster, as JSON → the answer, as JSON
- *     1 · payload → what the application makes of it
+ *     0 · a cluster request, as JSON → the response, as JSON
+ *     1 · payload → the application's response
  */
 import { QuorateError } from '../../base/errors.ts';
 import { encodeJson } from '../../base/json-bytes.ts';

@@ -1,4 +1,4 @@
-/** Waits for what changes only with members, groups or configurations. */
+/** Waits for a condition on members, groups or configurations. */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';

@@ -1,10 +1,9 @@
 /**
- * Carries out the engine's disk operations on a Disk port, the real one or the simulated one. It
- * keeps files open between operations, by path, and knows nothing of what is in them.
+ * Executes the engine's disk operations on a real or simulated Disk port. It caches open files by
+ * path and does not interpret their contents.
  *
- * Operations run as they come and side by side, except that a file is closed, renamed or removed
- * only when what was begun on it before is done. Whoever asks for a renaming asks for nothing more
- * of that file before it is done.
+ * Operations run concurrently, except that close, rename and remove wait for the file's earlier
+ * operations. Callers must not use a file while its rename is pending.
  */
 import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';

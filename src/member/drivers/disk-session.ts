@@ -1,4 +1,6 @@
-/** Carries out the engine's disk requests where no member runs: for founding, repairing, restoring. */
+/**
+ * Executes the engine's disk requests without a running member: for bootstrap, repair and restore.
+ */
 import { QuorateError } from '../../base/errors.ts';
 import { DiskRequests } from '../../engine/log/disk-requests.ts';
 import type { Disk } from '../../ports/disk.ts';

@@ -1,7 +1,4 @@
-/**
- * Runs an engine on ports: hands it what happens, carries out what it wants, and marks the turns.
- * The same driver runs on the real platform and in the simulated world.
- */
+/** Runs an engine on real or simulated ports: delivers events, executes effects and ends turns. */
 import { AssertionError } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Effect } from '../../engine/effect.ts';

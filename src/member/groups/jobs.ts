@@ -1,4 +1,4 @@
-/** Jobs that run because this member leads: when it closes they are told to end, and waited for a while. */
+/** Tracks `lead()` jobs, so that closing the member can abort them and wait for a grace period. */
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';

@@ -1,4 +1,4 @@
-/** In which session a command is proposed, so that it takes effect once. */
+/** Determines the session that deduplicates a proposal. */
 import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import type { SessionMark } from '../../engine/group/envelope.ts';

@@ -1,10 +1,10 @@
 /**
- * Raises the version of a group's machine once every member can run a later one: each member says in
- * the group's log what it can run, and the leader makes the latest version active that all of them
- * have named. What fails is told, and tried again until it succeeds.
+ * Activates a new machine version once every member supports it. Members announce their versions in
+ * the group's log, and the leader activates the highest common one. Failures are reported and
+ * retried.
  *
- * The leader tries a migration before it proposes it. One that fails thus never comes into the log,
- * where it would be replayed, with another outcome, by the program in which it is mended.
+ * The leader dry-runs a migration before proposing it. This keeps a failing migration out of the
+ * log, where a fixed program would replay it with a different outcome.
  */
 
 import { QuorateError } from '../../base/errors.ts';

@@ -1,7 +1,6 @@
 /**
- * What Raft does on this member, as a stream of events: elections, replication, commitment and
- * changes of the configuration, one small fact each. For looking, learning and debugging; nothing
- * rests on them.
+ * A stream of this member's Raft events: elections, replication, commits and configuration changes.
+ * It is for observation and debugging; the protocol does not depend on it.
  */
 import type { Engine } from '../../engine/engine.ts';
 import type { Replica } from '../../engine/group/replica.ts';

@@ -1,7 +1,6 @@
 /**
- * bcrypt on Node, which has none: the library bcryptjs, in a thread of its own, for in slices on the
- * event loop it would hold up everything else for a tenth of a second at a time. The thread is there
- * while it is needed.
+ * Runs bcryptjs on an on-demand worker thread, since Node has no bcrypt. On the event loop it would
+ * block for 100 ms at a time.
  */
 import { Worker } from 'node:worker_threads';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,4 +1,4 @@
-/** Signatures on Node's own cryptography. */
+/** Implements the signing port with Node's crypto module. */
 import crypto from 'node:crypto';
 import { QuorateError } from '../../base/errors.ts';
 import { isError } from '../../base/type-checks.ts';

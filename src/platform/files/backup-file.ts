@@ -1,4 +1,4 @@
-/** A backup as a file: written beside its name and given it when it is whole, read in large steps. */
+/** Writes a backup to a temporary file and renames it when complete. Reads it in large chunks. */
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
 import type { DiskFile } from '../../ports/disk.ts';

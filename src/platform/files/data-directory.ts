@@ -1,4 +1,4 @@
-/** Whose data directory a folder is: a member's, an etcd's, or nobody's yet. */
+/** Detects whether a data directory belongs to Quorate, belongs to etcd or is unused. */
 import fs from 'node:fs';
 import { join } from 'node:path';
 

@@ -1,22 +1,21 @@
 /**
- * A directory for one process at a time. The lock must end with the process, however it ends, and
- * must not be taken from a process that only sleeps; a file with a process id in it can promise
- * neither, since ids are used again, and mean nothing in another container. So the kernel holds it.
+ * An exclusive directory lock, held by the kernel. It must be released however the process exits,
+ * and must not be taken from a paused process. A PID file guarantees neither, because PIDs are
+ * reused and are meaningless across containers.
  *
- * Where `open` can take a kernel lock (macOS, Windows), that is used. Linux has flock, but Node does
- * not reach it; what Node has is a socket in the file system: bound by a living process it accepts
- * connections even while that process is stopped, and it refuses them from the moment in which the
- * process is gone. It works across containers that share the volume, as an abstract socket would
- * not. (Two machines that share a directory over a network are not kept apart by it.)
+ * On macOS and Windows, `open` takes the lock. Node does not expose Linux's flock, so a Unix socket
+ * is used: it accepts connections while its process exists, even if stopped, and refuses them
+ * afterwards. Unlike an abstract socket, it works across containers that share the volume. It does
+ * not exclude other machines on a network file system.
  *
- * Sockets are files, and a dead one must be cleared away without clearing away a living one. So a
- * name is never used twice: the sockets are `lock.1`, `lock.2`, …, and the highest counts.
+ * Stale socket files must be removed without racing with a live one, so names are never reused.
+ * They are `lock.1`, `lock.2`, …, and the highest is the lock.
  * 1. If the highest accepts a connection, the directory is locked.
- * 2. Else listen on a socket under a temporary name, and link it to the next number. A link fails if
- *    the name is there, so one of several wins; and what has a number listens, or did once.
- * 3. Look again: is mine the highest? If not, some other came, went and was cleared away between
- *    1 and 2; give up the name and begin again. If yes, clear away the lower ones. The highest name
- *    stays when its process is done, so that numbers only ever grow.
+ * 2. Otherwise listen under a temporary name and link it to the next number. Linking fails if the
+ *    name exists, so one contender wins, and a numbered socket has always started listening.
+ * 3. Check that this number is still the highest. If not, another process used it and was cleaned
+ *    up between 1 and 2: release the name and retry. Otherwise remove the lower ones. The highest
+ *    name remains after exit, so numbers only increase.
  */
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';

@@ -1,4 +1,4 @@
-/** Where a file lies, as a disk and a name on it. */
+/** Resolves a file path to a Disk port and a name on it. */
 import path from 'node:path';
 import { NodeDisk } from './node-disk.ts';
 

@@ -1,4 +1,4 @@
-/** Directories that may be several levels deep. */
+/** Creates a directory and its missing parents. */
 import fs from 'node:fs';
 import path from 'node:path';
 

@@ -1,6 +1,6 @@
 /**
- * A member's directory tree on Node. The rare operations are written with promises for the reader's
- * sake; those on open files, in node-file.ts, are not.
+ * Implements the Disk port on Node. Rare operations use promises for readability; those on open
+ * files, in node-file.ts, do not.
  */
 import fs from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Stores on LMDB, each in a directory of its own below the member's; lmdb/store.ts tells how. */
+/** Opens LMDB stores, each in a subdirectory of the data directory; see lmdb/store.ts. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';

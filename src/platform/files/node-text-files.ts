@@ -1,4 +1,4 @@
-/** Files of text on Node. They are looked at now and then: that works on every kind of volume. */
+/** Reads text files on Node and polls them for changes, which works on every kind of volume. */
 import fs from 'node:fs';
 import { decodeText } from '../../base/decode-text.ts';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,4 +1,4 @@
-/** For commands that work on files while no member runs: a file that is read anywhere, a new directory. */
+/** File access for offline commands: random-access reads, and creating a new directory. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,4 +1,4 @@
-/** Directories for tests, which go away with what is in them. */
+/** Temporary directories for tests, removed with their contents. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * Reads the console's page from where the build has put it: in the package, wherever this module runs
- * from: its own file, the bundled program, or an application's bundle.
+ * Locates the console's built assets in the package, whether this module runs unbundled, in the CLI
+ * bundle or in an application's bundle.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { dirname, extname, join } from 'node:path';

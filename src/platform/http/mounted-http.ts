@@ -1,6 +1,6 @@
 /**
- * Exchanges of a server that is the application's own: requests and responses as `node:http` makes
- * them, and as express and fastify pass them on.
+ * Adapts the requests and responses of an application's `node:http`, Express or Fastify server to
+ * exchanges.
  */
 import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';

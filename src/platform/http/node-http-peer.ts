@@ -1,4 +1,4 @@
-/** Who is at the other end of a socket that speaks HTTP. */
+/** Identifies the remote peer of an HTTP socket. */
 import type net from 'node:net';
 import type { Address, PeerCertificate } from '../../ports/streams.ts';
 import { certificateOf, remoteOf } from '../net/node-stream.ts';

@@ -1,6 +1,6 @@
 /**
- * HTTP on Node: one listener for HTTP/1.1 and HTTP/2, with and without TLS; and connecting by
- * HTTP/2. Which protocol a connection speaks is seen by ALPN, else by its first bytes.
+ * Implements the HTTP port on Node: one listener for HTTP/1.1 and HTTP/2, with or without TLS, and
+ * an HTTP/2 client. The protocol is detected by ALPN or from the first bytes.
  */
 import type net from 'node:net';
 import type tls from 'node:tls';

@@ -1,6 +1,6 @@
 /**
- * Connections of clients that speak HTTP/1.1, on Node's own parser. Node times slow requests only
- * for servers that listen themselves, so that is done here.
+ * Serves HTTP/1.1 connections with Node's parser. Request timeouts are enforced here, because Node
+ * applies them only to servers that own their listener.
  */
 import type {
   IncomingMessage,

@@ -1,6 +1,6 @@
 /**
- * A client's connection that speaks HTTP/2, on Node's own sessions. Their module is loaded for the first
- * one: most servers are no clients.
+ * An HTTP/2 client connection on Node's sessions. `node:http2` loads lazily, because most servers
+ * never act as clients.
  */
 import type http2 from 'node:http2';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,8 +1,7 @@
 /**
- * A connection of a client that speaks HTTP/2: a socket, the timers, and what is said over it, which
- * is the business of {@link ServerConnection}.
+ * Connects a socket and timers to {@link ServerConnection}, which implements HTTP/2.
  *
- * All that is said while one event of Node's is handled, by however many answers, is one write.
+ * All output produced while handling one Node event is sent in one write.
  */
 import type net from 'node:net';
 import { ServerConnection } from '../../http2/server-connection.ts';

@@ -1,7 +1,7 @@
 /**
- * Looks at an LMDB file as a whole before LMDB opens it: at its headers, at every page in use, at
- * the list of free pages, which must have none of those, and at every record's checksum. A million
- * small records take about a second; the process goes on with other things meanwhile.
+ * Verifies an LMDB file before LMDB opens it: the headers, every live page, that the free list has
+ * no live pages, and every record's checksum. A million small records take about a second, during
+ * which it yields to the event loop.
  */
 import fs from 'node:fs';
 import { FreePages } from './free-pages.ts';

@@ -1,4 +1,6 @@
-/** LMDB as the store uses it: bytes in, copies of bytes out. What would weaken its syncs is off. */
+/**
+ * The store's LMDB wrapper. Reads return copies, and options that weaken durability are disabled.
+ */
 import type { open, RootDatabase, Transaction } from 'lmdb';
 import { assert } from '../../base/assert.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';

@@ -1,9 +1,9 @@
 /**
- * The tree of free pages: by transaction, the pages that it let go of. If one of them were in use
- * all the same, it would be overwritten sooner or later.
+ * Checks LMDB's free list, which maps transactions to the pages they freed. A live page on that
+ * list would eventually be overwritten.
  *
- * A value is a list of numbers of 64 bits. The first says how many follow. Of those, 0 is an empty
- * place, a negative one says how many pages in a row begin at the number behind it, and any other is a page.
+ * A value is a count followed by 64-bit numbers. 0 is an empty slot, a negative number is the
+ * length of a run that starts at the next number, and any other is a page.
  */
 import { type FoundValue, meet, type Pages } from './page.ts';
 import type { Span } from './record-form.ts';

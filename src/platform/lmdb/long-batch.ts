@@ -1,12 +1,11 @@
 /**
- * A batch that is so large that LMDB would hold everybody up while it takes it: so it is written a
- * little at a time, and is still there as a whole or not at all.
+ * Writes a very large batch incrementally but atomically, so that LMDB does not block the event
+ * loop.
  *
- * First all of it goes into *pieces*, records of their own under keys that nobody else may use. Then the
- * store's form says that there are so many, which is the moment when the batch has been written: a crash
- * before leaves nothing but pieces to be removed, and after one the next start goes on from there. Last,
- * the pieces are spread over the places where their records belong. An earlier release refuses a store
- * that is on the way, for it would not know what the pieces are.
+ * The batch is first staged as *pieces*: records under reserved keys. Writing their count to the
+ * store's format record is the commit point. After an earlier crash the pieces are deleted; after a
+ * later one, startup resumes. Finally the pieces are unpacked into their records. Earlier releases
+ * do not understand pieces and reject a store in this state.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { StoreWrite } from '../../ports/store.ts';

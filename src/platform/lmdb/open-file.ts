@@ -1,4 +1,4 @@
-/** A store's file as it is open: how it is read and written, and who still reads an earlier state. */
+/** An open store file: its reads, its writes and the snapshots still in use. */
 import type { Transaction } from 'lmdb';
 import { QuorateError } from '../../base/errors.ts';
 import type { StorePair, StoreRange, StoreSnapshot } from '../../ports/store.ts';

@@ -1,17 +1,15 @@
 /**
- * An LMDB file as pages, read beside LMDB, which trusts whatever it finds and ends the process over
- * a page that makes no sense. All numbers are little-endian.
+ * Reads an LMDB file's pages directly, because LMDB trusts its file and crashes the process on an
+ * invalid page. All numbers are little-endian.
  *
- * Every page begins with 24 bytes: its number (0), the transaction that wrote it (8), flags (18), and
- * either the ends of what its directory and its entries leave free (20, 22), or the count of
- * pages that a long value takes (20).
+ * Every page has a 24-byte header: page number (0), transaction (8), flags (18), and either the
+ * bounds of its free space (20, 22) or the overflow page count (20).
  *
- * The first two pages are headers, written in turn; the one of the later transaction counts. Behind
- * the first 24 bytes come a magic number, the format's version, 8 bytes that do not matter, the size
- * of the map, and the two trees: that of free pages at 0x30, that of the records at 0x60. Each has
- * flags (4), depth (6), branch pages (8), leaf pages (16), pages of long values (24), entries (32)
- * and its root (40); a root of all ones is an empty tree. At 0x30 itself stands the size of a page, at
- * 0x90 the last page in use, at 0x98 the transaction.
+ * The first two pages are meta pages, written alternately; the later transaction wins. After the
+ * header come the magic number, the format version, 8 ignored bytes, the map size, and two trees:
+ * the free list at 0x30 and the records at 0x60. Each tree has flags (4), depth (6), branch pages
+ * (8), leaf pages (16), overflow pages (24), entries (32) and root (40); a root of all ones means
+ * empty. The page size is at 0x30, the last used page at 0x90 and the transaction at 0x98.
  */
 import fs from 'node:fs';
 import { QuorateError } from '../../base/errors.ts';

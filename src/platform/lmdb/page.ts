@@ -1,11 +1,10 @@
 /**
- * A page of one of the trees in an LMDB file. Behind its first 24 bytes stands a directory, two bytes
- * for each entry, that tells in the order of the keys where they are; the entries fill the page from its end.
+ * A B+tree page of an LMDB file. The 24-byte header is followed by two-byte entry offsets in key
+ * order. Entries fill the page from its end.
  *
- * An entry begins with four numbers of 16 bits: in a leaf the length of its value in the first two,
- * flags, and the length of the key that follows; in a branch the first three are the number
- * of the page below. The only flag that there may be says that the value lies in pages of its own;
- * then their number stands in its place.
+ * An entry starts with four 16-bit numbers. In a leaf they are the value length (two), flags and
+ * key length. In a branch the first three are the child page number. The only valid flag marks a
+ * value stored in overflow pages, whose page number replaces it.
  */
 import { type PageFile, pageHeadBytes } from './page-file.ts';
 import type { Span } from './record-form.ts';

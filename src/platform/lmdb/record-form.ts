@@ -1,14 +1,13 @@
 /**
- * How a store keeps a record: behind the value stand four bytes, a checksum of key and value, which
- * every reading compares. So no damaged record is ever taken for a good one.
+ * The record format: the value followed by a four-byte checksum of key and value, which every read
+ * verifies.
  *
- * Stores of earlier releases have records without. They are given theirs bit by bit, from the first
- * key to the last, while the store is in use (record-writer.ts). The *form* of a store is a record of
- * its own that says how far that has come. It changes in the same transactions as the records do, so
- * a crash leaves every record as the form says.
+ * Records from earlier releases have no checksum and are upgraded online in key order
+ * (record-writer.ts). A format record, the store's *form*, tracks the progress. It is updated in
+ * the same transactions, so it is accurate after a crash.
  *
- * The checksum joins XXH32 of the value with FNV-1a of the key: any damage within one word of
- * either is found for certain, and one other in 2^32 is missed.
+ * The checksum combines XXH32 of the value with FNV-1a of the key. It detects any corruption within
+ * one word, and misses other corruption with probability 2^-32.
  */
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { compareBytes } from '../../base/compare-bytes.ts';

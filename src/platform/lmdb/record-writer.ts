@@ -1,7 +1,7 @@
 /**
- * Writes records with their checksums, and gives them to those of earlier releases: some at a time,
- * each time in one transaction with the form that says how far that has come. So it takes no room but
- * that of the checksums, and may be broken off anywhere.
+ * Writes checksummed records, and adds checksums to those of earlier releases. Each batch of that
+ * upgrade commits with its progress marker, so it needs space only for the checksums and can be
+ * interrupted at any point.
  */
 import type { StorePair, StoreWrite } from '../../ports/store.ts';
 import { type Database, walkRecords } from './database.ts';

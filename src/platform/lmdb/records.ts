@@ -1,4 +1,4 @@
-/** The records of a store as they stand in its file: each that has a checksum must match it. */
+/** Verifies the checksums of the raw records in a store's file. */
 
 import type { FoundValue } from './page.ts';
 import type { PageFile } from './page-file.ts';

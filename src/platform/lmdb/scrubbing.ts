@@ -1,6 +1,6 @@
 /**
- * Looks at the records of a store and at the pages that lead to them while the store is in use, a
- * little at a time, over and over: so damage on the disk is found before somebody needs what was lost.
+ * Continuously scrubs a live store's records and pages in small steps, to detect disk corruption
+ * before the data is needed.
  */
 import { PageFile } from './page-file.ts';
 import type { Span } from './record-form.ts';

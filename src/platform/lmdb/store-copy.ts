@@ -1,7 +1,7 @@
 /**
- * A store written anew in a directory within its own, without the room that its file holds for nothing:
- * LMDB uses that again, but never gives it back. The copy takes the file's place by its name, in one
- * step; what a crash leaves of it before is removed when the store is opened.
+ * Defragments a store by copying it into a subdirectory, because LMDB reuses free pages but never
+ * shrinks its file. The copy replaces the file by an atomic rename. Leftovers of a crash are
+ * removed when the store is opened.
  */
 import fs from 'node:fs';
 import path from 'node:path';

@@ -1,4 +1,4 @@
-/** LMDB's errors as this project's own. */
+/** Converts LMDB errors to `QuorateError`s. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,12 +1,11 @@
 /**
- * A store on LMDB (Howard Chu, "MDB: A Memory-Mapped Database and Backend for OpenLDAP", 2011): a
- * B+tree of pages that are copied when they change, whose root is replaced last. So a crash leaves
- * the old state or the new one; readers see one state as long as they like, on which no writer
- * waits; and pages that nobody sees any more are used again, without a pause to clean up.
+ * An ordered store on LMDB (Howard Chu, "MDB: A Memory-Mapped Database and Backend for OpenLDAP",
+ * 2011), a copy-on-write B+tree whose root is replaced last. Commits are crash-atomic, readers hold
+ * snapshots without blocking writers, and unreferenced pages are reused without a cleanup pause.
  *
- * Every batch is one transaction that is synced before it is answered. LMDB trusts its file, so that
- * is looked at before it is opened (check-file.ts), and each record is compared with a checksum of
- * its own when it is read (record-form.ts).
+ * Each batch is one transaction, synced before it is acknowledged. LMDB trusts its file, so the
+ * file is verified before opening (check-file.ts) and each record's checksum on read
+ * (record-form.ts).
  */
 import fs from 'node:fs';
 import path from 'node:path';

@@ -1,7 +1,6 @@
 /**
- * Walks one tree of an LMDB file and holds every page to what LMDB takes for granted: it makes sense,
- * is in use once, and its keys are in order and within the bounds that the page above sets. So who
- * looks for a key finds it, if it is there.
+ * Traverses one LMDB tree and verifies what lookups assume: every page is well formed and
+ * referenced once, and its keys are sorted and within the parent's bounds.
  */
 
 import { type FoundValue, Page, type Pages } from './page.ts';

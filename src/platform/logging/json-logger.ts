@@ -1,6 +1,5 @@
 /**
- * The logger for those who bring none: one JSON object a line, with pino's names and numbers of
- * levels, so that pino's tools read it.
+ * The default logger: JSON lines with pino's field names and level numbers, so pino's tools work.
  */
 
 import type { Logger } from '../../ports/logger.ts';

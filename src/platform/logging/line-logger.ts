@@ -1,6 +1,6 @@
 /**
- * A logger of lines, whose form is another's matter. A line that cannot be written is dropped:
- * logging must never take a member down.
+ * A line logger with a pluggable format. Lines that cannot be written are dropped, because logging
+ * must never crash a member.
  */
 
 import { isError } from '../../base/type-checks.ts';

@@ -1,7 +1,6 @@
 /**
- * The standard error output as a place for a log, which must never take its process down: the
- * partition may be full, the terminal closed, the reader of a pipe gone. What cannot be written is
- * dropped, and later lines are written again once that is possible.
+ * Writes logs to stderr without crashing on a full disk, closed terminal or broken pipe. Failed
+ * lines are dropped, and logging resumes when writes succeed again.
  */
 import fs from 'node:fs';
 

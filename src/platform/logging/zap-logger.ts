@@ -1,6 +1,6 @@
 /**
- * The log of `quorate serve`, which programs read that know etcd's: one JSON object a line, with
- * zap's names, as etcd's loggers have them since 3.4.
+ * The logger of `quorate serve`: JSON lines with zap's field names, as in etcd 3.4 and later, so
+ * existing log tooling works.
  */
 
 import { isError } from '../../base/type-checks.ts';

@@ -1,7 +1,6 @@
 /**
- * Where sockets listen and connect: at a host and port, or at a file, by which processes of one machine
- * reach each other. Such a file outlives a process that was killed, and would keep its successor from
- * listening.
+ * Socket addresses: a host and port, or a Unix socket path. A killed process leaves its socket file
+ * behind, which would prevent its successor from listening.
  */
 import fs from 'node:fs';
 import net from 'node:net';

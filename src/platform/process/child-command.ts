@@ -1,4 +1,4 @@
-/** Other programs, as a shell would start them: with this process's streams. */
+/** Runs child processes with inherited stdio, as a shell does. */
 import { spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import type { CancelSignal } from '../../base/cancel-signal.ts';

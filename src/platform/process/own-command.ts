@@ -1,4 +1,4 @@
-/** The command that runs this program again, as somebody would type it. */
+/** The shell command that a user would type to run this program. */
 import { basename, relative } from 'node:path';
 
 /** What of a process says how it was begun. */

@@ -1,4 +1,4 @@
-/** Facts about this process and its machine, for people and for those who watch it. */
+/** Process and host information for diagnostics and monitoring. */
 import fs from 'node:fs';
 import os from 'node:os';
 import type { ProcessFigures } from '../../ports/process-figures.ts';

@@ -1,9 +1,7 @@
 /**
- * How a service manager is told what a process is at: systemd's sd_notify(3), which other managers
- * speak too. A text goes as one datagram to the Unix socket that `NOTIFY_SOCKET` names. Node has no
- * such sockets, and a helper process will not do: by default only the main process of a unit is
- * heard. So the system's own functions are called, on Linux, where there are service managers of
- * that kind.
+ * Implements systemd's sd_notify(3), which other service managers also support: one datagram to the
+ * Unix socket in `NOTIFY_SOCKET`. Node has no Unix datagram sockets, and by default systemd ignores
+ * messages from child processes. So this calls the native socket functions, on Linux only.
  */
 import { QuorateError } from '../../base/errors.ts';
 

@@ -1,4 +1,4 @@
-/** What running many simulations needs of the system: processes, files, and the real clock. */
+/** Platform support for running many simulations: processes, files and the real clock. */
 import { fork } from 'node:child_process';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';

@@ -1,6 +1,6 @@
 /**
- * What operating systems do differently, as data in one place, so that nothing else asks which one
- * it runs on. Only Linux's row is tested on every change; a workflow runs the suites on the others.
+ * A table of operating system differences, so that no other module checks the platform. Only Linux
+ * is tested on every change; a workflow runs the suites on the others.
  */
 import { constants } from 'node:fs';
 

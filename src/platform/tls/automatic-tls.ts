@@ -1,11 +1,11 @@
 /**
- * Certificates that a server makes for itself, when it is told to: it is encrypted then, and nobody
- * has to make certificates. They lie where etcd puts its own, `fixtures/client` and `fixtures/peer`
- * in the member's directory, and are made anew when they are about to end or fit no more.
+ * Generates certificates for automatic TLS. As in etcd, they are stored in `fixtures/client` and
+ * `fixtures/peer` in the data directory. They are regenerated when they are about to expire or no
+ * longer match.
  *
- * - The one for clients stands for itself: clients trust it by having it, or do not look.
- * - Members need certificates of one authority. Its key follows from what all members are told, the
- *   cluster's token: so members prove that they know that, and whoever does not is refused.
+ * - The client-facing certificate is self-signed: clients pin it or skip verification.
+ * - Peer certificates share a CA whose key is derived from the cluster token, so peers without the
+ *   token are rejected.
  */
 import { X509Certificate } from 'node:crypto';
 import fs from 'node:fs/promises';

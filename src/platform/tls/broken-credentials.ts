@@ -1,4 +1,4 @@
-/** Which part of credentials OpenSSL cannot use: its own words do not say. */
+/** Finds which credential OpenSSL rejected, because its error message does not say. */
 import { X509Certificate } from 'node:crypto';
 import type { Credentials, CredentialsPart } from '../../ports/streams.ts';
 import { tls } from '../node-modules.ts';

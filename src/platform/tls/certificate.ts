@@ -1,9 +1,9 @@
 /**
- * X.509 certificates (RFC 5280) made here: Node reads them and makes none. They are of version 3, for
- * a new key on the curve P-256, signed with ECDSA and SHA-256 by an authority or by their own key.
+ * Generates X.509 v3 certificates (RFC 5280), which Node can only parse. Each has a new P-256 key,
+ * and is self-signed or CA-signed with ECDSA and SHA-256.
  *
- * DER, in which they are written, is a tree of fields: a tag, the length of what follows, and that
- * (X.690). Only what such certificates have is written here; reading them is OpenSSL's business.
+ * The encoding is DER, a tree of tag-length-value fields (X.690). Only the subset that these
+ * certificates need is written here; OpenSSL does all parsing.
  */
 import crypto from 'node:crypto';
 import net from 'node:net';

@@ -1,7 +1,6 @@
 /**
- * Names of TLS 1.2's cipher suites: IANA's registry, which Go and so etcd's settings use, and
- * OpenSSL's. Only those are known that keep what was said secret even from who learns the key later
- * (ECDHE); etcd takes the others too, which nobody should use.
+ * Maps TLS 1.2 cipher suites from their IANA names, which Go and etcd use, to OpenSSL's. Unlike
+ * etcd, it accepts only suites with forward secrecy (ECDHE).
  *
  * Source: IANA, TLS Cipher Suites; OpenSSL's manual, openssl-ciphers(1).
  */

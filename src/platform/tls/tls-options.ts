@@ -1,4 +1,4 @@
-/** What all TLS here has in common: versions, credentials, no resumption, and the errors' words. */
+/** Shared TLS configuration: versions, credentials, disabled resumption and error messages. */
 import { constants } from 'node:crypto';
 import type { PeerCertificate, SecureContextOptions } from 'node:tls';
 import { QuorateError } from '../../base/errors.ts';

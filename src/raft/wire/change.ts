@@ -1,5 +1,5 @@
 /**
- * A configuration change as it stands in an entry's data.
+ * The encoding of a configuration change in an entry's data.
  *
  *     transition byte · count · (step byte · member)… · context to the end
  *

@@ -1,12 +1,11 @@
 /**
- * Entries as bytes, the same wherever they are: in messages, and in whatever log the host writes.
+ * The encoding of entries, shared by messages and the host's log.
  *
  *     type byte · term · index · length · data
  *
- * The type byte stands for the layout too: another layout would get other types. An entry is
- * encoded once: several in a row make a *section*, which a message takes as it is, and an entry
- * read from a section remembers where it stands there, so that it is never encoded again. Reading
- * copies no data: entries are views on what was read, and keep it alive.
+ * The type byte also versions the layout. Consecutive entries form a *section*, which messages
+ * embed unchanged. A decoded entry remembers its position in the section, so it is never
+ * re-encoded. Decoding is zero-copy: entries are views that retain the input buffer.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,15 +1,14 @@
 /**
- * Messages as bytes, for hosts of `quorate/raft` that bring their own network. Each stands alone.
- * Quorate's own members use the form of `engine/peers/message-codec.ts`, which leaves out what a link
- * between two members knows, and shares entries between the followers of a group.
+ * A self-contained message encoding for `quorate/raft` hosts with their own transport. Quorate's
+ * members use `engine/peers/message-codec.ts`, which omits fields implied by the link and shares
+ * entries between followers.
  *
  *     type byte · from · to · term · fields of the type
  *
- * A message says where it ends, so that many of many groups stand in one buffer, one behind the
- * other. Numbers are varints. The type byte stands for the layout too: a changed layout is a new
- * type, and the numbers below are never used again. Whatever bytes are read, there comes a message
- * out of them or a `malformed-message`, and nothing larger than them is allocated; whether the
- * numbers make sense to a member `check-input.ts` says.
+ * Messages are self-delimiting, so they can be concatenated across groups. Numbers are varints. A
+ * changed layout needs a new type byte, and type numbers are never reused. Any input decodes or
+ * throws `malformed-message`, without allocating more than its size. `check-input.ts` validates the
+ * values.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';

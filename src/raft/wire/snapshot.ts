@@ -1,11 +1,11 @@
 /**
- * What is to be known of a snapshot without its state: position and configuration.
+ * The encoding of snapshot metadata: position and configuration.
  *
  *     version byte · term · index · configuration
  *     configuration: four lists (count · member…) · automatic leave
  *
- * It travels in messages and stands in files, so it says its version. The lists are voters,
- * outgoing voters, learners and learners to be; whether they make sense `check-input.ts` says.
+ * It is versioned because it appears in messages and files. The lists are voters, outgoing voters,
+ * learners and next learners. `check-input.ts` validates them.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,12 +1,11 @@
 /**
- * Who may talk HTTP to this server. Programs may, by whatever name leads them here: compose files and
- * DNS know this server by names that it does not know itself.
+ * Host and origin checks. Non-browser clients may use any host name, because Compose and DNS give
+ * the server names that it does not know.
  *
- * Pages in a browser are another matter. A page that some site made sends
- * its origin along, and is refused unless that origin is known; the origin of a page that this server
- * gave out itself is known only under a host that is this machine, an address, or a configured name, so
- * that a foreign name that resolves here gets nowhere (DNS rebinding). What browsers show or run, below
- * `/ui/`, is given out under such a host alone. No answer allows other origins, and there are no cookies.
+ * Browser requests are rejected unless their origin is allowed. To prevent DNS rebinding, a
+ * same-origin request is trusted only if its host is this machine, an IP address or a configured
+ * name, and `/ui/` is served only under such hosts. No response grants access to other origins, and
+ * there are no cookies.
  */
 
 import { isLoopback } from '../../etcd/urls.ts';

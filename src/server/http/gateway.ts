@@ -1,7 +1,7 @@
 /**
- * The JSON gateway: the methods of the services by POST, in JSON. A stream of answers is a line of
- * `{"result":{…}}` for each; a refusal has an HTTP status that fits, and is written so that clients of
- * both forms understand it that etcd has had, see {@link refusalText}.
+ * The JSON gateway, which exposes service methods over POST. Streams send one `{"result":{…}}` line
+ * per response. Errors have a matching HTTP status and a body compatible with both of etcd's
+ * historical formats; see {@link refusalText}.
  *
  * Source: grpc-gateway's mapping of statuses (runtime/errors.go), which etcd uses.
  */

@@ -1,4 +1,4 @@
-/** How long something took, as Prometheus's histograms tell it: counted here, put into words when asked. */
+/** A Prometheus histogram of durations, formatted only when scraped. */
 
 export class Histogram {
   readonly #boundsMs: readonly number[];

@@ -1,9 +1,9 @@
 /**
- * Messages as JSON, written while they are sent: an answer of hundreds of thousands of keys is never a
- * text as a whole, nor are there objects for all of them.
+ * Streams messages as JSON, so a response with hundreds of thousands of keys is never held as one
+ * string or object tree.
  *
- * Written as etcd's gateway does: the names of the .proto files, zero values left out, 64-bit numbers as
- * strings, bytes as base64, enumerations by name. A test holds this together with the library's way.
+ * The output matches etcd's gateway: .proto field names, zero values omitted, 64-bit integers as
+ * strings, bytes as base64 and enums by name. A test compares it with the protobuf library's.
  */
 import {
   type DescField,

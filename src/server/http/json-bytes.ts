@@ -1,4 +1,4 @@
-/** JSON as bytes, in a buffer that grows: most of it is base64, which need not be a text in between. */
+/** Writes JSON into a growable buffer. Most of it is base64, which needs no intermediate string. */
 
 const encoder = new TextEncoder();
 const digits = encoder.encode('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/');

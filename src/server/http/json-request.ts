@@ -1,6 +1,6 @@
 /**
- * Messages from JSON, read with more patience than they are written with (`json-answer.ts`):
- * lowerCamelCase too, numbers as numbers, unknown fields passed over.
+ * Parses JSON requests. It accepts more than `json-answer.ts` writes: lowerCamelCase names,
+ * unquoted numbers, and unknown fields, which it ignores.
  */
 import { type DescMessage, fromJson, type JsonValue, type MessageShape } from '@bufbuild/protobuf';
 import { parse } from 'lossless-json';

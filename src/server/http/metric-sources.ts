@@ -1,4 +1,4 @@
-/** What lies around the key-value service, and shows in `/metrics`: process, disk, other members. */
+/** Sources of process, disk and peer metrics for `/metrics`. */
 import type { PeerFigures } from '../../kv/api.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { ProcessFigures } from '../../ports/process-figures.ts';

@@ -1,6 +1,6 @@
 /**
- * The body of an answer that is made while it is sent: no faster than the client takes it, and a few
- * pieces in a turn of the event loop, so that a long one holds up nobody.
+ * Streams a response body with backpressure, a few chunks per event loop turn, so that a long
+ * response does not block others.
  */
 import type { Clock } from '../../ports/clock.ts';
 import type { HttpExchange } from '../../ports/http.ts';

@@ -1,8 +1,8 @@
 /**
- * What a server tells by plain HTTP: `/health`, `/livez`, `/readyz`, `/version`, `/metrics`, and
- * `/debug/vars` as far as Go's programs and this one have something in common there.
+ * The plain HTTP endpoints: `/health`, `/livez`, `/readyz`, `/version`, `/metrics`, and the part of
+ * Go's `/debug/vars` that applies.
  *
- * Source: etcd 3.6, server/etcdserver/api/etcdhttp/health.go: names of checks, words of answers.
+ * Source of check names and response texts: etcd 3.6, server/etcdserver/api/etcdhttp/health.go.
  */
 
 import { clusterVersion, etcdVersion } from '../../base/etcd-version.ts';

@@ -1,6 +1,6 @@
 /**
- * The body of a request while it comes. It takes as much memory as has come, however it was cut into
- * pieces; and bodies that are not whole share their room over all connections.
+ * Buffers an incoming request body. Memory use follows the bytes received regardless of chunking,
+ * and incomplete bodies share one budget across connections.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { MemoryBudget, RoomHolder } from '../../base/memory-budget.ts';

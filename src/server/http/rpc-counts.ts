@@ -1,4 +1,4 @@
-/** Calls of gRPC, counted under the names of Go's library for that, which dashboards of etcd ask for. */
+/** Counts gRPC calls under the Go library's metric names, which etcd dashboards use. */
 import type { EndedCall, GrpcServer } from '../../grpc/server.ts';
 import { statusCodes } from '../../grpc/status.ts';
 import { Histogram, headLines } from './histogram.ts';

@@ -1,4 +1,4 @@
-/** etcd's Auth service: users, roles, permissions and tokens, translated. */
+/** Handlers for etcd's Auth service: users, roles, permissions and tokens. */
 import { create } from '@bufbuild/protobuf';
 import { headerOf } from '../../etcd/convert/responses.ts';
 import * as authpb from '../../etcd/proto/gen/authpb/auth_pb.ts';

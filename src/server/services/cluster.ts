@@ -1,4 +1,4 @@
-/** etcd's Cluster service: who the members are, and changes of that, translated. */
+/** Handlers for etcd's Cluster service: listing and changing members. */
 import { create } from '@bufbuild/protobuf';
 import { clusterHeader } from '../../etcd/convert/responses.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';

@@ -1,4 +1,4 @@
-/** What the services share: the key-value service, and what a call says about who makes it. */
+/** Context shared by the gRPC handlers: the key-value service and the caller's credentials. */
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { ServerCall } from '../../grpc/server-call.ts';

@@ -1,6 +1,6 @@
 /**
- * gRPC's health service: whether this member answers at all, as etcd says it. Orchestrators start anew
- * what does not serve, which helps nobody who waits for a leader: that is for `/readyz` to tell.
+ * The gRPC health service. As in etcd, it reports only liveness, because an orchestrator's restart
+ * would not help a member that is waiting for a leader. `/readyz` reports readiness.
  */
 import { create } from '@bufbuild/protobuf';
 import * as pb from '../../etcd/proto/gen/grpc/health/v1/health_pb.ts';

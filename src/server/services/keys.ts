@@ -1,4 +1,4 @@
-/** etcd's KV service: ranges, puts, deletions, transactions and compaction, translated. */
+/** Handlers for etcd's KV service: ranges, puts, deletes, transactions and compaction. */
 import { create } from '@bufbuild/protobuf';
 import {
   deleteRangeRequest,

@@ -1,4 +1,4 @@
-/** etcd's Lease service: keys that live as long as somebody says so, translated. */
+/** Handlers for etcd's Lease service, whose keys expire unless the lease is renewed. */
 import { create } from '@bufbuild/protobuf';
 import { exact } from '../../etcd/convert/requests.ts';
 import { headerOf } from '../../etcd/convert/responses.ts';

@@ -1,4 +1,4 @@
-/** etcd's Maintenance service: status, alarms, hashes, snapshots, leadership, translated. */
+/** Handlers for etcd's Maintenance service: status, alarms, hashes, snapshots and leadership. */
 
 import { create } from '@bufbuild/protobuf';
 import { QuorateError } from '../../base/errors.ts';

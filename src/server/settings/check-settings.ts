@@ -1,4 +1,4 @@
-/** Settings that an application has written or changed itself, for those who have no compiler. */
+/** Runtime validation of application-supplied settings, for callers without a type checker. */
 
 import { type NamesOf, wrongValue } from '../../base/known-options.ts';
 import { readOptions } from '../../base/lenient-options.ts';

@@ -1,7 +1,6 @@
 /**
- * What a server is told of its cluster: who founds it, or whom to ask to be let in. As in etcd, all that
- * counts until there is a member in the directory. From then on that knows its cluster by itself, which
- * may have changed since, as may the command line.
+ * Bootstrap and join settings. As in etcd, they apply only until the data directory is initialized.
+ * After that the stored membership is used, since both it and the flags may have changed.
  */
 
 import { invalid } from '../../etcd/invalid.ts';

@@ -1,8 +1,7 @@
 /**
- * Settings in a configuration file: YAML, of which JSON is a part, in the form of etcd's. Everything
- * is read as the text that it is written with, and then by what its setting is: etcd's parser, of an
- * older YAML than today's, takes `no` for false and `8_589_934_592` for a number, and whoever names a
- * member `no` does not mean false.
+ * Reads etcd's YAML or JSON configuration file. Values are read as strings and then parsed by the
+ * setting's type: etcd's older YAML dialect treats `no` as false and `8_589_934_592` as a number,
+ * but a member named `no` must stay a string.
  */
 import type { Document, Scalar } from 'yaml';
 import { invalid } from '../../etcd/invalid.ts';

@@ -1,4 +1,4 @@
-/** The texts of flags, read as what they are: lists, switches, numbers, durations. */
+/** Parses flag values as lists, booleans, numbers and durations. */
 import { durationMs } from '../../base/duration.ts';
 import { invalid } from '../../etcd/invalid.ts';
 import { type FlagName, flagTable } from './flag-table.ts';

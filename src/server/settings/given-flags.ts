@@ -1,7 +1,6 @@
 /**
- * What was given, from three sources: the command line, the environment, a configuration file.
- * Rules of etcd's: the same setting on the command line and in the environment is an error, and
- * beside a configuration file neither of them counts.
+ * Merges the command line, environment and configuration file by etcd's rules. Setting an option
+ * both as a flag and in the environment is an error, and a configuration file disables both.
  */
 
 import { invalid } from '../../etcd/invalid.ts';

@@ -1,6 +1,6 @@
 /**
- * What a server is told: etcd's settings with their defaults, checked. {@link readSettings} makes
- * them of flags; whoever embeds a server may write them directly.
+ * Validated server settings with etcd's defaults. {@link readSettings} builds them from flags, and
+ * embedding applications may construct them directly.
  */
 
 import { durationMs } from '../../base/duration.ts';

@@ -1,4 +1,4 @@
-/** What is set about TLS, on the side of the clients and between members. */
+/** TLS settings for client and peer connections. */
 
 import { invalid } from '../../etcd/invalid.ts';
 import { parseClientUrls } from '../../etcd/urls.ts';

@@ -1,4 +1,4 @@
-/** What checkers found wrong: the first finding ends a run, and says which rule was broken. */
+/** Invariant violations reported by checkers. The first one ends the run. */
 
 /** One broken rule. */
 export interface Finding {

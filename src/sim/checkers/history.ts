@@ -1,7 +1,7 @@
 /**
- * What clients asked and were told, and how it is written for checkers outside: a JSON object a
- * line, `{"client":n,"call":t0,"return":t1,"input":…,"output":…}`. Times are places in one sequence
- * of all calls and returns of a world; an outcome that is not known returns at null.
+ * Records client operations, and exports them for external checkers as JSON lines:
+ * `{"client":n,"call":t0,"return":t1,"input":…,"output":…}`. Times are positions in the global
+ * sequence of calls and returns. `return` is null if the outcome is unknown.
  */
 import type { Observed } from './linearizability.ts';
 

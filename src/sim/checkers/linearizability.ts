@@ -1,16 +1,16 @@
 /**
- * Is there one order of all operations, each between its call and its return, that a sequential
- * model explains? The search of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993)
- * with the memory of Lowe ("Testing for Linearizability", 2017):
+ * A linearizability checker: it searches for an order that respects real time and a sequential
+ * model. It uses the search of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993)
+ * with the memoization of Lowe ("Testing for Linearizability", 2017).
  *
- * Calls and returns lie in one list, by time. Take a call that the model allows next, lift it and its
- * return out of the list, and begin again at its head. A return that is met before its call was
- * taken means a wrong turn: put back what was taken last, and go on behind it. What was taken (a set
- * of bits) together with the model's state is remembered, so that no place is searched twice.
+ * Calls and returns form one list in time order. The search removes a call that the model allows,
+ * together with its return, and restarts from the head. On reaching the return of a pending call it
+ * backtracks: it restores the last call and continues after it. Each pair of linearized set (a
+ * bitset) and model state is visited only once.
  *
- * An operation whose outcome is unknown may be taken anywhere behind its call, or never. So it does
- * not lie in the list: it is tried only where the search would have to go back otherwise, right
- * before an operation that it makes legal; see `unknown-outcomes.ts`.
+ * An operation with an unknown outcome may take effect at any time after its call, or never, so it
+ * is not in the list. It is tried only to avoid backtracking, directly before an operation that it
+ * makes legal; see `unknown-outcomes.ts`.
  */
 import type { Model, Observed } from './model.ts';
 import {

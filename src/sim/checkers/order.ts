@@ -1,8 +1,8 @@
 /**
- * Linearizability of any machine at all. The log is the order: commands take effect by their index,
- * the same everywhere (the other checkers see to that). What is left is real time: what is asked
- * after something else was answered must come later in the log, and a read must see at least what
- * was answered before it was asked. That is everything, whatever the machine means by its answers.
+ * Checks linearizability without a model. The log index orders commands identically on all
+ * replicas, as other checkers verify, so only real-time order remains. A command issued after
+ * another completed must be later in the log, and a read must see everything that completed before
+ * it started.
  */
 import type { Findings } from './findings.ts';
 

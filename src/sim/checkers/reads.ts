@@ -1,9 +1,9 @@
 /**
- * Reads without log entries (thesis §6.4), where their index is named and not only where somebody sees a
- * stale answer, which takes a write elsewhere at the right moment:
+ * Checks ReadIndex (thesis §6.4) when the index is issued, since an observable stale read would
+ * also need a well-timed write.
  *
- * - The index covers all that was committed anywhere when the leader was asked.
- * - A leader names it only after a majority has confirmed, since it was asked, that it still leads.
+ * - The index covers everything committed anywhere when the leader received the request.
+ * - The leader issues it only after a majority has confirmed its leadership since that request.
  */
 import type { Replica } from '../../engine/group/replica.ts';
 import type { Core } from '../../raft/core.ts';

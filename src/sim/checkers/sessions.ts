@@ -1,6 +1,6 @@
 /**
- * What the engine keeps beside a machine, its time and its sessions, is the same on all replicas that
- * have applied the same. Clients would notice a lost session only by asking again for something old.
+ * Checks that engine state (time and sessions) is equal on replicas at the same applied index.
+ * Clients would notice a lost session only by retrying an old command.
  */
 import { crc32c } from '../../base/crc32c.ts';
 import type { Replica } from '../../engine/group/replica.ts';

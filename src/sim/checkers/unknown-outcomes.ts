@@ -1,14 +1,12 @@
 /**
- * Operations of unknown outcome in the search for an order (see `linearizability.ts`): each took
- * effect at some place behind its call, or never.
+ * Handles operations with unknown outcomes for `linearizability.ts`. Each took effect at some point
+ * after its call, or never.
  *
- * Without loss of generality one is taken right before an operation whose answer is known, alone or
- * with others of its kind, and only where that operation needs it. Which one it was mostly does not
- * matter: a write that nobody has read may be any of them. To choose at once would be a wrong turn
- * most of the time, and to go back over all choices takes for ever. So the choice is left open: what
- * was borrowed is a list of places, each with the set of those that it may have been, and the places
- * can be filled as long as there is a matching, one operation for each (Hall, 1935). Two ways to the
- * same state that differ in one place alone are one way, with the union there.
+ * Without loss of generality, they are placed directly before a completed operation that needs
+ * them. Often any of several will do, as with an unread write. Choosing eagerly is usually wrong,
+ * and backtracking over all choices is too slow. So the choice is deferred: the search keeps a list
+ * of slots with a candidate set each, which is feasible while a matching exists (Hall, 1935). Two
+ * paths to the same state that differ in one slot are merged by taking the union there.
  */
 import type { Model, Observed } from './model.ts';
 

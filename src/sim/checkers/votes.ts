@@ -1,7 +1,7 @@
 /**
- * The rule for votes where they are given (§5.2, §5.4.1): one a term, and only for a log that is at
- * least as good as the voter's own. A vote against the rule mostly does no harm, for it takes a majority
- * of them and an entry that the winner lacks; so it is not the harm that is waited for.
+ * Checks each vote when it is granted (§5.2, §5.4.1): one per term, and only for a log at least as
+ * up to date as the voter's. An illegal vote rarely causes visible harm, which needs a majority of
+ * them and an entry that the winner lacks.
  */
 import type { Replica } from '../../engine/group/replica.ts';
 import { NOBODY } from '../../raft/entry.ts';

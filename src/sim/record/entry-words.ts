@@ -1,4 +1,4 @@
-/** Entries of a log in a few words: the commands of callers; what members tell each other has none. */
+/** Short descriptions of the client commands in a log. Internal entries have none. */
 import { unwrap } from '../../engine/group/envelope.ts';
 import type { Entry } from '../../raft/entry.ts';
 import type { MachineWords } from '../report/last-commands.ts';

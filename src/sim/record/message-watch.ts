@@ -1,7 +1,6 @@
 /**
- * Follows messages from member to member. What leaves is known, and what arrives; which is which is told
- * by what they say, for between two members all travels in order. What does not come is lost, and that
- * is told once it would have come.
+ * Matches sent and received messages by content, relying on in-order delivery between members. A
+ * missing message is recorded as lost at its expected arrival time.
  */
 import type { Engine } from '../../engine/engine.ts';
 import type { GroupId } from '../../engine/ids.ts';

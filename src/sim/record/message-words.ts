@@ -1,4 +1,4 @@
-/** Raft's messages in a line each, as their sender would say it. */
+/** One-line descriptions of Raft messages, from the sender's point of view. */
 import type { MemberId } from '../../raft/entry.ts';
 import type { Message } from '../../raft/message.ts';
 import type { MessageFact } from '../../recording/recording.ts';

@@ -1,6 +1,6 @@
 /**
- * Makes a recording of a cluster while it runs: of its processes and links, and of one group's
- * replicas, messages and commands. It only looks: a run with a recorder is the same run, event by event.
+ * Records a running cluster's processes and links, and one group's replicas, messages and commands.
+ * Recording does not alter the run.
  */
 import type { Engine } from '../../engine/engine.ts';
 import { lastPart } from '../../recording/last-part.ts';

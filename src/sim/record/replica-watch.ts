@@ -1,4 +1,4 @@
-/** Tells what has changed about one member's replica since it was looked at last. */
+/** Reports the changes to a replica since it was last polled. */
 import type { Replica } from '../../engine/group/replica.ts';
 import { type Entry, type MemberId, noPosition, type Position } from '../../raft/entry.ts';
 import type { Fact, ReplicaFact } from '../../recording/recording.ts';

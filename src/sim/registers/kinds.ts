@@ -1,7 +1,6 @@
 /**
- * The kinds of groups that `quorate sim` runs, drawn from the seed: registers in memory or in a store on
- * disk; with sessions, in which a change takes effect once however often it is asked for, or without;
- * or, where a plan upgrades members, in two versions, of which each member runs one (`upgraded.ts`).
+ * The register variants that `quorate sim` picks by seed: in memory or on disk, with or without
+ * deduplicating sessions, or in two versions if the plan upgrades members (`upgraded.ts`).
  */
 import { SeededRandom } from '../../base/seeded-random.ts';
 import { machine } from '../../machine/definition.ts';

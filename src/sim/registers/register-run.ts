@@ -1,7 +1,6 @@
 /**
- * What `quorate sim` runs: registers, in memory or in a store on disk as the seed has it; clients
- * that write, swap, add and read them, with sessions or without; and the judgement of what the
- * clients have seen.
+ * The workload of `quorate sim`: clients write, swap, add and read registers, with or without
+ * sessions, and their history is checked. The seed selects memory or disk storage.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Machine } from '../../engine/group/machine.ts';

@@ -1,4 +1,4 @@
-/** What clients and checks of registers have to do with, wherever registers are kept. */
+/** The storage-independent register interface used by clients and checkers. */
 import type { ProposeOptions } from '../../member/groups/group.ts';
 import type { Change, Register } from './registers.ts';
 

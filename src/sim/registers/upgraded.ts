@@ -1,8 +1,7 @@
 /**
- * Registers in two versions, for rolling upgrades: members of the first run beside members of the
- * second, which behaves like the first until the log says that all of them can do more. The second
- * counts all changes, and begins with the sum of what there was: so a member that changed over at
- * another entry than the others is seen. Its own command, `put`, is refused by name until then.
+ * Two versions of the registers, to test rolling upgrades. Version 2 behaves like version 1 until
+ * the log activates it, and rejects its new `put` command until then. It counts all changes,
+ * starting from the sum at migration, which exposes a member that migrated at a different entry.
  */
 import { machine } from '../../machine/definition.ts';
 import { cell, map } from '../../machine/parts.ts';

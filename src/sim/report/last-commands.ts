@@ -1,7 +1,6 @@
 /**
- * The commands that led to a failure: played once more on a fresh machine, each with its answer and
- * the state after it. Where a check of the user's fails in the end, the first command is named after
- * which it no longer holds.
+ * Replays the commands before a failure on a fresh machine, showing each result and state. If the
+ * user's check failed, it names the first command that violates it.
  */
 import type { CommandContext, Machine } from '../../engine/group/machine.ts';
 import { cut, cutAroundChange, shownBytes } from './shown.ts';

@@ -1,7 +1,6 @@
 /**
- * A failed run as one page of HTML that needs nothing else: a lane for each member, with who led
- * when, what was done to whom, and what was found; below it the story in words. All text is escaped,
- * and there is no script.
+ * Renders a failed run as self-contained HTML: one lane per member with leadership, faults and
+ * violations, followed by a text timeline. All text is escaped, and there is no script.
  */
 import type { RunResult } from '../run/run.ts';
 import type { StoryEvent } from '../run/story.ts';

@@ -1,6 +1,6 @@
 /**
- * A failed run as a page that plays it: the laboratory's own page, with the recording in it. It is put
- * there as data that no browser takes for markup or runs, whatever the user's commands say.
+ * Embeds a failed run's recording in the laboratory page for replay. The data is escaped so that
+ * user commands cannot inject markup or scripts.
  */
 import type { Recording } from '../../recording/recording.ts';
 import { encodeRecording } from '../../recording/recording-text.ts';

@@ -1,4 +1,4 @@
-/** A run told as text: who led, who crashed, what the network did, and what went wrong. */
+/** Renders a run as text: leader changes, crashes, network faults and violations. */
 import type { RunResult } from '../run/run.ts';
 import type { StoryEvent } from '../run/story.ts';
 

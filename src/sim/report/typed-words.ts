@@ -1,4 +1,4 @@
-/** Commands and states of typed machines in words, for reports. */
+/** Formats the commands and states of typed machines for reports. */
 import type { Machine } from '../../engine/group/machine.ts';
 import { decodeEntry } from '../../machine/command-wire.ts';
 import { FrameReader } from '../../machine/machine-snapshot.ts';

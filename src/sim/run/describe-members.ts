@@ -1,4 +1,4 @@
-/** Where all members of a cluster stand, for messages of failed runs. */
+/** Describes each member's state for failure messages. */
 import type { SimCluster } from './cluster.ts';
 
 /** A line for each member. */

@@ -1,7 +1,7 @@
 /**
- * A stretch of a member's log is gone, though it was synced, and something behind it says so: what
- * follows is cut, and the member is told to repair its log from the others. Until it has caught up
- * with what it may have acknowledged, its vote and its word count for nothing (`raft/recovering.ts`).
+ * A fault that destroys a synced range of a member's log, which later data proves was durable. The
+ * member restarts with repair, truncates the log there, and is excluded from votes and quorums
+ * until it has caught up (`raft/recovering.ts`).
  */
 import { batchBytes, readHead } from '../../engine/log/batch-format.ts';
 import { segmentHeaderBytes } from '../../engine/log/segment-format.ts';

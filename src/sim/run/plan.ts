@@ -1,7 +1,7 @@
 /**
- * What will be done to a cluster in one run, drawn from the seed before it begins: which kinds of
- * faults there are at all, when each comes, whom it meets and for how long. Each fault is drawn by
- * itself, so that leaving one out changes no other: this is how a failing run is made short.
+ * A run's fault schedule, generated up front from the seed: the kinds of faults, and each one's
+ * time, target and duration. Faults are generated independently, so shrinking can remove one
+ * without changing the others.
  */
 import { SeededRandom } from '../../base/seeded-random.ts';
 

@@ -1,8 +1,7 @@
 /**
- * Keeps a map of what is damaged, so that recovery stays possible, and may be demanded: what loses
- * data of a member for good (rot, a wiped disk, writes that went astray) meets one member at a time,
- * and the next only when that one was replaced or has recovered. Losses of power, which lose nothing
- * that was synced, may meet all at once.
+ * Tracks data loss so that the cluster is always recoverable. Destructive faults (bit rot, wiped
+ * disks, misdirected writes) affect one member at a time, until it recovers or is replaced. Power
+ * failures lose no synced data and may affect all members at once.
  */
 
 import type { VolumeBackup } from '../sim-volume.ts';

@@ -1,8 +1,8 @@
 /**
- * Makes a failing run short: runs it again and again with less, and keeps what still fails by the
- * same rule. First no fault comes at all: where that fails in any way, the machine is wrong by itself.
- * Then half of all faults are left out, then a quarter, and so on (delta debugging, Zeller and
- * Hildebrandt, 2002); then clients and time.
+ * Shrinks a failing run by retrying smaller plans that violate the same invariant. It first tries
+ * no faults: any failure then is a bug in the machine itself. Next it drops half of the faults,
+ * then a quarter, and so on (delta debugging, Zeller and Hildebrandt, 2002), and finally reduces
+ * clients and duration.
  */
 import type { Finding } from '../checkers/findings.ts';
 import type { Plan, PlannedFault } from './plan.ts';

@@ -1,6 +1,6 @@
 /**
- * What happened in a run that people want to know of: who led, who crashed, what the network did,
- * what was lost. It is told as text and as a page; the full log of events is another matter.
+ * The notable events of a run, for text and HTML reports: leader changes, crashes, network faults
+ * and data loss. The full event trace is separate.
  */
 
 import type { SaidFact } from '../../recording/recording.ts';

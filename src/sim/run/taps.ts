@@ -1,7 +1,6 @@
 /**
- * Looks at a running member from outside: what it is asked and answers, what it sends, and how its
- * replicas stand after every event. Each tap covers a method of one object with one that looks and
- * then calls it; the member itself knows nothing of it, and runs as it ships.
+ * Observes a member's requests, responses, messages and replica state after every event. Each tap
+ * wraps one method, so the production code runs unmodified.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Engine } from '../../engine/engine.ts';

@@ -1,6 +1,6 @@
 /**
- * A plan run to the end, and if it fails made as short as possible and told: the seed, the schedule,
- * the timeline, the page, and the one command that repeats it.
+ * Runs a plan. On failure it shrinks the plan and reports the seed, schedule, timeline, HTML page
+ * and the command that reproduces it.
  */
 import type { Recording } from '../../recording/recording.ts';
 import { Recorder } from '../record/recorder.ts';

@@ -1,6 +1,6 @@
 /**
- * Values that are of use for a while, as caches and sessions hold them: nobody is given one whose time is
- * up, and the cluster forgets it some time later, together with others.
+ * Expiring values for caches and sessions. Expired values are never returned, and the cluster
+ * deletes them later in batches.
  */
 import { json } from '../keys/formats.ts';
 import type { Keyspace } from '../keys/keyspace.ts';

@@ -1,6 +1,6 @@
 /**
- * Connections to the members of an etcd cluster: one at a time is used, and when it breaks or its
- * member cannot help, the next one is asked.
+ * Connections to an etcd cluster. One is used at a time, with failover when it breaks or its member
+ * cannot serve a request.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { Endpoint } from '../../etcd/urls.ts';

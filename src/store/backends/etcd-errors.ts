@@ -1,4 +1,4 @@
-/** How a call to an etcd ended, as an error in the words of the key-value service. */
+/** Converts failed etcd calls to the key-value service's error codes. */
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { codeOfText } from '../../etcd/errors.ts';
 import { type Status, statusCodes, statusFrom } from '../../grpc/status.ts';

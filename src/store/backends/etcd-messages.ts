@@ -1,4 +1,4 @@
-/** The words of the key-value model as messages of etcd's protocol, and its answers back again. */
+/** Converts the key-value model's requests to etcd messages, and converts the responses back. */
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import * as mvccpb from '../../etcd/proto/gen/mvccpb/kv_pb.ts';

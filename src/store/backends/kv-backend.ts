@@ -1,4 +1,4 @@
-/** The backend of a store whose process is a member itself: its key-value service, without a socket. */
+/** The backend of an embedded store, which calls the local key-value service directly. */
 
 import type { Registry } from 'prom-client';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,4 +1,4 @@
-/** A clock for tests: it stands still, and moves when it is told to. */
+/** A test clock that advances only on request. */
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 

@@ -1,7 +1,6 @@
 /**
- * What the member of an embedded store does for stores in other processes, which reach it through its
- * listener: one question, one answer each, in the messages of etcd's protocol behind a byte that says
- * what is asked. A watch is a question that is answered once something has changed.
+ * Serves remote store clients through an embedded member's listener. Each request is a kind byte
+ * and an etcd message, and gets one response. Watches use long polling.
  */
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { QuorateError } from '../../base/errors.ts';

@@ -1,4 +1,4 @@
-/** What values are made of: text, JSON, bytes, or JSON that a schema has checked. */
+/** Value formats: text, JSON, bytes and schema-validated JSON. */
 import { QuorateError } from '../../base/errors.ts';
 import { checked, type StandardSchema } from '../../machine/standard-schema.ts';
 import { isWellFormed, strictText } from '../key-layout.ts';

@@ -1,6 +1,6 @@
 /**
- * Keys and values: the part of a store whose keys begin alike, with values of one kind. Reads are
- * linearizable: they see every write that was answered before they began, by whomever.
+ * A keyspace: the keys under one prefix, with one value format. Reads are linearizable: they see
+ * every write that was acknowledged to any client before they started.
  */
 
 import { joinBytes } from '../../base/join-bytes.ts';

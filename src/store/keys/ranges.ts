@@ -1,4 +1,4 @@
-/** Keys of a keyspace as keys of the store: what goes before them, and which of them are meant. */
+/** Translates a keyspace's keys and ranges to prefixed store keys. */
 
 import { compareBytes, prefixEnd } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';

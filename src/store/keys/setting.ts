@@ -1,4 +1,6 @@
-/** A setting that all processes share: read at once from memory, and changed everywhere soon after. */
+/**
+ * A shared setting. Reads come from a local cache, and updates reach all instances asynchronously.
+ */
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';

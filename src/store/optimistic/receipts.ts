@@ -1,10 +1,9 @@
 /**
- * Receipts make a write take effect once, though it may have to be sent several times. Each write
- * carries a put of its own, to a key that only this process writes, and holds only while that key has
- * the version that it is known to have. Who was not answered asks again: either the write takes
- * effect now, or the receipt tells that it has.
+ * Receipts deduplicate retried writes. Each write also puts a key that only this process uses, and
+ * is conditional on that key's known version. After a lost response, the retry either commits or
+ * learns from the receipt that the original did.
  *
- * A process has as many such keys as it has writes under way at once. They hang on its session.
+ * A process has one such key per concurrent write, attached to its session lease.
  */
 import { compareOf, putRequest, rangeRequest } from '../../mvcc/make-request.ts';
 import type { Compare, PutRequest, RangeRequest } from '../../mvcc/request.ts';

@@ -1,4 +1,4 @@
-/** Leases for keys that shall go some time after they are of no more use: many keys share one. */
+/** Leases shared by many keys whose expiry may be approximate. */
 import type { RetryingClient } from '../runtime/retrying-client.ts';
 
 /** A lease that many keys hang on. */

@@ -1,8 +1,7 @@
 /**
- * Reads memberlist's messages. Fields may come in any order, and unknown ones are passed over, so
- * that newer peers are understood. Strings and numbers are checked against the ranges that the
- * protocol can mean; whatever is outside is malformed, and so is a message without the fields that
- * name its subject.
+ * Decodes memberlist messages. Fields may be in any order, and unknown ones are skipped for forward
+ * compatibility. A message is malformed if a value is out of range or the fields that identify its
+ * subject are missing.
  */
 import { formatIp } from './ip.ts';
 import {

@@ -1,6 +1,6 @@
 /**
- * Reads Serf's messages. As with memberlist's, fields may come in any order and unknown ones are
- * passed over; every count is bounded by the bytes that are there.
+ * Decodes Serf messages. Fields may be in any order, unknown ones are skipped, and every count is
+ * checked against the input size.
  */
 import type { Coordinate } from '../coordinate.ts';
 import { nameBytesMax } from './decode-messages.ts';

@@ -1,6 +1,6 @@
 /**
- * IP addresses between text and bytes. IPv4 is four bytes on the wire: the same address in sixteen
- * would be another one to memberlist, so the mapped form is read as IPv4 and never written.
+ * Converts IP addresses between text and bytes. memberlist treats the 4-byte and 16-byte forms of
+ * an IPv4 address as different, so the mapped form is read as IPv4 and never written.
  */
 import { WireError } from './wire-error.ts';
 

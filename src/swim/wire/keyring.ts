@@ -1,7 +1,6 @@
 /**
- * The keys of an encrypted cluster: what is sent is sealed with the primary one, what comes may be
- * sealed with any of them, so that keys can be rotated (install everywhere, use everywhere, remove
- * everywhere) without a moment in which members do not understand each other.
+ * The encryption keyring. The primary key encrypts and any key decrypts, so keys can be rotated
+ * without interruption: install, use and remove, each on all members.
  *
  * Invariant: if there is any key, exactly one, the first, is primary.
  */

@@ -1,8 +1,7 @@
 /**
- * The messages of memberlist: one type each, and how it is written. A message is a type byte and a
- * msgpack map whose fields stand in the order of their names. Reading is
- * {@link file://./decode-messages.ts decode-messages}; what wraps messages into packets is
- * {@link file://./packet.ts packet}.
+ * The types and encoders of memberlist messages: a type byte and a msgpack map with sorted field
+ * names. See {@link file://./decode-messages.ts decode-messages} for decoding and
+ * {@link file://./packet.ts packet} for framing.
  */
 import type { Address } from '../api.ts';
 import { parseIp } from './ip.ts';

@@ -1,12 +1,12 @@
 /**
- * What stands around the messages in a UDP packet, from the outside in:
+ * The layers of a UDP packet, outermost first:
  *
  *     [F4 length label]? [version nonce12 ciphertext tag16]? [0C crc32]? [09 compressed]?
  *     07 compound | message
  *
- * An encrypted packet has no type byte: it begins with the version 0 or 1. Every layer is checked
- * before the next is looked at, nesting is bounded, and all that decompression makes of one packet
- * together is bounded too; what fails is reported with a reason and nothing else happens.
+ * An encrypted packet has no type byte and starts with version 0 or 1. Each layer is validated
+ * before the next is parsed. Nesting depth and total decompressed size are bounded. An invalid
+ * packet is reported with a reason and has no other effect.
  */
 import { crc32 } from './crc32.ts';
 import { decodeCompressed, decodePacketMessage } from './decode-messages.ts';

@@ -1,12 +1,12 @@
 /**
- * What goes over a TCP connection: one message each way.
+ * The TCP wire format, with one message in each direction.
  *
  *     [F4 length label]? [0A length32 version nonce12 ciphertext tag16]? [09 compressed]? type body
  *
- * Plain messages have no length, so they are parsed as they come. The reader takes bytes in pieces
- * of any size, remembers how far it got (a push/pull member by member), and does not try again
- * before there is what it misses, so that a slow sender costs no more than a fast one. The label is
- * written by who opened the connection only; the answer is bound to it by its encryption.
+ * Plain messages have no length prefix, so they are parsed incrementally. The reader accepts any
+ * chunking, keeps its progress (per member in a push/pull) and resumes only when the missing bytes
+ * have arrived, so a slow sender costs no extra CPU. Only the dialer writes the label; encryption
+ * binds the response to it.
  */
 import {
   decodeAck,

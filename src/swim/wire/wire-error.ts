@@ -1,6 +1,6 @@
 /**
- * What is thrown inside `swim/wire` when bytes cannot be what they claim to be. It never leaves the
- * core: whoever decodes a packet or a stream catches it, drops the bytes and counts `reason`.
+ * The error for malformed input in `swim/wire`. It never escapes the core: the packet or stream
+ * decoder catches it, drops the input and counts `reason`.
  */
 export class WireError extends Error {
   override readonly name = 'WireError';
