@@ -320,6 +320,7 @@ function slowRequestWarning(
 ): (call: EndedCall) => void {
   return ({ path, type, code, tookMs }) => {
     if (slowRequestMs === 0 || type !== 'unary' || tookMs < slowRequestMs) return;
+    if (path === '/quoratepb.Store/Poll') return;
     logger.warn({ method: path, code, tookMs }, 'request stats');
   };
 }

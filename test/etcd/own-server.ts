@@ -13,7 +13,10 @@ export interface OwnServer {
 }
 
 /** @param flags beside those for names, directories and addresses */
-export async function startServer(flags: readonly string[] = []): Promise<OwnServer> {
+export async function startServer(
+  flags: readonly string[] = [],
+  options: Parameters<typeof openServer>[1] = {},
+): Promise<OwnServer> {
   const directory = newDirectory();
   const [port, peer] = (await freePorts(2)) as [number, number];
   const scheme = flags.includes('--cert-file') ? 'https' : 'http';
@@ -25,7 +28,7 @@ export async function startServer(flags: readonly string[] = []): Promise<OwnSer
     ...['--initial-cluster', `own=${peerUrl}`],
     ...flags,
   ]);
-  const server = await openServer(settings);
+  const server = await openServer(settings, options);
   return {
     server,
     port,

@@ -28,6 +28,22 @@ async function directory(): Promise<string> {
   return path;
 }
 
+it('does not report long polls as slow requests', async () => {
+  const slow = new Set<unknown>();
+  const { endpoint, stop } = await startServer(['--warning-unary-request-duration', '1ms'], {
+    logger: { ...logger, warn: ({ method }) => void slow.add(method) },
+  });
+  onTestFinished(stop);
+  const queue = closing(connectStore({ endpoints: endpoint, logger, timeoutMs: 60_000 })).queue(
+    'q',
+  );
+  void queue.work(() => {});
+  await queue.result(await queue.push(1, { delayMs: 200 }));
+  expect(await (await fetch(`http://${endpoint}/metrics`)).text()).toContain('grpc_method="Poll"');
+  expect(slow).toContain('/quoratepb.Store/Call');
+  expect(slow).not.toContain('/quoratepb.Store/Poll');
+});
+
 it('authorizes each call of a batch by itself', async () => {
   const { server, endpoint, stop } = await startServer();
   onTestFinished(stop);

@@ -5,10 +5,9 @@ import { optionsOf, type ServiceHost } from './context.ts';
 import type { Handlers } from './registry.ts';
 
 export function storeHandlers(host: ServiceHost): Handlers<typeof Store> {
-  return {
-    async call(request, call) {
-      const payload = await host.kv.storeRequest(request.payload, await optionsOf(host, call));
-      return create(StoreMessageSchema, { payload });
-    },
+  const handle: Handlers<typeof Store>['call'] = async (request, call) => {
+    const payload = await host.kv.storeRequest(request.payload, await optionsOf(host, call));
+    return create(StoreMessageSchema, { payload });
   };
+  return { call: handle, poll: handle };
 }

@@ -8,6 +8,7 @@ import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../..
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Random } from '../../ports/random.ts';
+import { messageKinds } from '../../primitives/native/protocol.ts';
 import type {
   AttemptLimits,
   Backend,
@@ -28,6 +29,7 @@ const attemptMsMax = 10_000;
 
 const methods = {
   native: methodOf(Store.method.call),
+  poll: methodOf(Store.method.poll),
   range: methodOf(pb.KV.method.range),
   txn: methodOf(pb.KV.method.txn),
   leaseGrant: methodOf(pb.Lease.method.leaseGrant),
@@ -56,7 +58,8 @@ export class EtcdBackend implements Backend {
 
   async native(payload: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
     const request = create(StoreMessageSchema, { payload });
-    const response = await this.#connections.unary(methods.native, request, callOf(limits));
+    const method = payload[0] === messageKinds.poll ? methods.poll : methods.native;
+    const response = await this.#connections.unary(method, request, callOf(limits));
     this.#isQuorate = true;
     return response.payload;
   }

@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file quoratepb/store.proto.
  */
 export const file_quoratepb_store: GenFile = /*@__PURE__*/
-  fileDesc("ChVxdW9yYXRlcGIvc3RvcmUucHJvdG8SCXF1b3JhdGVwYiIfCgxTdG9yZU1lc3NhZ2USDwoHcGF5bG9hZBgBIAEoDDJBCgVTdG9yZRI4CgRDYWxsEhcucXVvcmF0ZXBiLlN0b3JlTWVzc2FnZRoXLnF1b3JhdGVwYi5TdG9yZU1lc3NhZ2ViBnByb3RvMw");
+  fileDesc("ChVxdW9yYXRlcGIvc3RvcmUucHJvdG8SCXF1b3JhdGVwYiIfCgxTdG9yZU1lc3NhZ2USDwoHcGF5bG9hZBgBIAEoDDJ7CgVTdG9yZRI4CgRDYWxsEhcucXVvcmF0ZXBiLlN0b3JlTWVzc2FnZRoXLnF1b3JhdGVwYi5TdG9yZU1lc3NhZ2USOAoEUG9sbBIXLnF1b3JhdGVwYi5TdG9yZU1lc3NhZ2UaFy5xdW9yYXRlcGIuU3RvcmVNZXNzYWdlYgZwcm90bzM");
 
 /**
  * @generated from message quoratepb.StoreMessage
@@ -39,6 +39,16 @@ export const Store: GenService<{
    * @generated from rpc quoratepb.Store.Call
    */
   call: {
+    methodKind: "unary";
+    input: typeof StoreMessageSchema;
+    output: typeof StoreMessageSchema;
+  },
+  /**
+   * Long polls, which are kept apart so that they do not count as slow requests.
+   *
+   * @generated from rpc quoratepb.Store.Poll
+   */
+  poll: {
     methodKind: "unary";
     input: typeof StoreMessageSchema;
     output: typeof StoreMessageSchema;
