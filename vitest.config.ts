@@ -1,22 +1,22 @@
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 
 /**
- * Which tests run is a matter of the tier, which the runner names: `test` by default, `ci` with
- * the longer ones added, `soak` for those that go on as long as they are told.
+ * The runner selects the tier: `test` by default, `ci` to add the longer tests, or `soak` for
+ * tests that run for a configured duration.
  */
 const tier = process.env.QUORATE_TIER ?? 'test';
-/** What waits gives up long before, and says for what: no slow machine must come to this. */
+/** A last resort that slow machines must not reach. Waits time out earlier, with a reason. */
 const hangingMs = 600_000;
 const folders = '{src,test,systems}';
 const soak = `${folders}/**/*.soak.test.ts`;
 const ci = `${folders}/**/*.ci.test.ts`;
 
 /**
- * A file in a process of its own loads up to five hundred modules and runs them cold. So most share
- * processes, and clean up behind themselves.
+ * An isolated test file loads up to 500 modules and runs them cold, so most files share processes
+ * and clean up after themselves.
  *
- * Those that only compute, whole simulated clusters included, have some to themselves: while a
- * simulation runs, nobody may look at the clock.
+ * Pure tests, including simulated clusters, get separate processes, because nothing may read the
+ * real clock while a simulation runs.
  */
 const computing = [
   'src/{base,engine,http2,kv,lab,mvcc,primitives,raft,recording,sim,swim}/**/*.test.ts',
@@ -27,14 +27,14 @@ const computing = [
   'test/machine/world-upgrade.test.ts',
 ];
 /**
- * Those that open members and servers with real sockets and files; one sees the first line that a
+ * Tests that open members and servers with real sockets and files. One checks the first line that a
  * process logs.
  */
 const serving = [
   'src/{cli,client,console,gossip,machine,member,platform,server,storage,store}/**/!(standard-error).test.ts',
   'test/{backup,client,console,discovery,etcd,store,gossip,grpc,kv,machine,member}/**/!(*.ci).test.ts',
 ];
-/** The others start programs, or measure what this process takes. */
+/** The remaining tests start programs or measure the resource usage of their process. */
 const all = `${folders}/**/*.test.ts`;
 const left = tier === 'soak' ? [] : tier === 'ci' ? [soak] : [soak, ci];
 const soakMinutes = Number(process.env.QUORATE_SOAK_MINUTES ?? '10');
@@ -65,7 +65,7 @@ export default defineConfig({
     server: { deps: { external: [/\.cache[\\/]released/] } },
     // Many tests wait for processes and clocks: one worker more than the two cores leaves none idle.
     maxWorkers: 3,
-    // What a test prints helps where it fails, and is in the way where it passes.
+    // Show output only for failing tests.
     silent: 'passed-only',
     // A test narrowed by `only` hides the others, and must not pass for all of them.
     allowOnly: !process.env.QUORATE_TEST_RESULTS,

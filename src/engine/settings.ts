@@ -3,9 +3,9 @@
 import type { PeerSettings } from './peers/peers.ts';
 import { peerDefaults } from './peers/peers.ts';
 
-/** What may wait or be done at once in each group. */
+/** Per-group limits on pending and batched work. */
 export interface ReplicaLimits {
-  /** Proposals on their way. */
+  /** The maximum number of in-flight proposals. */
   readonly pendingProposalsMax: number;
   readonly pendingReadsMax: number;
   /** Bytes of entries applied in one turn, so that catching up does not stall the event loop. */

@@ -73,22 +73,26 @@ export interface HttpExchange {
   reset(reason: ResetReason): void;
 }
 
-/** Limits of a listener. Each has a default that is fit for a server on a hostile network. */
+/** Limits of a listener. The defaults are suitable for untrusted networks. */
 export interface HttpLimits {
+  /** The maximum number of open connections. Default 10,000. */
   readonly connectionsMax?: number;
-  /** For the TLS handshake, and then for the first bytes of a protocol. */
+  /** The timeout of the TLS handshake, and then of the client's first bytes. Default 5,000. */
   readonly handshakeTimeoutMs?: number;
-  /** Requests under way on one HTTP/2 connection. */
+  /** The maximum number of concurrent requests per HTTP/2 connection. Default 4,096. */
   readonly streamsMax?: number;
-  /** All header fields of one request together, decoded. */
+  /** The maximum decoded size of a request's headers. Default 64 KiB. */
   readonly headerBytesMax?: number;
-  /** Whoever writes on while so many bytes wait for a slow reader has its exchange broken off. */
+  /** A write aborts the exchange if more than this is buffered for the client. Default 64 MiB. */
   readonly bufferedBytesMax?: number;
-  /** Least time between a client's pings; who keeps breaking it is sent away (`too_many_pings`). */
+  /**
+   * The minimum interval between client pings. Repeated violations close the connection with
+   * `too_many_pings`. Default 5,000.
+   */
   readonly pingIntervalMsMin?: number;
-  /** A client that has been silent so long is asked whether it lives; */
+  /** How long a client may be idle before it is pinged. Default two hours. */
   readonly keepAliveIntervalMs?: number;
-  /** and one that does not answer for so long is cut off. */
+  /** How long to wait for the ping's response before disconnecting. Default 20,000. */
   readonly keepAliveTimeoutMs?: number;
 }
 

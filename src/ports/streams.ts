@@ -21,18 +21,19 @@ export interface Address {
   readonly path?: string;
 }
 
-/** Certificates of one side: everything PEM text; several certificates may follow each other. */
+/** TLS credentials as PEM strings. A string may contain several certificates. */
 export interface Credentials {
-  /** This side's certificate, with the intermediate ones after it. */
+  /** The local certificate, followed by any intermediates. Default: none. */
   readonly certificate?: string;
-  /** The private key of the certificate. */
+  /** The private key of the certificate. Default: none. */
   readonly key?: string;
-  /** Authorities that the other side's certificate must come from; replaces the system's. */
+  /** The CAs that may sign the remote certificate. Default: the system's CAs. */
   readonly authorities?: readonly string[];
-  /** Revocation lists; one for each authority that has signed, if any is given. */
+  /** Certificate revocation lists. If set, every signing CA needs one. Default: none. */
   readonly revocationLists?: readonly string[];
-  /** Who the other side may be, beside coming from an authority. */
+  /** Restricts the names in the remote certificate. Default: no restriction. */
   readonly allowed?: AllowedNames;
+  /** Restricts TLS versions and cipher suites. Default: see {@link TlsProtocol}. */
   readonly protocol?: TlsProtocol;
 }
 
@@ -42,20 +43,23 @@ export interface Credentials {
  */
 export type CredentialsPart = 'certificate' | 'key' | 'pair' | 'authorities' | 'revocationLists';
 
-/** Names of which the other side's certificate must carry one. */
+/** The remote certificate must contain one of these names. */
 export interface AllowedNames {
-  /** Common names of subjects, in both directions. */
+  /**
+   * Allowed subject common names, for incoming and outgoing connections. Default: no restriction.
+   */
   readonly commonNames?: readonly string[];
-  /** Hosts, of those who connect; whoever is connected to must carry the name that was dialed. */
+  /** Allowed host names of clients. Servers must match the dialed name. Default: no restriction. */
   readonly hostNames?: readonly string[];
 }
 
-/** What is spoken, where that is to be less than all that is safe. */
+/** Restrictions on TLS versions and cipher suites. */
 export interface TlsProtocol {
-  /** 1.2 by default. */
+  /** The minimum TLS version. Default `1.2`. */
   readonly versionMin?: TlsVersion;
+  /** The maximum TLS version. Default: Node's. */
   readonly versionMax?: TlsVersion;
-  /** Cipher suites of TLS 1.2, by their names in IANA's registry; those of 1.3 are all safe. */
+  /** The TLS 1.2 cipher suites, by IANA name. TLS 1.3 is not affected. Default: Node's. */
   readonly cipherSuites?: readonly string[];
 }
 

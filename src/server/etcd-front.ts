@@ -43,11 +43,11 @@ export interface EtcdFrontOptions extends FrontRules {
   readonly surroundings?: MetricSources;
 }
 
-/** Pages that are served beside the API. */
+/** Serves web pages alongside the API. */
 export interface FrontPage {
-  /** Answers an exchange that is for it; false for all others. */
+  /** Handles the request if its path matches. Returns false otherwise. */
   answer(exchange: HttpExchange): boolean;
-  /** Ends what goes on. */
+  /** Closes open streams. */
   close(): void;
 }
 

@@ -17,7 +17,7 @@ import {
 import { pageBytes } from './paged-bytes.ts';
 import { SimDirectoryNode, type SimFileNode, type SimNodeOnDisk } from './sim-inode.ts';
 
-/** Which system's rules a volume has. */
+/** The file system semantics of a volume. */
 export type VolumeProfile = 'posix' | 'windows';
 
 /** What a name is to stand for from now on; nothing if `null`. */

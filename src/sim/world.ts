@@ -43,9 +43,9 @@ export interface WorldOptions {
   readonly trap?: boolean;
 }
 
-/** For how long a world may run. */
+/** Limits of a simulation run. */
 export interface Limits {
-  /** Virtual milliseconds from now; then it fails. */
+  /** The run fails after this many virtual milliseconds. */
   readonly limitMs: number;
 }
 

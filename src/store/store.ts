@@ -389,7 +389,8 @@ export class Store extends Keyspace<string> {
    * Streams a consistent backup with every write that was acknowledged before the first read. Restore it
    * with `quorate restore`, or with `quorate snapshot restore` if the store connects to `endpoints`.
    *
-   * @param options `timeoutMs` limits each wait for the cluster, not the whole backup
+   * @param options `timeoutMs` limits each wait for the cluster, not the whole backup.
+   *   Default 120,000.
    * @throws QuorateError while iterating: `timeout`, `aborted`, `closing`, `access-denied`
    *
    * @example

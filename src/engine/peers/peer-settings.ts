@@ -3,30 +3,32 @@
 export interface PeerSettings {
   /** The largest frame, and so the largest message between members. */
   readonly frameBytesMax: number;
-  /** What may wait for one peer, by bytes, before Raft's messages to it are dropped. */
+  /** The queued bytes per peer above which Raft messages to it are dropped. */
   readonly queueBytesMax: number;
-  /** The same by messages: heartbeats of many groups are small. */
+  /** The same limit as a message count, because heartbeats are small. */
   readonly queueMessagesMax: number;
-  /** A link on which nothing came for this long is asked for a sign of life. */
+  /** A link is pinged after receiving nothing for this long. */
   readonly pingAfterMs: number;
-  /** A link that is silent for this long is dead: half-open connections say nothing by themselves. */
+  /**
+   * A link is closed after receiving nothing for this long, which detects half-open connections.
+   */
   readonly silenceMsMax: number;
-  /** From connecting to knowing each other. */
+  /** The timeout from connecting to completing the handshake. */
   readonly handshakeMsMax: number;
   /** The first wait before dialing again; it doubles up to the maximum. */
   readonly dialBackoffMsMin: number;
   readonly dialBackoffMsMax: number;
-  /** Questions to others that wait for an answer. */
+  /** The maximum number of pending outgoing calls. */
   readonly callsMax: number;
-  /** Questions of one peer that wait for our answer. */
+  /** The maximum number of pending incoming calls per peer. */
   readonly callsInMax: number;
-  /** Accepted links whose other side is not known yet. */
+  /** The maximum number of accepted links that have not identified themselves. */
   readonly strangersMax: number;
-  /** Accepted links that are for questions alone: clients, and processes that join. */
+  /** The maximum number of links from clients and joining processes. */
   readonly guestsMax: number;
-  /** Questions of one guest that wait for our answer. */
+  /** The maximum number of pending calls per client. */
   readonly guestCallsInMax: number;
-  /** A guest that has not asked anything for this long is shown out. */
+  /** A client is disconnected after making no call for this long. */
   readonly guestIdleMsMax: number;
 }
 

@@ -19,8 +19,8 @@ export class Learners {
   }
 
   /**
-   * Lets whoever joins from this address stay a learner until it is promoted.
-   * @param address as the newcomer advertises it: `host:port`
+   * Keeps the member that joins from this address a learner until it is promoted.
+   * @param address the `host:port` that the new member advertises
    * @throws QuorateError `over-quota`, `timeout`, `aborted`
    */
   async announce(address: string, options: RequestOptions = {}): Promise<void> {
@@ -28,7 +28,7 @@ export class Learners {
   }
 
   /**
-   * Takes back what {@link Learners.announce} said, if nobody has joined from there yet.
+   * Undoes {@link Learners.announce} if no member has joined from that address yet.
    * @throws QuorateError `timeout`, `aborted`
    */
   async retract(address: string, options: RequestOptions = {}): Promise<void> {
@@ -36,7 +36,7 @@ export class Learners {
   }
 
   /**
-   * Lets a learner vote: in each group as soon as it keeps up with that group's leader.
+   * Promotes a learner. It votes in each group once it has caught up with that group's leader.
    * @throws QuorateError `unknown-member`, `timeout`, `aborted`
    */
   async promote(id: MemberId, options: RequestOptions = {}): Promise<void> {

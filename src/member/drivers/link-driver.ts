@@ -25,12 +25,12 @@ import type {
 } from '../../ports/streams.ts';
 import { HandedOverStream } from './handed-over-stream.ts';
 
-/** How members speak TLS with each other: both sides always show a certificate. */
+/** Mutual TLS between members: both sides always present a certificate. */
 export interface LinkTls {
   readonly credentials: Credentials;
   /**
-   * What the certificate of a member that is dialed must carry: the host of its address, or its
-   * name. For those that are dialed by address alone it is always the host.
+   * Whether a dialed member's certificate must match its host or its member name. The host is used
+   * if only an address is known.
    */
   readonly dialedName: 'host' | 'member';
 }

@@ -5,7 +5,7 @@ import type { ProcessFigures } from '../../ports/process-figures.ts';
 import type { DiskWatch } from '../measured-ports.ts';
 import { Histogram, headLines } from './histogram.ts';
 
-/** Where these figures come from; what is left out does not show. */
+/** Additional metric sources. Metrics without a source are omitted. */
 export interface MetricSources {
   readonly process?: () => ProcessFigures;
   readonly disk?: DiskTimes;
