@@ -1,6 +1,7 @@
 /** `quorate/unstorage`: a driver for unstorage, the storage layer of Nitro and Nuxt. */
 import { QuorateError } from './base/errors.ts';
 import { checkOptions } from './base/known-options.ts';
+import { warnOnce } from './base/warnings.ts';
 import { callOptionsOf } from './store/adapters/options.ts';
 import { bytes } from './store/keys/formats.ts';
 import type { Keyspace, PutOptions } from './store/keys/keyspace.ts';
@@ -14,7 +15,7 @@ export interface StorageDriverOptions {
   readonly timeoutMs?: number;
   /** The TTL, in seconds, of items that do not set their own. Default: no expiry. */
   readonly ttl?: number;
-  /** Called when a watch ends because the store rejected it or the watcher threw. Default: none. */
+  /** Called when a watch ends because the store rejected it or the watcher threw. Default: a process warning. */
   readonly watchFailed?: (error: unknown) => void;
 }
 
@@ -101,7 +102,7 @@ export function storageDriver(store: Store, options: StorageDriverOptions = {}):
     watch: async (watcher) => {
       const controller = new AbortController();
       watches.add(controller);
-      void tell(items, watcher, controller.signal).catch(options.watchFailed ?? (() => {}));
+      void tell(items, watcher, controller.signal).catch(options.watchFailed ?? warnOfFailure);
       return () => {
         watches.delete(controller);
         controller.abort();
@@ -131,6 +132,11 @@ async function tell(
       if (!(error instanceof QuorateError) || error.code !== 'compacted') throw error;
     }
   }
+}
+
+function warnOfFailure(error: unknown): void {
+  if (error instanceof QuorateError && error.code === 'closing') return;
+  warnOnce(`an unstorage watch has stopped: ${error}`);
 }
 
 function bytesOf(key: string, value: unknown): Uint8Array {

@@ -48,6 +48,19 @@ test('unstorage keeps an item with ttl 0, and unwatching is no failure', async (
   expect(watchFailed).not.toHaveBeenCalled();
 });
 
+test('unstorage warns of a failed watch by default', async ({ onTestFinished }) => {
+  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warned.mockRestore());
+  const store = newStore();
+  const driver = storageDriver(store);
+  await driver.watch(() => {
+    throw new Error('a broken watcher');
+  });
+  await driver.setItem('k', 'x');
+  await store.advance(1);
+  expect(String(warned.mock.calls)).toContain('a broken watcher');
+});
+
 test.each([1_000, -1])('touch shortens a session to %i ms', async (ms) => {
   const store = newStore();
   const sessions = sessionStore(session, store);
