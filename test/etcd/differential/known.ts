@@ -36,7 +36,7 @@ const withoutPermission: AnyRequest = {
 
 export const known: readonly Known[] = [
   {
-    name: 'a grant without permission',
+    name: 'a role grant with no permission field',
     covers: ({ method }, { ours }) =>
       method.path.endsWith('/RoleGrantPermission') &&
       ours.message === 'etcdserver: permission not given',
@@ -61,7 +61,7 @@ export const known: readonly Known[] = [
     },
   },
   {
-    name: 'a deletion to the end of all keys beside a put',
+    name: 'an open-ended delete that overlaps a put',
     example: {
       request: {
         method: methodOf(pb.KV.method.txn) as never,
@@ -82,7 +82,7 @@ export const known: readonly Known[] = [
     },
   },
   {
-    name: 'the order or target of sorting is none',
+    name: 'an invalid sort order or target',
     example: {
       request: {
         method: methodOf(pb.KV.method.range) as never,
