@@ -199,6 +199,7 @@ export class Member implements TypedGroupHost {
     return this.#links.openConnections;
   }
 
+  /** @hidden */
   get engine(): Engine {
     this.#checkOpen();
     const { engine } = this.#startup;
@@ -230,7 +231,7 @@ export class Member implements TypedGroupHost {
     return this.#ports.random;
   }
 
-  /** Called by the peer transport. */
+  /** @hidden Called by the peer transport. */
   deliver(event: Event): void {
     this.#driver.dispatch(event);
   }
@@ -253,6 +254,7 @@ export class Member implements TypedGroupHost {
     this.#driver.postponeTurn();
   }
 
+  /** @hidden */
   dispatch(event: Event): void {
     this.#checkOpen();
     this.#driver.dispatch(event);
@@ -377,7 +379,7 @@ export class Member implements TypedGroupHost {
   }
 
   /**
-   * Returns this member's metrics in Prometheus format; docs/operate.md lists them.
+   * Returns this member's metrics in Prometheus format; docs/monitoring.md lists them.
    * @throws QuorateError `closing`
    */
   metrics(): Promise<string> {

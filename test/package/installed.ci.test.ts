@@ -5,19 +5,20 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { transformWithOxc } from 'vite';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { examplesOf } from '../tidy/examples.ts';
-import { readProject } from '../tidy/project.ts';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import {
+  asInstance,
+  firstExamples,
+  guideExamples,
+  root,
+  runnable,
+} from '../docs/guide-examples.ts';
+import { until } from '../processes/waiting.ts';
 import { NewProject } from './new-project.ts';
+import { RuntimeProcesses, type Started } from './runtime-processes.ts';
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
-const examples = examplesOf(readProject(root, [])).filter(({ place }) =>
-  place.startsWith('README.md:'),
-);
-
-/** What must be left outside a bundle: README's words on bundling name the same. */
+/** The packages that docs/platforms.md says to leave out of a bundle. */
 const external = ['--external:lmdb', '--external:prom-client'];
 /** The oldest compiler that the types are promised for, and the settings. */
 const typescript = 'typescript@5.4.5';
@@ -49,7 +50,7 @@ describe.each(Object.entries(sources))('installed from %s', (_, sourceFor) => {
     // From a git address npm installs and builds everything once more.
   }, 900_000);
 
-  it.each(examples)('runs the example at $place', async ({ code }) => {
+  it.each(firstExamples)('runs the example at $place', async ({ code }) => {
     const plain = (await transformWithOxc(code, 'example.ts')).code;
     const printed = project.runFile('example.mjs', plain);
     expect(printed).not.toBe('');
@@ -109,6 +110,34 @@ describe('installed in a project with tools', () => {
     const how = ['--bundle', '--platform=node', `--format=${format}`, `--outfile=${bundle}`];
     project.run(project.tool('.bin', 'esbuild'), ['app.mjs', ...how, ...external]);
     expect(project.run(process.execPath, [bundle])).toContain('now 1');
+  });
+
+  // The example uses a topic, which works only on the native path.
+  it("runs the guide's three instances, and continues after a kill", async () => {
+    const example = guideExamples.find(({ place }) => place.startsWith('docs/instances.md'))!;
+    writeFileSync(join(project.folder, 'guide.mjs'), await runnable(example.code));
+    const processes = new RuntimeProcesses({ command: process.execPath, args: [] }, project.folder);
+    onTestFinished(() => processes.close());
+    const live = new Map(
+      ['a', 'b', 'c'].map((name) => [name, processes.start(...asInstance(name, 'guide.mjs'))]),
+    );
+    const ticks = ({ output }: Started) =>
+      Array.from(output().matchAll(/^tick (\d+) from (\w)$/gm), ([, count, from]) => ({
+        count: Number(count),
+        from: from!,
+      }));
+    const allReceiveAfter = (last: number) =>
+      until(`a tick after ${last} on every instance`, () =>
+        [...live.values()].every((each) =>
+          ticks(each).some(({ count, from }) => count > last && live.has(from)),
+        ),
+      );
+
+    await allReceiveAfter(0);
+    const { count, from } = ticks(live.get('a')!).at(-1)!;
+    await live.get(from)!.kill();
+    live.delete(from);
+    await allReceiveAfter(count);
   });
 
   it('has a README whose links lead to what was installed', () => {

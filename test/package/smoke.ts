@@ -5,22 +5,16 @@
 import { once } from 'node:events';
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { transformWithOxc } from 'vite';
 import { expect } from 'vitest';
 import { WebSocket } from 'ws';
+import { firstExamples } from '../docs/guide-examples.ts';
 import { freePorts } from '../processes/ports.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
-import { examplesOf } from '../tidy/examples.ts';
-import { readProject } from '../tidy/project.ts';
 import type { NewProject } from './new-project.ts';
 import { RuntimeProcesses, type Started } from './runtime-processes.ts';
 import type { Runtime } from './runtimes.ts';
 
-const root = fileURLToPath(new URL('../..', import.meta.url));
-const examples = examplesOf(readProject(root, [])).filter(({ place }) =>
-  place.startsWith('README.md:'),
-);
 const cli = '../node_modules/quorate/dist/cli/main.js';
 const record = { key: btoa('hello'), value: btoa('world') };
 
@@ -45,8 +39,7 @@ export async function smoke(project: NewProject, runtime: Runtime): Promise<void
 }
 
 async function runExamples(processes: RuntimeProcesses): Promise<void> {
-  expect(examples).not.toEqual([]);
-  for (const example of examples) {
+  for (const example of firstExamples) {
     const { code } = await transformWithOxc(example.code, 'example.ts');
     writeFileSync(join(processes.folder, 'example.mjs'), code);
     await processes.run('example.mjs');

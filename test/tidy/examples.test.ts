@@ -3,7 +3,6 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { transformWithOxc } from 'vite';
 import { describe, expect, it } from 'vitest';
 import { type Example, examplesOf } from './examples.ts';
 import { type Project, readProject } from './project.ts';
@@ -42,63 +41,11 @@ function project(files: Record<string, string>): Project {
   return { files: new Map(Object.entries(files)), manifest: {}, programs: [] };
 }
 
-/** What is left for Node, as the compiler makes it. */
-async function withoutTypes(code: string): Promise<string> {
-  return (await transformWithOxc(code, 'example.ts')).code;
-}
-
-/** Runs a module in a folder of its own; what it printed, line by line, but for the log. */
-function run(code: string): { readonly lines: readonly string[] } {
-  const cache = join(root, '.cache');
-  mkdirSync(cache, { recursive: true });
-  const folder = mkdtempSync(join(cache, 'run-'));
-  try {
-    const { stdout, stderr, status } = spawnSync(
-      process.execPath,
-      ['--input-type=module', '--eval', code],
-      { cwd: folder, encoding: 'utf8', timeout: 170_000 },
-    );
-    expect({ status, stderr: stderr.split('\n').filter((line) => !line.startsWith('{')) }).toEqual({
-      status: 0,
-      stderr: [''],
-    });
-    return { lines: stdout.trim().split('\n') };
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
-}
-
 describe('examples', () => {
   it('compile', () => {
     const examples = examplesOf(readProject(root, []));
     expect(examples.length).toBeGreaterThan(0);
     expect(compile(examples)).toBe('');
-  });
-
-  describe('in the manual run as written, and print what it says:', () => {
-    const all = examplesOf(readProject(root, []));
-    const runs = async (name: string): Promise<readonly string[]> => {
-      const found = all.find(({ place, code }) => place.includes('.md:') && code.includes(name));
-      expect(found, `an example with ${name}`).toBeDefined();
-      // Without types in it, the example is a module that Node can run; it imports what was built.
-      return run(await withoutTypes(found!.code)).lines;
-    };
-
-    it('three cores', async () => {
-      expect(await runs('new Raft')).toEqual([1, 2, 3].map((id) => `${id} applies 2: hello`));
-    });
-
-    it('the fleet', async () => {
-      expect((await runs('stock/shoes')).at(-1)).toBe('{ allowed: true, visits: 1 }');
-    });
-
-    it('the counters', async () => {
-      expect((await runs('const counters')).at(-1)).toBe('1 holds 5');
-    });
-
-    it('the bank in the simulator', async () => {
-      expect((await runs('simulate(bank')).at(-1)).toBe('3 seeds: 300 stay 300');
-    });
   });
 
   it('are found in Markdown and under @example, with their places', () => {

@@ -1,6 +1,6 @@
 /**
  * A member's metrics for Prometheus. They are read from the member only when somebody scrapes them, so
- * they cost nothing in between. docs/operate.md lists them; names and labels are part of the interface.
+ * they cost nothing in between. docs/monitoring.md lists them; names and labels are part of the interface.
  */
 
 import type { LogStatus } from '../../engine/log/member-log.ts';

@@ -1,0 +1,81 @@
+/** Runs every example of the README and docs/, and compares its output with its `// =>` comments. */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { RuntimeProcesses } from '../package/runtime-processes.ts';
+import { until } from '../processes/waiting.ts';
+import { asInstance, guideExamples, root, runnable } from './guide-examples.ts';
+
+const finished = 'end of example';
+const library = "(await import('quorate'))";
+const member = `(await ${library}.openMember({ name: 'a', dataDir: 'a' }))`;
+
+/** Values for what the examples `declare`. */
+const declared: Readonly<Record<string, string>> = {
+  store: "await (await import('quorate/store')).openStore({ name: 'a', dataDir: 'a' })",
+  member,
+  group: `await ${member}.group('g', {
+    apply: () => ({ ok: true }), snapshot: () => [].values(), restore: () => ({ chunk() {}, finish() {} }),
+  })`,
+};
+
+/** The clusters that examples connect to. Each is started just before the text that is its key. */
+const clusters: Readonly<Record<string, string>> = {
+  'const store = connectStore({\n  client': `await (await import('quorate/store')).openStore({
+    name: 'a', dataDir: 'a', listen: 'service-a:7400', secret: process.env.STORE_SECRET,
+  })`,
+  'const store = connectStore({ endpoints': `const etcd = await import('quorate/server');
+  await etcd.openServer(await etcd.readServerSettings([
+    '--listen-client-urls=http://127.0.0.1:2379',
+    '--listen-peer-urls=http://127.0.0.1:2380',
+    '--initial-advertise-peer-urls=http://127.0.0.1:2380',
+  ]))`,
+  'const client = connect(': `await (await ${library}.openMember({
+    name: 'a', dataDir: 'a', listen: '127.0.0.1:7001',
+  })).group('counters', counters)`,
+};
+
+function withFixtures(example: string): string {
+  let code = example
+    .replace(/^declare const (\w+).*/gm, (_, name) => `const ${name} = ${declared[name]};`)
+    .replace(/^declare function (\w+).*/gm, "async function $1() { return 'ok'; }");
+  for (const [text, start] of Object.entries(clusters)) code = code.replace(text, `${start};\n$&`);
+  return `${code}\nconsole.log('${finished}');`;
+}
+
+// The package tests run the getting-started example, from an installed tarball.
+const examples = guideExamples.filter(({ place }) => !place.startsWith('docs/instances.md'));
+
+it.each(examples)('runs $place', async ({ code }) => {
+  // Inside the checkout, `quorate` resolves to this build.
+  mkdirSync(join(root, '.cache'), { recursive: true });
+  const folder = mkdtempSync(join(root, '.cache', 'guide-'));
+  const env = { STORE_SECRET: 'a secret for the examples' };
+  const processes = new RuntimeProcesses({ command: process.execPath, args: [], env }, folder);
+  onTestFinished(async () => {
+    await processes.close();
+    rmSync(folder, { recursive: true, force: true });
+  });
+  writeFileSync(join(folder, 'example.mjs'), await runnable(withFixtures(code)));
+
+  const expected = Array.from(code.matchAll(/\/\/ => (.*)/g), ([, line]) => line!);
+  if (!code.includes('while (!signal.aborted)')) expected.push(finished);
+  const names = code.includes('process.env.INSTANCE') ? ['a', 'b', 'c'] : ['a'];
+  await Promise.all(
+    names.map(async (name) => {
+      const { exited, output } = processes.start(...asInstance(name, 'example.mjs'));
+      let status: unknown;
+      void exited.then(([exitCode]) => {
+        status = exitCode;
+      });
+      const lines = (): string[] => output().split('\n');
+      await until(
+        'the output',
+        () => status !== undefined || lines().includes(expected.at(-1)!),
+        240_000,
+      );
+      expect(lines()).toEqual(expect.arrayContaining(expected));
+      expect([undefined, 0]).toContain(status);
+    }),
+  );
+});

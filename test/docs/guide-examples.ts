@@ -1,0 +1,33 @@
+/** Turns the manual's examples into programs that run on loopback. */
+import { fileURLToPath } from 'node:url';
+import { transformWithOxc } from 'vite';
+import { freePort } from '../processes/ports.ts';
+import { examplesOf } from '../tidy/examples.ts';
+import { readProject } from '../tidy/project.ts';
+
+export const root = fileURLToPath(new URL('../..', import.meta.url));
+
+export const guideExamples = examplesOf(readProject(root, [])).filter(({ place }) =>
+  /^(README\.md|docs\/)/.test(place),
+);
+
+/** The store's and the state machines' opening examples. They need no setup, print something and exit. */
+export const firstExamples = ['README.md', 'docs/embed.md'].map(
+  (page) => guideExamples.find(({ place }) => place.startsWith(page))!,
+);
+
+/** Strips the types, and replaces each `host:port` and listening port with a free one on loopback. */
+export async function runnable(example: string): Promise<string> {
+  const address = /\b[\w.-]+:\d{4}(?=')/g;
+  const ports = new Map<string, number>();
+  for (const each of new Set(example.match(address))) ports.set(each, await freePort());
+  const local = example
+    .replace(address, (each) => `127.0.0.1:${ports.get(each)}`)
+    .replace(/\.listen\(\d+[^)]*\)/g, ".listen(0, '127.0.0.1')");
+  return (await transformWithOxc(local, 'example.ts')).code;
+}
+
+/** Arguments that make Node run a script as `INSTANCE=name node` would. */
+export function asInstance(name: string, script: string): string[] {
+  return ['--import', `data:text/javascript,process.env.INSTANCE='${name}'`, script];
+}
