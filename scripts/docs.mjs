@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join, resolve } from 'node:path';
+import { join, relative, resolve, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { builtPath } from './programs.mjs';
 import { npmCommand } from './set-up/install.mjs';
@@ -50,6 +50,14 @@ function linkedPages(page) {
   return Array.from(links, ([, path = '']) => resolve(page, '..', path));
 }
 
+/** @param {string} page */
+function sectionOf(page) {
+  const folder = relative(root, page).split(sep)[0];
+  if (folder === 'examples' || folder === 'systems') return 'Examples';
+  if (folder === '.cache') return 'Command line';
+  return folder === 'docs' ? 'Guides' : 'Project';
+}
+
 await setUpOrExit();
 const { Application, TSConfigReader } = await loadTypeDoc();
 
@@ -76,6 +84,9 @@ const app = await Application.bootstrap(
     readme,
     entryPoints: entryPoints.map(asGlob),
     projectDocuments: documents.map(asGlob),
+    headings: { readme: false },
+    navigation: { includeGroups: true, includeFolders: false },
+    groupOrder: ['Guides', 'Modules', 'Command line', 'Functions', '*'],
     sortEntryPoints: false,
     searchInComments: true,
     searchInDocuments: true,
@@ -88,20 +99,25 @@ const app = await Application.bootstrap(
   },
   [new TSConfigReader()],
 );
-const project = await app.convert();
-if (project === undefined) process.exit(1);
-
-for (const module of project.children) {
-  module.name = module.name === 'index' ? 'quorate' : `quorate/${module.name}`;
-}
-for (const document of project.documents) {
-  document.name = /^# (.*)/.exec(document.content[0].text)?.[1] ?? document.name;
-  // TypeDoc leaves code spans out of a heading's anchor, and GitHub does not.
-  for (const [index, part] of document.content.entries()) {
-    const isInHeading = /\n#+ .*$/.test(document.content[index - 1]?.text ?? '');
-    if (isInHeading) part.text = part.text.replaceAll('`', '');
+/** @param {{ project: Awaited<ReturnType<typeof app.convert>> }} context */
+function labelPages({ project }) {
+  for (const module of project.children) {
+    module.name = module.name === 'index' ? 'quorate' : `quorate/${module.name}`;
+  }
+  for (const [at, document] of project.documents.entries()) {
+    document.name = /^# (.*)/.exec(document.content[0].text)?.[1] ?? document.name;
+    document.frontmatter.group = sectionOf(documents[at] ?? '');
+    document.relevanceBoost = 5;
+    // TypeDoc leaves code spans out of a heading's anchor, and GitHub does not.
+    for (const [index, part] of document.content.entries()) {
+      const isInHeading = /\n#+ .*$/.test(document.content[index - 1]?.text ?? '');
+      if (isInHeading) part.text = part.text.replaceAll('`', '');
+    }
   }
 }
+app.converter.on('resolveBegin', labelPages);
+const project = await app.convert();
+if (project === undefined) process.exit(1);
 
 const site = join(cache, 'site');
 await app.generateDocs(project, site);

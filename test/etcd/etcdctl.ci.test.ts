@@ -2,6 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { connectStore } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
 import { EtcdProcess, hasEtcd, newDirectory } from './etcd-process.ts';
@@ -153,6 +154,12 @@ const suite = (): void => {
     const directory = newDirectory();
     const file = join(directory, 'snapshot.db');
     const [, lease] = /^lease ([0-9a-f]+)/.exec(await ctl.run('lease', 'grant', '3000'))!;
+    const store = connectStore({ endpoints: cluster.endpoints });
+    await store.finalize();
+    await store
+      .counter('dropped')
+      .add()
+      .finally(() => store.close());
     await ctl.run('put', 'kept', 'first');
     await ctl.run('put', 'kept', 'second', `--lease=${lease}`);
     const found = JSON.parse(await ctl.run('get', 'kept', '-w', 'json'));
@@ -171,6 +178,7 @@ const suite = (): void => {
       const real = new Etcdctl([etcd.endpoint]);
       const there = JSON.parse(await real.run('get', 'kept', '-w', 'json'));
       expect(there.kvs).toEqual(found.kvs);
+      expect(await real.run('get', 'quorate/counter/dropped')).toBe('');
       const past = found.kvs[0].mod_revision - 1;
       expect(await real.run('get', 'kept', `--rev=${past}`, '--print-value-only')).toBe('first\n');
       expect(await real.run('lease', 'timetolive', lease!, '--keys')).toContain(

@@ -284,6 +284,19 @@ it('logs ticks only as the leader with pending timers, and retries a failed one'
   expect(t.ticks).toEqual([5, 1_005, 1_500, 6_250]);
 });
 
+it.each([
+  [600_000, 6_000],
+  [86_400_000, 60_000],
+])(
+  'logs the time for a timer of %i ms after %i ms, which bounds what a restart loses',
+  async (ttlMs, tickMs) => {
+    const t = member();
+    await t.call('write', { changes: { puts: ['k'], ttlMs } });
+    await t.pass(tickMs);
+    expect(t.ticks).toEqual([tickMs]);
+  },
+);
+
 it('ends polls on time, on a leader change and on close', async () => {
   const t = member();
   await t.send('status');

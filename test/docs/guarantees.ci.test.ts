@@ -1,0 +1,81 @@
+/** The statements of docs/guarantees.md that the store's own suites do not cover. */
+import { setTimeout } from 'node:timers/promises';
+import { expect, it, onTestFinished } from 'vitest';
+import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
+import { silentLogger as logger } from '../../src/ports/logger.ts';
+import { json, memoryStore, openStore } from '../../src/store.ts';
+import { items, rejects, rig } from '../store/virtual/rig.ts';
+import { all } from '../store/virtual-cluster.ts';
+
+it('completes work that returns during a shutdown', async () => {
+  const { store, other, queue, remote, pass, within } = rig();
+  const stopEarly = ({ signal }: { signal: AbortSignal }) =>
+    new Promise((resolve) => signal.addEventListener('abort', () => resolve('early')));
+  const id = await queue.push(1);
+  const running = [queue.work((_, run) => stopEarly(run)), store.once('import', stopEarly)];
+  await pass(100);
+  await within(1_000, Promise.all([store.close(), ...running]));
+  expect(await remote.result(id)).toBe('early');
+  expect(await other.once('import', () => 'again')).toBe('early');
+});
+
+it('times calls out after 10 seconds without a quorum, while settings keep their value', async () => {
+  const { cluster, store, other, now, pass, within } = rig();
+  const setting = await store.setting('s', json<number>(), { initial: 0 });
+  await setting.set(1);
+  cluster.setConnected(store, false);
+  const startMs = now();
+  const calls = [store.get('k'), store.put('k', 'v'), store.limit('k', { points: 1, perMs: 1 })];
+  const elapsed = calls.map((call) => rejects(call, 'timeout').then(() => now() - startMs));
+  expect(await within(11_000, Promise.all(elapsed))).toEqual([10_000, 10_000, 10_000]);
+  expect(setting.value).toBe(1);
+
+  await (await other.setting('s', json<number>(), { initial: 0 })).set(2);
+  cluster.setConnected(store, true);
+  await pass(60_000);
+  expect(setting.value).toBe(2);
+});
+
+it('does not count downtime of the whole cluster', async () => {
+  const directory = await temporaryDirectory();
+  onTestFinished(() => directory.remove());
+  const session = async () => {
+    const store = await openStore({ name: 'a', dataDir: directory.path, logger });
+    try {
+      const startMs = performance.now();
+      const { retryAfterMs } = await store.limit('k', { points: 1, perMs: 600_000 });
+      return { retryAfterMs, startMs, endMs: performance.now() };
+    } finally {
+      await store.close();
+    }
+  };
+  const { startMs } = await session();
+  await setTimeout(1_000);
+  const { retryAfterMs, endMs } = await session();
+  expect(600_000 - retryAfterMs).toBeLessThan(endMs - startMs - 900);
+});
+
+it('lets a transaction read a raw rate-limit or queue key only if it writes nothing', async () => {
+  const { store, queue } = rig();
+  await store.limit('k', { points: 1, perMs: 60_000 });
+  await queue.push(1);
+  const records = await all(store.entries({ prefix: 'quorate/' }));
+  expect(records).toHaveLength(2);
+  for (const { key } of records) {
+    await store.transaction((txn) => txn.get(key));
+    await rejects(
+      store.transaction(async (txn) => txn.put('copy', `${await txn.get(key)}`)),
+      'reserved-key',
+    );
+  }
+});
+
+it('limits a request to 6 MiB and pushMany() to 20,000 items', async () => {
+  const store = memoryStore();
+  onTestFinished(() => store.close());
+  await store.put('k', 'x'.repeat(6 * 2 ** 20 - 4_096));
+  await rejects(store.put('k', 'x'.repeat(6 * 2 ** 20 + 1)), 'request-too-large');
+  await rejects(store.queue('q').pushMany(items(20_001)), 'too-many-operations');
+  await store.queue('q').pushMany(items(20_000));
+  expect(await store.queue('q').size()).toBe(20_000);
+});
