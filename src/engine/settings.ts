@@ -3,14 +3,15 @@
 import type { PeerSettings } from './peers/peers.ts';
 import { peerDefaults } from './peers/peers.ts';
 
-/** Per-group limits on pending and batched work. */
+/** Limits per group. @inline */
 export interface ReplicaLimits {
-  /** The maximum number of in-flight proposals. */
+  /** Proposals in flight. Default 65,536. */
   readonly pendingProposalsMax: number;
+  /** Reads in flight. Default 65,536. */
   readonly pendingReadsMax: number;
-  /** Bytes of entries applied in one turn, so that catching up does not stall the event loop. */
+  /** Bytes applied per turn, so that catching up does not stall the event loop. Default 256 KiB. */
   readonly applyBytesPerTurnMax: number;
-  /** Bytes of proposals in one step. */
+  /** Bytes of proposals in one batch. Default 1 MiB. */
   readonly batchBytesMax: number;
 }
 

@@ -46,7 +46,7 @@ export interface Credentials {
   readonly certificateName?: string | undefined;
 }
 
-/** Options of every call. */
+/** Options of every call. @inline */
 export interface CallOptions {
   /** The authenticated caller. Default: anonymous, which is denied if authentication is enabled. */
   readonly caller?: Caller | undefined;
@@ -59,6 +59,7 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined;
 }
 
+/** Options of a read. @inline */
 export interface ReadOptions extends CallOptions {
   /** Reads local state without contacting peers, so the result may be stale. Default false. */
   readonly serializable?: boolean | undefined;
@@ -133,6 +134,7 @@ export interface WatchSink {
   ended(error: QuorateError): void;
 }
 
+/** Options of a watch stream. @inline */
 export interface WatchStreamOptions {
   /** The authenticated caller. Default: anonymous, which is denied if authentication is enabled. */
   readonly caller?: Caller | undefined;

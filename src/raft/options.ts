@@ -8,6 +8,7 @@ import type { LogStorage } from './storage.ts';
 export interface RaftOptions {
   /** This member, 1 … 2^53 − 1. */
   readonly id: MemberId;
+  /** Read access to the log and state that the host has persisted. */
   readonly storage: LogStorage;
   /** Randomizes election timeouts. Each member needs a different sequence. */
   readonly random: Random;

@@ -21,8 +21,11 @@ import type { ServiceRegistry } from './services/registry.ts';
 
 /** Options of {@link EtcdFront}. */
 export interface EtcdFrontOptions extends FrontRules {
+  /** The key-value service that handles the requests. */
   readonly kv: Kv;
+  /** The clock for deadlines and timers. */
   readonly clock: Clock;
+  /** The codecs for compressed gRPC messages. */
   readonly compression: Compression;
   /**
    * The maximum request size. A gRPC message may be 512 KiB larger. Default 1.5 MiB, as in etcd.

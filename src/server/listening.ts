@@ -16,9 +16,13 @@ export interface ListeningHost extends TlsReader {
 
 /** Options of {@link Listening.open}. */
 export interface ListeningOptions {
+  /** The URLs to listen on. */
   readonly endpoints: readonly Endpoint[];
+  /** The certificate files, required if any endpoint uses TLS. */
   readonly tls: TlsFiles | undefined;
+  /** Connection limits and timeouts of each listener. */
   readonly limits: HttpLimits;
+  /** Called for each HTTP request. */
   readonly handle: (exchange: HttpExchange) => void;
 }
 

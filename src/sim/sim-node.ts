@@ -40,7 +40,7 @@ export interface NodeOptions {
   readonly onProcess?: (state: ProcessState) => void;
 }
 
-/** Options of `crash()`. */
+/** Options of `crash()`. @inline */
 export interface CrashOptions {
   /**
    * `lost` simulates a power failure: unsynced writes may be lost and peers are not notified.

@@ -9,6 +9,7 @@ const MIB = 2 ** 20;
 /** While the log saves space: the size of new segments, of retained entries, and between flushes. */
 export const lowSpaceBytes = 2 * MIB;
 
+/** Options of the write-ahead log. @inline */
 export interface LogOptions {
   /**
    * The segment size, a multiple of 4 KiB, fixed when the directory is created. Larger segments are

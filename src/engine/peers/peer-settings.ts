@@ -1,34 +1,34 @@
 /** Limits and timeouts of peer links, with their rationale. */
 
+/** Limits and timeouts of peer connections. @inline */
 export interface PeerSettings {
-  /** The largest frame, and so the largest message between members. */
+  /** The largest message between members. Default 64 MiB. */
   readonly frameBytesMax: number;
-  /** The queued bytes per peer above which Raft messages to it are dropped. */
+  /** Bytes queued for one peer before Raft messages to it are dropped. Default 64 MiB. */
   readonly queueBytesMax: number;
-  /** The same limit as a message count, because heartbeats are small. */
+  /** Messages queued for one peer, which bounds many small heartbeats. Default 65,536. */
   readonly queueMessagesMax: number;
-  /** A link is pinged after receiving nothing for this long. */
+  /** Pings a connection that has been silent for this long. Default 1,000. */
   readonly pingAfterMs: number;
-  /**
-   * A link is closed after receiving nothing for this long, which detects half-open connections.
-   */
+  /** Closes a connection that has been silent for this long, as it may be half-open. Default 4,000. */
   readonly silenceMsMax: number;
-  /** The timeout from connecting to completing the handshake. */
+  /** The handshake timeout. Default 5,000. */
   readonly handshakeMsMax: number;
-  /** The first wait before dialing again; it doubles up to the maximum. */
+  /** The first reconnect delay, which then doubles. Default 50. */
   readonly dialBackoffMsMin: number;
+  /** The longest reconnect delay. Default 2,000. */
   readonly dialBackoffMsMax: number;
-  /** The maximum number of pending outgoing calls. */
+  /** Outgoing calls in flight. Default 10,000. */
   readonly callsMax: number;
-  /** The maximum number of pending incoming calls per peer. */
+  /** Incoming calls in flight per peer. Default 10,000. */
   readonly callsInMax: number;
-  /** The maximum number of accepted links that have not identified themselves. */
+  /** Accepted connections that are not identified yet. Default 256. */
   readonly strangersMax: number;
-  /** The maximum number of links from clients and joining processes. */
+  /** Connections from clients and joining members. Default 1,024. */
   readonly guestsMax: number;
-  /** The maximum number of pending calls per client. */
+  /** Incoming calls in flight per client. Default 256. */
   readonly guestCallsInMax: number;
-  /** A client is disconnected after making no call for this long. */
+  /** Disconnects a client that has made no call for this long. Default 30,000. */
   readonly guestIdleMsMax: number;
 }
 
