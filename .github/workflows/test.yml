@@ -45,3 +45,4 @@ jobs:
         with:
           node-version: '22'
       - run: bash .ci/run
+      - run: npm test -- --coverage
