@@ -11,7 +11,7 @@ import { patienceMs, until } from '../processes/waiting.ts';
 const folder = mkdtempSync(join(tmpdir(), 'quorate-restart-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const directory = (): string => mkdtempSync(join(folder, 'data-'));
-const tryLock = (store: Store) => store.lock('held', () => 'acquired', { waitMs: 0 });
+const tryLock = (store: Store, waitMs = 0) => store.lock('held', () => 'acquired', { waitMs });
 
 async function open(dataDir: string, options: Partial<OpenStoreOptions> = {}): Promise<Store> {
   const store = await openStore({ name: 'a', dataDir, timeoutMs: patienceMs, ...options });
@@ -33,7 +33,9 @@ async function killedHolder(thread = false): Promise<string> {
 
 describe.each([false, true])('with thread: %s', (thread) => {
   it("frees a killed predecessor's lock at once", async () => {
-    expect(await tryLock(await open(await killedHolder(thread), { thread }))).toBe('acquired');
+    expect(await tryLock(await open(await killedHolder(thread), { thread }), patienceMs)).toBe(
+      'acquired',
+    );
   });
 
   it('waits for the directory under PM2', async () => {

@@ -28,6 +28,7 @@ export interface EtcdTarget {
 }
 
 const connectMsMax = 3_000;
+const hedgeAfterMs = 500;
 /** A member without a leader rejects the call at once, so that another can be tried. */
 const metadata = { hasleader: 'true' };
 /** Codes after which another member may do better. */
@@ -119,12 +120,40 @@ export class EtcdConnections {
   #connected(): Promise<EtcdChannel> {
     if (this.#closed) throw new QuorateError('closing', 'the store has closed');
     if (this.#current !== undefined) return this.#current;
-    const { endpoints } = this.#target;
-    const endpoint = endpoints[this.#at % endpoints.length]!;
-    const connecting = this.#connect(endpoint, () => this.#forget(connecting));
+    const connecting = this.#connectHedged(() => this.#forget(connecting));
     this.#current = connecting;
     connecting.catch(() => this.#forget(connecting));
     return connecting;
+  }
+
+  /** A paused member never completes the handshake, so the next endpoint is tried alongside it. */
+  #connectHedged(closed: () => void): Promise<EtcdChannel> {
+    const { endpoints } = this.#target;
+    const first = this.#at;
+    return new Promise((resolve, reject) => {
+      let winner: number | undefined;
+      let pending = 0;
+      const attempt = async (at: number): Promise<void> => {
+        pending++;
+        try {
+          const channel = await this.#connect(endpoints[at % endpoints.length]!, () => {
+            if (winner === at) closed();
+          });
+          if (winner !== undefined) return channel.destroy();
+          winner = at;
+          this.#at = at;
+          resolve(channel);
+        } catch (error) {
+          if (--pending === 0) reject(error);
+        } finally {
+          cancelHedge();
+        }
+      };
+      const cancelHedge = this.#ports.clock.after(hedgeAfterMs, () => {
+        if (endpoints.length > 1 && !this.#closed) void attempt(first + 1);
+      });
+      void attempt(first);
+    });
   }
 
   async #connect(endpoint: Endpoint, closed: () => void = () => {}): Promise<EtcdChannel> {

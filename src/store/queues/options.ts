@@ -164,7 +164,9 @@ const expected: Readonly<Record<string, string>> = {
   keepFailed: '{ count, ageMs, bytes }, each 0 or more',
 };
 
-export const nameOf = (_: string, name: string): string => wireName(name);
+/** JavaScript callers often pass a numeric database id. */
+export const nameOf = (_: string, name: string): string =>
+  wireName(Number.isSafeInteger(name) ? String(name) : name);
 
 export function priorityOf(name: string, priority: number): number {
   checkInteger(name, priority, -priorityMax, priorityMax);

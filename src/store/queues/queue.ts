@@ -326,7 +326,7 @@ export class Queue<Value, Given = Value> {
     checkNumber('delayMs', delayMs, { max: durationMsMax });
     const { core, queue } = this.#context;
     const chosenId = read('id', options.id, nameOf);
-    const id = chosenId === undefined ? core.itemIds.next(delayMs ?? 0) : options.id!;
+    const id = chosenId === undefined ? core.itemIds.next(delayMs ?? 0) : String(options.id);
     const push = {
       queue,
       id: chosenId ?? id,

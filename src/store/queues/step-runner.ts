@@ -237,7 +237,7 @@ export class StepRunner {
     } finally {
       this.#callbacks--;
     }
-    const result = value === undefined ? undefined : jsonText(value);
+    const result = value === undefined ? undefined : resultText(ref, value);
     if (result !== undefined && result.length > stepResultSizeMax) {
       throw new QuorateError(
         'step-limit',
@@ -366,5 +366,15 @@ export class StepRunner {
     const wantedMs = Math.min(2 * neededMs, lingerShareMax * policy.visibilityMs);
     this.#idleSinceMs = undefined;
     this.#host.resume(wireDuration(Math.max(neededMs, wantedMs)));
+  }
+}
+
+/** Fails the item for good, because a retry would repeat the step's side effect and fail again. */
+function resultText({ name }: StepRef, value: unknown): string {
+  try {
+    return jsonText(value);
+  } catch (cause) {
+    const text = `the result of step "${name}" is not JSON: return only the fields that you need (${Object(cause).message})`;
+    throw new QuorateError('step-limit', text, { cause });
   }
 }

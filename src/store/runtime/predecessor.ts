@@ -1,7 +1,11 @@
 /** After a restart, frees the locks and queue items of the previous process without waiting for its TTL. */
+import { CancelController } from '../../base/cancel-signal.ts';
 import type { SessionFile } from '../../ports/session-file.ts';
 import type { Core } from './core.ts';
 import { hasCode } from './failures.ts';
+
+/** Without a quorum, the request continues in the background. */
+const waitMsMax = 1_000;
 
 /** Never rejects: a failure only means that a session expires on its own. */
 export async function replacePredecessor(
@@ -18,15 +22,24 @@ export async function replacePredecessor(
       );
     }
   };
+  const ended = new CancelController();
   try {
     const lease = file.read();
-    if (lease !== undefined)
-      await client.retry({}, (limits) => client.backend.revokeLease(lease, limits));
+    if (lease === undefined) return;
+    void client
+      .persist({ action: "end the previous process's session" }, () =>
+        client
+          .retry({}, (limits) => client.backend.revokeLease(lease, limits))
+          .catch((error: unknown) => {
+            if (!hasCode(error, 'lease-not-found')) throw error;
+          }),
+      )
+      .then(() => ended.fire(undefined));
   } catch (err) {
-    if (hasCode(err, 'lease-not-found')) return;
-    logger.warn(
+    return logger.warn(
       { err },
-      "could not end the previous process's session; its locks stay held for sessionTtlMs",
+      "could not read the session file; the previous process's locks stay held for sessionTtlMs",
     );
   }
+  await client.rest(waitMsMax, ended);
 }

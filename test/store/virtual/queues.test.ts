@@ -16,7 +16,7 @@ describe.each(modes)('%s', (mode) => {
     ['rateLimit', { perMs: 1 }],
     ['keepCompleted', true],
     ['keepFailed', { count: -1 }],
-    ['id', 7],
+    ['id', true],
     ['id', ''],
     ['priority', 'high'],
     ['priority', 2 ** 31],

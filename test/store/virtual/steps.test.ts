@@ -280,7 +280,7 @@ it('rejects invalid calls, and results and events beyond the limits', async () =
     await rejects(run.step('s', 1 as never), 'invalid-config');
     await rejects(
       run.step('s', () => 1n),
-      'unsupported-value',
+      'step-limit',
     );
     for (const ms of ['1' as never, Number.NaN])
       await rejects(run.sleep('s', ms), 'invalid-config', 'durationMs');
