@@ -197,3 +197,93 @@ it('closes the connections of an instance that has missed messages', async () =>
   a.io.emit('event', 'again');
   expect(await back.received(1)).toEqual(['again']);
 });
+
+it('delivers what was sent while its store was connecting, and nothing older', async () => {
+  const a = await instance(memoryStore(), {}, {});
+  a.io.emit('event', 'old');
+  await a.store.advance(10);
+  const store = a.store.another();
+  store.disconnect();
+  const b = await instance(store, {}, {});
+  await store.advance(10);
+  a.io.emit('event', 1);
+  await a.received(2);
+  store.reconnect();
+  await store.advance(2_000);
+  a.io.emit('event', 2);
+  expect((await b.received(1))[0]).toBe(1);
+  expect(await b.received(2)).toEqual([1, 2]);
+});
+
+it.each([false, true])(
+  'finds its peers before its first requests (one crashed: %s)',
+  async (crashed) => {
+    const [a, b] = await pair();
+    for (const { io } of [a, b]) io.on('ask', (respond) => respond(1));
+    if (crashed) b.store.disconnect();
+    const late = new Server({ adapter: createAdapter(a.store) });
+    onTestFinished(() => late.of('/').adapter.close());
+    const answers = Promise.all([
+      late.fetchSockets(),
+      late.serverSideEmitWithAck('ask'),
+      late.timeout(patienceMs).emitWithAck('event', 1),
+    ]);
+    if (crashed) await a.store.advance(1_500);
+    for (const answer of await answers) expect(answer).toHaveLength(crashed ? 1 : 2);
+  },
+);
+
+it('chooses local recipients at emit()', async () => {
+  const [a] = await pair();
+  a.io.to('room').emit('event', 'early');
+  a.io.except('room').emit('event', 1);
+  void a.remote.join('room');
+  a.io.to('room').emit('event', 2);
+  void a.remote.leave('room');
+  a.io.to('room').emit('event', 'late');
+  void a.remote.join('room');
+  a.io.emit('event', 3);
+  expect(await a.received(3)).toEqual([1, 2, 3]);
+});
+
+it.each([false, true])('delivers pending events before disconnect(%s)', async (close) => {
+  const [a] = await pair({ connectionStateRecovery: {} });
+  a.io.emit('event', 1);
+  a.remote.broadcast.emit('event', 'others');
+  a.remote.emit('event', Buffer.of(2));
+  a.remote.disconnect(close);
+  await until('the disconnect', () => a.socket.disconnected);
+  expect(await a.received(0)).toEqual([1, Buffer.of(2)]);
+});
+
+it('delivers pending events before it closes, and does not replay them', async () => {
+  const [a, b] = await pair({ connectionStateRecovery: {} });
+  b.io.emit('event', 1);
+  a.io.emit('event', 2);
+  a.io.emit('event', 3);
+  await a.io.close();
+  await until('the disconnect', () => a.socket.disconnected);
+  const before = await a.received(0);
+  expect(before).toEqual(expect.arrayContaining([2, 3]));
+  b.io.emit('event', 4);
+  const back = await b.client('/', a.resume);
+  expect([...before, ...(await back.received(4 - before.length))]).toEqual(await b.received(4));
+});
+
+it('ignores acknowledgements through a server that it had not counted', async () => {
+  const a = await instance(memoryStore(), {}, {});
+  const store = a.store.another();
+  store.disconnect();
+  const b = await instance(store, {}, {});
+  await store.advance(10);
+  const asked = [a, b].map(
+    ({ socket }) => new Promise<(name: string) => void>((resolve) => socket.once('ask', resolve)),
+  );
+  const acks = a.io.timeout(patienceMs).emitWithAck('ask');
+  store.reconnect();
+  await store.advance(2_000);
+  const [answerA, answerB] = await Promise.all(asked);
+  answerB!('b');
+  answerA!('a');
+  expect(await acks).toEqual(['a']);
+});

@@ -9,7 +9,7 @@ import { decoded, type Format, type FormatLike, formatOf } from '../keys/formats
 import { type Retention, retentionOf } from '../retention.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Limits } from '../runtime/deadline.ts';
-import { isRejection } from '../runtime/failures.ts';
+import { hasCode, isRejection } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 
 /** Options of a topic. */
@@ -81,6 +81,11 @@ export class Topic<Value, Given = Value> {
   subscribe(options: SubscribeOptions = {}): Subscription<Value> {
     checkOptions(options, subscribeOptionNames);
     checkInteger('after', options.after, 0);
+    return this.subscribeWithHistory(0, options);
+  }
+
+  /** @internal Also delivers up to `history` retained messages from before the start. */
+  subscribeWithHistory(history: number, options: SubscribeOptions): Subscription<Value> {
     const stop = new CancelController();
     const unlisten = whenFired([options.signal, this.#core.tasks.ending], (reason) =>
       stop.fire(reason),
@@ -89,7 +94,7 @@ export class Topic<Value, Given = Value> {
     const ready = this.#start(options.after, stop);
     // The iterator reports the same error to callers that do not use `ready`.
     ready.catch(() => {});
-    const messages = this.#messages(ready, stop);
+    const messages = this.#messages(ready, history, stop);
     return {
       ready,
       next: () => messages.next(),
@@ -119,14 +124,26 @@ export class Topic<Value, Given = Value> {
 
   async *#messages(
     ready: Promise<number>,
+    history: number,
     stop: CancelController,
   ): AsyncGenerator<Message<Value>, void> {
     try {
-      for (let offset = await ready; !stop.aborted; ) {
+      const start = await ready;
+      for (let offset = Math.max(0, start - history); !stop.aborted; ) {
         const after = offset;
-        for (const body of await this.#supervise(stop, () =>
-          readShared(this.#core, this.#topic, after, stop),
-        )) {
+        let bodies: readonly Uint8Array[] = [];
+        try {
+          bodies = await this.#supervise(stop, () =>
+            readShared(this.#core, this.#topic, after, stop),
+          );
+        } catch (error) {
+          if (after >= start || !hasCode(error, 'subscriber-behind')) throw error;
+          const oldest = Number((error as QuorateError).details?.oldestOffset);
+          // A full topic keeps dropping its oldest messages, so a second attempt skips further.
+          const isRetry = after > Math.max(0, start - history);
+          offset = Math.min(start, isRetry ? Math.ceil((oldest + start) / 2) : oldest - 1);
+        }
+        for (const body of bodies) {
           if (stop.aborted) return;
           offset++;
           yield {

@@ -25,7 +25,21 @@ export interface BusListener {
   fellBehind(): void;
 }
 
+/** A batch that was sent before this instance subscribed. */
+export interface PastBatch {
+  readonly messages: readonly BusMessage[];
+  readonly sentMs: number;
+  /** The batches before it were not read. */
+  readonly followsGap: boolean;
+}
+
+interface BusOwner extends BusListener {
+  recalled(batch: PastBatch): void;
+}
+
 interface BatchHeader {
+  /** By the sender's wall clock. */
+  readonly sentMs: number;
   readonly sender: string;
   readonly sequence: number;
 }
@@ -41,6 +55,7 @@ interface Batch {
 
 const batchBytesMax = 64 * 1024;
 const pendingBytesMax = 256 * 2 ** 20;
+const historyBatches = 1_000;
 const resubscribeMs = 1_000;
 /** The timeout is counted in ticks, so that a blocked event loop is not taken for an outage. */
 const timeoutTicks = 8;
@@ -51,7 +66,7 @@ export class Bus {
   readonly #core: Core;
   readonly #topic: Topic<Uint8Array>;
   readonly #timeoutMs: number;
-  readonly #listener: BusListener;
+  readonly #listener: BusOwner;
   readonly #id: string;
   /** Batches that have not been delivered locally, by sequence number. */
   readonly #pending = new Map<number, Batch>();
@@ -66,7 +81,7 @@ export class Bus {
   #silentTicks = 0;
   #cancelTick: Cancel | undefined;
 
-  constructor(core: Core, topic: Topic<Uint8Array>, timeoutMs: number, listener: BusListener) {
+  constructor(core: Core, topic: Topic<Uint8Array>, timeoutMs: number, listener: BusOwner) {
     this.#core = core;
     this.#topic = topic;
     this.#timeoutMs = timeoutMs;
@@ -87,7 +102,7 @@ export class Bus {
   }
 
   /** Settles after local delivery. The listener gets failures too, so the promise may be ignored. */
-  send(message: BusMessage): Promise<void> {
+  send(message: BusMessage, accepted?: (part: Encoded) => void): Promise<void> {
     let part: Encoded;
     try {
       part = encode(message);
@@ -107,6 +122,7 @@ export class Bus {
     batch.parts.push(part);
     batch.size += part.size;
     this.#pendingBytes += part.size;
+    accepted?.(part);
     return batch.delivered;
   }
 
@@ -151,7 +167,11 @@ export class Bus {
     const delivered = new Promise<void>((resolve, reject) => {
       settle = (error) => (error === undefined ? resolve() : reject(error));
     });
-    const header: BatchHeader = { sender: this.#id, sequence: ++this.#sequence };
+    const header: BatchHeader = {
+      sender: this.#id,
+      sequence: ++this.#sequence,
+      sentMs: this.#core.clock.wallMs(),
+    };
     this.#filling = { parts: [encode(header)], size: 0, delivered: handled(delivered), settle };
     this.#core.clock.endOfTurn(() => this.#flush());
     return this.#filling;
@@ -207,19 +227,32 @@ export class Bus {
   }
 
   async #read(signal: AbortSignal): Promise<void> {
-    const { client, tasks } = this.#core;
+    const { client, clock, tasks } = this.#core;
     let resumeAfter: number | undefined;
     while (!signal.aborted && !tasks.ending.aborted) {
       this.#isReading = true;
       try {
-        for await (const { offset, value } of this.#topic.subscribe({
-          after: resumeAfter,
-          signal,
-        })) {
-          resumeAfter = offset;
-          this.#receive(offset, value);
+        const calledMs = clock.wallMs();
+        const history = resumeAfter === undefined ? historyBatches : 0;
+        const batches = this.#topic.subscribeWithHistory(history, { after: resumeAfter, signal });
+        const start = await batches.ready;
+        const readyMs = clock.wallMs();
+        resumeAfter = start;
+        for await (const { offset, value } of batches) {
+          resumeAfter = Math.max(start, offset);
+          const { header, messages } = this.#decode(value);
+          const sentMs = header?.sentMs ?? 0;
+          // Clients may have connected while the store was still fixing the start offset.
+          if (offset > start || (sentMs > calledMs && sentMs <= readyMs))
+            this.#receive(offset, header, messages);
+          else {
+            const followsGap = offset > this.offset + 1;
+            this.#receive(offset, undefined, []);
+            this.#listener.recalled({ messages, sentMs, followsGap });
+          }
         }
       } catch (error) {
+        if (signal.aborted || tasks.ending.aborted) break;
         this.#stoppedReading();
         this.#listener.failed(error);
         if (hasCode(error, 'subscriber-behind') || hasCode(error, 'out-of-range')) {
@@ -236,12 +269,11 @@ export class Bus {
     this.#deliverStranded();
   }
 
-  #receive(offset: number, bytes: Uint8Array): void {
+  #receive(offset: number, header: BatchHeader | undefined, messages: readonly BusMessage[]): void {
     this.offset = offset - 1;
     this.#deliverStranded();
     this.offset = offset;
     if (this.#inFlight === 0) this.#silentTicks = 0;
-    const { header, messages } = this.#decode(bytes);
     // An own batch that is no longer pending timed out, and has been delivered locally.
     if (header?.sender !== this.#id || this.#finish(header.sequence))
       this.#dispatch(messages, offset);

@@ -3,12 +3,14 @@ import { MessageType } from 'socket.io-adapter';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Core } from '../../runtime/core.ts';
 import type { Topic } from '../../topics/topic.ts';
-import { Bus, type BusListener, type BusMessage } from './bus.ts';
+import { Bus, type BusListener, type BusMessage, type PastBatch } from './bus.ts';
+import { Discovery } from './discovery.ts';
 
 const warnEveryMs = 30_000;
 
 export class Router implements BusListener {
   readonly bus: Bus;
+  readonly discovery: Discovery;
   readonly #core: Core;
   readonly #heartbeatTimeoutMs: number;
   readonly #adapters = new Map<string, Set<BusListener>>();
@@ -23,6 +25,7 @@ export class Router implements BusListener {
   ) {
     this.#core = core;
     this.#heartbeatTimeoutMs = options.heartbeatTimeout;
+    this.discovery = new Discovery(core.clock, options.heartbeatTimeout);
     this.bus = new Bus(core, topic, options.timeoutMs, this);
   }
 
@@ -47,6 +50,11 @@ export class Router implements BusListener {
     else this.#peers.set(uid, { nsp, seenMs: this.#core.clock.monotonicMs() });
     for (const adapter of this.#adapters.get(nsp) ?? [])
       this.guard(() => adapter.received(message, offset));
+    this.discovery.heard(message);
+  }
+
+  recalled(batch: PastBatch): void {
+    this.discovery.recall(batch);
   }
 
   failed(err: unknown): void {

@@ -1,0 +1,64 @@
+/**
+ * Tells a new adapter when its peers have answered its first heartbeat. The topic's history says whom to
+ * expect. They only count once they answer, because they may have crashed since.
+ */
+import { MessageType } from 'socket.io-adapter';
+import type { Clock } from '../../../ports/clock.ts';
+import { after } from '../../runtime/deadline.ts';
+import type { BusMessage, PastBatch } from './bus.ts';
+
+/** Socket.IO accepts messages from this sender without counting it as a server. */
+export const anonymousUid = 'emitter';
+const answerMsMax = 1_000;
+
+export class Discovery {
+  readonly #clock: Clock;
+  readonly #heartbeatTimeoutMs: number;
+  readonly #expected = new Map<string, { readonly nsp: string; readonly untilMs: number }>();
+  readonly #waiters = new Set<() => void>();
+  /** The history of a busy topic is too short to name every peer. */
+  #incompleteUntilMs = 0;
+
+  constructor(clock: Clock, heartbeatTimeoutMs: number) {
+    this.#clock = clock;
+    this.#heartbeatTimeoutMs = heartbeatTimeoutMs;
+  }
+
+  recall({ messages, sentMs, followsGap }: PastBatch): void {
+    const untilMs = sentMs + this.#heartbeatTimeoutMs;
+    if (followsGap) this.#incompleteUntilMs = untilMs;
+    for (const { type, uid, nsp } of messages) {
+      if (type === MessageType.ADAPTER_CLOSE) this.#expected.delete(uid);
+      else if (uid !== anonymousUid) this.#expected.set(uid, { nsp, untilMs });
+    }
+  }
+
+  heard({ uid }: BusMessage): void {
+    if (this.#expected.delete(uid)) for (const check of this.#waiters) check();
+  }
+
+  answered(nsp: string): Promise<void> {
+    return new Promise((resolve) => {
+      const finish = (): void => {
+        cancel();
+        this.#waiters.delete(check);
+        resolve();
+      };
+      const check = (): void => {
+        if (!this.#expectsPeer(nsp)) finish();
+      };
+      const cancel = after(this.#clock, answerMsMax, finish);
+      this.#waiters.add(check);
+      check();
+    });
+  }
+
+  #expectsPeer(nsp: string): boolean {
+    const nowMs = this.#clock.wallMs();
+    for (const [uid, peer] of this.#expected) {
+      if (peer.untilMs <= nowMs) this.#expected.delete(uid);
+      else if (peer.nsp === nsp) return true;
+    }
+    return nowMs < this.#incompleteUntilMs;
+  }
+}
