@@ -214,7 +214,7 @@ export class ClusterService implements KvCluster {
     const info = this.#known(id);
     const row = this.#machine.cluster.row(id);
     if (!(info === undefined ? row?.isLearner : info.awaitsPromotion)) {
-      throw new QuorateError('not-a-learner', 'this member is a voter');
+      throw new QuorateError('not-a-learner', 'cannot promote this member: it is already a voter');
     }
     const question = new ByteWriter(16).byte(leaderQuestions.isInSync).number(info?.id ?? 0);
     const answer = await this.#proposer.callLeader(question.finish(), options);

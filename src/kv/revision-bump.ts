@@ -72,7 +72,7 @@ async function replayLog({ scratch, read, group }: RevisionBump, state: GroupSta
   entries.finish();
   // Such a backup may not name its machine, but every key-value group registers its members.
   if (group.store !== 'kv' && machine.cluster.rows.length === 0) {
-    const text = `group ${group.name} is not a key-value store: restore it without a revision bump`;
+    const text = `group ${group.name} is not a key-value store: restore it without --bump-revision`;
     throw new QuorateError('wrong-machine', text);
   }
   machine.store.records.save();

@@ -138,7 +138,7 @@ function listen(
         exchange: handle,
         refused: (err, remote) =>
           logger.warn({ err, remote }, 'rejected connection on client endpoint'),
-        failed: (err) => logger.error({ err }, 'a client listener failed'),
+        failed: (err) => logger.error({ err }, 'a socket that accepts client connections failed'),
       },
       answer,
     ),

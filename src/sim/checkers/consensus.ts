@@ -217,7 +217,7 @@ export class ConsensusChecker {
     const who = `${name} (process ${number})`;
     const known = facts.leaders.get(term);
     if (known !== undefined && known !== who) {
-      const message = `group ${replica.id}, term ${term}: both ${known} and ${who} lead`;
+      const message = `group ${replica.id}, term ${term}: ${known} and ${who} are both leader, which violates election safety`;
       this.#wrong('one-leader', message);
     }
     if (known !== who) this.#voted(who, replica, facts);

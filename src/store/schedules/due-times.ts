@@ -36,7 +36,7 @@ export class DueTimes {
         warned = true;
         logger.warn(
           { job: this.#job.name, after, aheadMs: afterMs - nowMs },
-          'a job is recorded as done up to a future time and waits until then: check the clocks of all instances; to reset the job, stop it and call deleteSchedule()',
+          'a scheduled job is paused because its last run is recorded at a future time: check the clocks of all instances; to reset the job, stop it and call deleteSchedule()',
         );
       }
       const dueMs = this.#skipMissed(nextMs, nowMs);
