@@ -16,7 +16,7 @@ import { type Outcome, outcomeOf, SimulatedFeatures } from './simulated-features
 import { all, VirtualCluster } from './virtual-cluster.ts';
 
 const seeds = Array.from(
-  { length: Number(process.env.QUORATE_STORE_SEEDS ?? 6) },
+  { length: Number(process.env.QUORATE_STORE_SEEDS ?? 8) },
   (_, at) => at + 1,
 );
 
