@@ -129,8 +129,8 @@ describe('a member whose calls of the system fail', () => {
       .sort()[0]!;
     const file = path.join(directory, segment);
     const content = readFileSync(file);
-    // In the midst of the first batches, which all others vouch for.
-    content[4096 + 200]! ^= 4;
+    // The table of the first batch. A later offset could be padding, which has no checksum.
+    content[4096 + 65]! ^= 4;
     writeFileSync(file, content);
     const refused = start(victim);
     await until('it to refuse', () => !refused.running, limitMs);

@@ -8,7 +8,7 @@
  *         commit mark: magic · checksum of header and table
  *         zeros up to the next multiple of 64
  *
- * Every byte is checksummed. Entry checksums are in the table, so one entry can be read and
+ * All but the padding is checksummed. Entry checksums are in the table, so one entry can be read and
  * verified alone. The commit mark covers the table. The header has its own checksum, so that its
  * batch number and `syncedThrough` are usable if the rest is torn. Data uses XXH32, at a quarter of
  * the cost of the CRC32C used elsewhere. The CRCs start from the segment's seed and the header
