@@ -1,11 +1,13 @@
 /** Where the time goes: the folders and functions that took the most of it, from V8's CPU profiles. */
 import fs from 'node:fs';
+import { SourceMap } from 'node:module';
 import { join } from 'node:path';
 
 interface Frame {
   readonly functionName: string;
   readonly url: string;
   readonly lineNumber: number;
+  readonly columnNumber: number;
 }
 
 interface Share {
@@ -44,7 +46,7 @@ export function profileOf(
   { nodes, samples, timeDeltas }: CpuProfile,
   skippedMs = SKIPPED_MS,
 ): Profile {
-  const frames = new Map(nodes.map(({ id, callFrame }) => [id, callFrame]));
+  const frames = new Map(nodes.map(({ id, callFrame }) => [id, inSource(callFrame)]));
   const times = new Map<Frame, number>();
   let busyUs = 0;
   let passedUs = 0;
@@ -67,8 +69,27 @@ export function profileOf(
   return { busyMs: busyUs / 1000, folders: sharesBy(folderOf), functions: sharesBy(functionOf) };
 }
 
-/** `dispatch` is the inspector, while it starts the profiler. */
+const sourceMaps = new Map<string, SourceMap>();
+
+/** Maps a frame in the bundled library to its source file. */
+function inSource(frame: Frame): Frame {
+  const { url, lineNumber, columnNumber } = frame;
+  if (!/^file:.*\/dist\/lib\//.test(url)) return frame;
+  const file = new URL(`${url}.map`);
+  if (!sourceMaps.has(url) && fs.existsSync(file))
+    sourceMaps.set(url, new SourceMap(JSON.parse(fs.readFileSync(file, 'utf8'))));
+  const entry = sourceMaps.get(url)?.findEntry(lineNumber, columnNumber);
+  if (entry === undefined || !('originalSource' in entry)) return frame;
+  return {
+    ...frame,
+    url: entry.originalSource.replace('../..', '/dist'),
+    lineNumber: entry.originalLine,
+  };
+}
+
+/** `dispatch` and `node:inspector` are the profiler itself. */
 function isNoWork({ functionName, url }: Frame): boolean {
+  if (url === 'node:inspector') return true;
   return url === '' && (functionName === '(idle)' || functionName === 'dispatch');
 }
 
