@@ -3,7 +3,7 @@
  * `QUORATE_LAPTOP_TESTS` narrows the run to some patterns, separated by spaces.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync } from 'node:fs';
+import { cpSync, mkdirSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, it } from 'vitest';
@@ -25,7 +25,10 @@ it('`npm test` passes for an ordinary user', { timeout }, () => {
   project.run('git', ['clone', '--quiet', '--no-local', root, clone]);
   // As the current user, who has the registry's configuration.
   project.run('npm', ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit'], { cwd: clone });
-  const PATH = `${dirname(node(project, '22').command)}${delimiter}${process.env.PATH}`;
+  // The run's shared downloads are readable only by the current user.
+  const bin = join(project.folder, 'bin');
+  cpSync(dirname(node(project, '22').command), bin, { recursive: true });
+  const PATH = `${bin}${delimiter}${process.env.PATH}`;
   const isRoot = process.getuid?.() === 0;
   if (isRoot) project.run('chown', ['-R', `${nobody}:${nobody}`, project.folder]);
 
