@@ -46,3 +46,30 @@ test('hears nothing any more when it was told so', () => {
   stop();
   signal.fire('late');
 });
+
+test('keeps the order of all listeners, whichever are removed, also while it fires', () => {
+  const signal = new CancelController();
+  const heard: unknown[] = [];
+  const stops = [0, 1, 2, 3].map((at) =>
+    whenFired([signal], () => {
+      heard.push(at);
+      stops[2]!();
+    }),
+  );
+  const added = [4, 5, 6].map((at) => () => void heard.push(at));
+  for (const listener of added) signal.addEventListener('abort', listener);
+  for (const _ of [1, 2]) stops[1]!();
+  for (const at of [0, 2]) signal.removeEventListener('abort', added[at]!);
+  signal.fire(undefined);
+  signal.subscribe(() => heard.push('late')).cancel();
+  expect(heard).toEqual([0, 3, 5]);
+});
+
+test('hears an AbortSignal, and stops listening to it', () => {
+  const [a, b] = [new AbortController(), new AbortController()];
+  const heard: unknown[] = [];
+  whenFired([a.signal, b.signal], (reason) => heard.push(reason));
+  a.abort('a');
+  b.abort('b');
+  expect(heard).toEqual(['a']);
+});

@@ -2,9 +2,10 @@
  * Numbers that tell apart one session's keys under a prefix. They are reused, because every deleted key
  * slows down scans of its prefix until the next compaction.
  */
+import { ChurnMap } from '../../base/churn-map.ts';
 
 export class KeyNumbers {
-  readonly #prefixes = new Map<string, { issued: number; readonly free: number[] }>();
+  readonly #prefixes = new ChurnMap<string, { issued: number; readonly free: number[] }>();
 
   take(prefix: string): number {
     const numbers = this.#prefixes.get(prefix);

@@ -16,15 +16,12 @@ export class TaskTracker {
   /** Fires when the store starts to close. No handler starts after that. */
   readonly ending = new CancelController();
   readonly #client: RetryingClient;
-  readonly #running = new Set<(error: unknown) => void>();
+  #running = 0;
   readonly #handBacks = new Set<() => Promise<unknown>>();
   readonly #idle = new CancelController();
 
   constructor(client: RetryingClient) {
     this.#client = client;
-    client.closed.addEventListener('abort', () => {
-      for (const fail of this.#running) fail(storeClosed());
-    });
   }
 
   /**
@@ -33,16 +30,23 @@ export class TaskTracker {
    */
   run<Result>(task: () => Promise<Result>): Promise<Result> {
     const promise = new Promise<Result>((resolve, reject) => {
+      let isRunning = true;
+      this.#running++;
+      const subscription = this.#client.closed.subscribe(() => fail(storeClosed()));
+      const done = (): void => {
+        subscription.cancel();
+        if (isRunning && --this.#running === 0 && this.ending.aborted) this.#idle.fire(undefined);
+        isRunning = false;
+      };
       const fail = (error: unknown): void => {
-        this.#done(fail);
+        done();
         if (error === abandoned) return;
         if (hasCode(error, 'closing') || hasCode(Object(error).cause, 'closing'))
           promise.catch(() => {});
         reject(error);
       };
-      this.#running.add(fail);
       task().then((result) => {
-        this.#done(fail);
+        done();
         resolve(result);
       }, fail);
     });
@@ -66,7 +70,7 @@ export class TaskTracker {
   /** Signals all handlers, waits up to `graceMs` for them, and returns the work of those that remain. */
   async end(graceMs: number, handBackMs: number): Promise<void> {
     this.ending.fire(new QuorateError('closing', 'the store is closing'));
-    if (this.#running.size > 0 && graceMs > 0) await this.#client.rest(graceMs, this.#idle);
+    if (this.#running > 0 && graceMs > 0) await this.#client.rest(graceMs, this.#idle);
     if (this.#handBacks.size === 0) return;
     const handedBack = new CancelController();
     const results = [...this.#handBacks].map((handBack) =>
@@ -84,10 +88,5 @@ export class TaskTracker {
       { timeoutMs: handBackMs },
       'the cluster did not confirm the return of unfinished work at shutdown; it may use an attempt and run again when the session expires',
     );
-  }
-
-  #done(fail: (error: unknown) => void): void {
-    this.#running.delete(fail);
-    if (this.#running.size === 0 && this.ending.aborted) this.#idle.fire(undefined);
   }
 }

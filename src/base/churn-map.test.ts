@@ -1,0 +1,17 @@
+import { expect, test } from 'vitest';
+import { ChurnMap } from './churn-map.ts';
+
+test('keeps its entries and their order while it renews itself', () => {
+  const map = new ChurnMap<string, number>();
+  map.set('old', -1);
+  for (let at = 0; at < 2_000; at++) {
+    map.set(`${at}`, at);
+    map.delete(`${at - 2}`);
+  }
+  expect([map.size, map.get('old'), map.get('0'), [...map.values()]]).toEqual([
+    3,
+    -1,
+    undefined,
+    [-1, 1_998, 1_999],
+  ]);
+});

@@ -1,0 +1,35 @@
+/**
+ * A map for short-lived entries with arbitrary keys. It moves them to a new Map now and then, so that
+ * its tables die young; `recent-table.ts` explains what a long-lived Map would retain.
+ */
+
+const deletionsMin = 256;
+
+export class ChurnMap<Key, Value> {
+  #entries = new Map<Key, Value>();
+  #deletions = 0;
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  get(key: Key): Value | undefined {
+    return this.#entries.get(key);
+  }
+
+  set(key: Key, value: Value): void {
+    this.#entries.set(key, value);
+  }
+
+  delete(key: Key): void {
+    this.#entries.delete(key);
+    if (++this.#deletions < deletionsMin + 8 * this.#entries.size) return;
+    this.#entries = new Map(this.#entries);
+    this.#deletions = 0;
+  }
+
+  /** In insertion order. Do not change the map during the iteration. */
+  values(): MapIterator<Value> {
+    return this.#entries.values();
+  }
+}
