@@ -1,5 +1,6 @@
 /** Watches that cannot be had for a while, because the cluster has no leader or cannot be reached. */
 import { expect, it, vi } from 'vitest';
+import { historyGone } from '../../src/store/backends/kv-backend.ts';
 import { ManualClock } from '../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../src/store/backends/memory-cluster.ts';
@@ -38,5 +39,21 @@ it('asks no more for a watch that nobody listens to', async () => {
   memory.connected = true;
   await clock.advance(60_000);
   expect(watch).toHaveBeenCalledTimes(asked);
+  await store.close();
+});
+
+it('fails as compacted if even the revision up to which it was quiet is gone', async () => {
+  const { clock, watch, store } = watched();
+  watch.mockImplementation((_, receiver) => {
+    receiver.quiet!(7);
+    receiver.ended(historyGone(9));
+    return { resume: () => {}, close: () => {} };
+  });
+  const failed = expect(store.watch({ after: 1 }).next()).rejects.toMatchObject({
+    code: 'compacted',
+  });
+  await clock.advance(0);
+  await failed;
+  expect(watch.mock.calls.map(([{ startRevision }]) => startRevision)).toEqual([2, 8]);
   await store.close();
 });

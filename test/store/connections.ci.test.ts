@@ -110,6 +110,38 @@ test('a quiet connect-only watch advances its revision', async () => {
   expect((await changes.next()).value).toMatchObject({ key: 'quiet' });
 });
 
+test('a quiet watch on plain etcd survives a compaction and a lost connection', async () => {
+  const endpoints = await etcdEndpoint();
+  const store = closedLater(connectStore({ endpoints, logger }));
+  const { backend } = store.core.client;
+  const watch = backend.watch.bind(backend);
+  const starts: number[] = [];
+  let quietUpTo = 0;
+  let disconnect = (): void => {};
+  backend.watch = (range, receiver) => {
+    starts.push(range.startRevision);
+    disconnect = () => receiver.ended(new QuorateError('connection-lost', 'injected'));
+    return watch(range, {
+      ...receiver,
+      quiet: (revision) => {
+        quietUpTo = revision;
+        receiver.quiet!(revision);
+      },
+    });
+  };
+  const after = await store.put('busy', '0');
+  const next = store.watch({ prefix: 'quiet', after }).next();
+  await store.put('busy', '1');
+  const revision = await store.put('busy', '2');
+  await until('etcd to report progress', () => quietUpTo >= revision);
+  await new Etcdctl([endpoints]).run('compact', String(revision));
+  disconnect();
+  await store.put('quiet', 'x');
+  expect((await next).value).toMatchObject({ key: 'quiet' });
+  // The hint is used only after the exact revision has been tried.
+  expect(starts).toEqual([after + 1, after + 1, revision + 1]);
+});
+
 test('a closing member is retried, a closed client is not', async () => {
   const { kv, client, guest } = await embedded();
   await guest.put('k', '1');

@@ -40,6 +40,11 @@ export interface WatchReceiver {
    * {@link BackendWatch.resume}; the events are taken all the same.
    */
   told(events: readonly KeyEvent[], revision: number): boolean;
+  /**
+   * The range has almost certainly had no further changes up to `revision`. Resume from there only if
+   * the exact revision has been compacted.
+   */
+  quiet?(revision: number): void;
   /** The watch is over: `compacted` where its history is gone, anything else where it broke. */
   ended(error: QuorateError): void;
 }

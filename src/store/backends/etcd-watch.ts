@@ -19,27 +19,32 @@ interface WatchSource {
 }
 
 const watchMethod = methodOf(pb.Watch.method.watch);
+/** The id in the response to a progress request. */
+const allWatches = -1n;
 const progressRequest = create(pb.WatchRequestSchema, {
   requestUnion: { case: 'progressRequest', value: {} },
 });
 
 export class EtcdWatch implements BackendWatch {
-  readonly #connections: EtcdConnections;
+  readonly #source: WatchSource;
   readonly #range: WatchedRange;
   readonly #receiver: WatchReceiver;
   readonly #stopProgress: () => void;
   #nextRevision: number;
   #call: ClientStream<pb.WatchRequest> | undefined;
   #isClosed = false;
+  #ticks = 0;
+  /** Progress that plain etcd has reported, with no event since. */
+  #unconfirmed: { readonly revision: number; readonly tick: number } | undefined;
 
   constructor(source: WatchSource, range: WatchedRange, receiver: WatchReceiver) {
-    this.#connections = source.connections;
+    this.#source = source;
     this.#range = range;
     this.#receiver = receiver;
     this.#nextRevision = range.startRevision;
     this.#stopProgress = keepProgressing(source.clock, () => {
-      // Some etcd releases report requested progress ahead of unsent events, which would lose them.
-      if (source.isQuorate()) this.#call?.send(progressRequest);
+      this.#ticks++;
+      if (source.isQuorate() || receiver.quiet !== undefined) this.#call?.send(progressRequest);
     });
     this.#open(false);
   }
@@ -71,9 +76,10 @@ export class EtcdWatch implements BackendWatch {
       if (hasEnded || this.#isClosed) return;
       if (response.canceled) return ended(canceled(response));
       mayRenew = true;
-      this.#deliver(response);
+      if (response.watchId === allWatches && !this.#source.isQuorate()) this.#progressed(response);
+      else this.#deliver(response);
     };
-    this.#connections.stream(watchMethod, { received, ended }, { renewToken }).then(
+    this.#source.connections.stream(watchMethod, { received, ended }, { renewToken }).then(
       (call) => {
         this.#call = call;
         if (this.#isClosed) call.cancel();
@@ -86,7 +92,19 @@ export class EtcdWatch implements BackendWatch {
     );
   }
 
+  /**
+   * Some etcd releases report requested progress ahead of unsent events. So it is only a hint, and is
+   * passed on once a later request has been answered with no event in between.
+   */
+  #progressed({ header }: pb.WatchResponse): void {
+    const earlier = this.#unconfirmed;
+    if (earlier?.tick === this.#ticks) return;
+    if (earlier !== undefined) this.#receiver.quiet?.(earlier.revision);
+    this.#unconfirmed = { revision: Number(header?.revision ?? 0n), tick: this.#ticks };
+  }
+
   #deliver(response: pb.WatchResponse): void {
+    this.#unconfirmed = undefined;
     const events = response.events.map(eventAnswer);
     // The creation response is ahead of a watch that starts in the past.
     if (!response.created || this.#nextRevision === 0) {

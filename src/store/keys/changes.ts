@@ -31,6 +31,7 @@ export function changesOf(
   const deadline = new Deadline(client, { signal: options.signal });
   const stopped = new CancelController();
   let delivered = options.after ?? client.backend.currentRevision;
+  let quietUpTo = 0;
   let watch: BackendWatch | undefined;
   let started = (): void => {};
   const feed = new AsyncQueue<KeyEvent>({
@@ -48,6 +49,9 @@ export function changesOf(
     delivered = Math.max(delivered!, revision);
     return hasRoom;
   };
+  const quiet = (revision: number): void => {
+    quietUpTo = revision;
+  };
   const follow = async (): Promise<void> => {
     // A member that has just restarted is behind, so "now" takes a linearizable read.
     delivered ??= (
@@ -57,11 +61,14 @@ export function changesOf(
     const ended = new CancelController();
     watch = client.backend.watch(
       { ...range, startRevision: delivered + 1 },
-      { told, ended: (error) => ended.fire(error) },
+      { told, quiet, ended: (error) => ended.fire(error) },
     );
     await new Promise((resolve) => whenFired([stopped, ended], resolve));
     watch.close();
-    if (!stopped.aborted) throw ended.reason;
+    if (stopped.aborted) return;
+    if (!hasCode(ended.reason, 'compacted') || quietUpTo <= delivered) throw ended.reason;
+    delivered = quietUpTo;
+    return follow();
   };
   const end = (): void => feed.end({ error: deadline.over });
   if (deadline.over !== undefined) {
