@@ -48,6 +48,13 @@ describe('notes of what is committed', () => {
     expect(notes.isHolding).toBe(false);
   });
 
+  test('stay for one turn if an append is expected', () => {
+    const notes = new CommitNotes();
+    notes.add(7, note(2, 5));
+    notes.expectsAppend = true;
+    expect([turn(notes, 2), turn(notes, 2)]).toEqual([[], ['2/7: 5']]);
+  });
+
   test('leave by themselves once they have waited', () => {
     const notes = new CommitNotes();
     notes.add(7, note(2, 5));

@@ -126,6 +126,11 @@ interface HeldNote {
 type Links = Pick<Peers, 'send' | 'isSpokenTo'>;
 
 export class CommitNotes {
+  /**
+   * Holds notes back for one turn, because an append will soon carry their commit index. Followers then
+   * apply while they write that append, instead of before they send their own part of it.
+   */
+  expectsAppend = false;
   /** They wait for company. */
   readonly #held = new Map<MemberId, Map<GroupId, HeldNote>>();
   /** They leave with the next turn. */
@@ -180,7 +185,9 @@ export class CommitNotes {
 
   /** Sends those that have found company. */
   join(links: Links): void {
-    if (this.#held.size === 0) return;
+    const { expectsAppend } = this;
+    this.expectsAppend = false;
+    if (this.#held.size === 0 || expectsAppend) return;
     for (const [member, notes] of this.#held) {
       if (!links.isSpokenTo(member)) continue;
       this.#held.delete(member);

@@ -43,7 +43,11 @@ export class Turn {
   end(replica: Replica): boolean {
     this.#offerProposals(replica);
     askReads(replica);
-    this.#drain(replica);
+    const hasAppended = this.#drain(replica);
+    // The leader waits for a follower's write, so that starts first, and the machine works meanwhile.
+    replica.wasApplyDeferred =
+      hasAppended && replica.role !== 'leader' && replica.hasUnapplied && !replica.wasApplyDeferred;
+    if (replica.wasApplyDeferred) return true;
     this.#apply(replica);
     // What was applied may have let the core go on, and hand out more: that is for the next turn.
     this.#drain(replica);
@@ -77,20 +81,23 @@ export class Turn {
     });
   }
 
-  /** Carries out what the core wants done. */
-  #drain(replica: Replica): void {
+  /** Carries out what the core wants done. Returns whether that appended entries. */
+  #drain(replica: Replica): boolean {
     const { raft, reads } = replica;
+    let hasAppended = false;
     while (raft.hasReady()) {
       const ready = raft.ready();
       if (ready.softState !== undefined) this.#leadershipChanged(replica);
       for (const message of ready.messages) this.#parts.messages.send(replica, message);
       if (ready.append !== undefined) this.#parts.appends.add(replica, ready.append);
+      hasAppended ||= (ready.append?.entries.length ?? 0) > 0;
       if (ready.apply !== undefined) replica.handOut(ready.apply);
       for (const context of ready.droppedReads) reads.again(context);
       for (const { context, index } of ready.reads) {
         reads.confirmed(context, index, replica.appliedIndex);
       }
     }
+    return hasAppended;
   }
 
   /** Who leads, or whether this member does, has changed. */

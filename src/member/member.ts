@@ -254,6 +254,11 @@ export class Member implements TypedGroupHost {
     this.#driver.postponeTurn();
   }
 
+  /** @internal */
+  expectAppend(): void {
+    if (!this.isClosing) this.engine.messages.notes.expectsAppend = true;
+  }
+
   /** @hidden */
   dispatch(event: Event): void {
     this.#checkOpen();

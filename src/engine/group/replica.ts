@@ -33,6 +33,8 @@ export class Replica {
   isHeld = false;
   /** The machine takes in a snapshot: its state is in pieces. */
   isInstalling = false;
+  /** The last turn left its committed entries for this one. */
+  wasApplyDeferred = false;
   readonly #obstacle: () => string;
   /** Where it notes that something has happened to it. */
   readonly #busy: Set<Replica>;

@@ -7,10 +7,12 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
 import { encodeResponse, messageKinds } from '../../primitives/native/protocol.ts';
+import type { AppliedBatch, StoreCommand } from '../../primitives/native/store-machine.ts';
 import type { CallOptions } from '../api.ts';
 import type { Housekeeping } from '../housekeeping.ts';
 import type { KvMachine } from '../machine.ts';
 import { leaderQuestions, type Proposer } from '../proposer.ts';
+import { GroupCommit } from './group-commit.ts';
 import { StoreService } from './store-service.ts';
 
 export interface StoreRouterInit {
@@ -29,6 +31,7 @@ const overdraft = { share: 0.25, bytesMin: 16 * 2 ** 20 };
 export class StoreRouter {
   readonly #init: StoreRouterInit;
   readonly #service: StoreService;
+  readonly #groupCommit: GroupCommit;
   readonly #stopListening: () => void;
   /** Fires when the leader changes. A paused leader would hold forwarded requests until they time out. */
   #leaderChanged = new CancelController();
@@ -38,6 +41,7 @@ export class StoreRouter {
   constructor(init: StoreRouterInit) {
     const { member, machine, proposer, clock, logger, requestBytesMax } = init;
     this.#init = init;
+    this.#groupCommit = new GroupCommit(clock);
     this.#service = new StoreService({
       machine,
       clock,
@@ -48,11 +52,10 @@ export class StoreRouter {
       isSupported: () => member.engine.knows('store-commands'),
       space: () => this.#space(),
       readIndex: (options) => proposer.readIndex(options),
-      propose: async (command, { caller, signal, timeoutMs }) => {
-        const { isLeader, term } = proposer.leadership;
-        if (!isLeader) throw notLeader();
-        return proposer.propose(command, { caller, signal, timeoutMs, requiredTerm: term });
-      },
+      propose: (command, options) =>
+        command.action === 'commands'
+          ? this.#proposeInGroup(command, options)
+          : this.#propose(command, options),
     });
     proposer.onLeaderCall(leaderQuestions.store, (payload) => {
       const reader = new ByteReader(payload.subarray(1));
@@ -87,6 +90,32 @@ export class StoreRouter {
       this.#readyTerm = term;
     }
     return this.#service.handle(request, options);
+  }
+
+  async #proposeInGroup(
+    command: StoreCommand,
+    options: CallOptions,
+  ): Promise<AppliedBatch | undefined> {
+    const held = this.#groupCommit.admit();
+    let applied: AppliedBatch | undefined;
+    try {
+      if (held !== undefined) await held;
+      applied = await this.#propose(command, options);
+      return applied;
+    } finally {
+      this.#groupCommit.finished(applied?.calls.length ?? 0);
+      if (this.#groupCommit.expectsBatch) this.#init.member.expectAppend();
+    }
+  }
+
+  #propose(
+    command: StoreCommand,
+    { caller, signal, timeoutMs }: CallOptions,
+  ): Promise<AppliedBatch | undefined> {
+    const { proposer } = this.#init;
+    const { isLeader, term } = proposer.leadership;
+    if (!isLeader) return Promise.reject(notLeader());
+    return proposer.propose(command, { caller, signal, timeoutMs, requiredTerm: term });
   }
 
   async #forward(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {

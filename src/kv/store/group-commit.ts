@@ -1,0 +1,86 @@
+/**
+ * Lets the batches of busy clients share one round of replication, which costs more than the calls in it.
+ *
+ * A client has one batch in flight, and a busy one sends the next as soon as it has the response. Left
+ * alone, such clients stay out of step and each pays for its own round. So the leader briefly holds a
+ * batch while others are expected. Light traffic is never held, and holding pauses if it does not pay.
+ */
+import type { Cancel } from '../../ports/callbacks.ts';
+import type { Clock } from '../../ports/clock.ts';
+
+export const holdMsMax = 4;
+/** A batch with this many calls shows that its client is busy. */
+export const busyCallsMin = 8;
+/** More batches in one round would save little, and leave the leader idle meanwhile. */
+export const heldMax = 8;
+/** A complete round earns 1, and a hold that times out costs `timeout`. In debt, holding pauses. */
+const credit = { initial: 4, max: 32, timeout: 2 };
+export const pausedBatches = 500;
+
+export class GroupCommit {
+  readonly #clock: Clock;
+  #held: (() => void)[] = [];
+  #cancelTimer: Cancel | undefined;
+  #inFlight = 0;
+  /** Busy clients that have their response and have not sent their next batch. */
+  #returning = 0;
+  #respondedMs = 0;
+  #isBusy = false;
+  #credit = credit.initial;
+  #pausedFor = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Whether the client of the batch that finished last is about to send another. */
+  get expectsBatch(): boolean {
+    return this.#isBusy;
+  }
+
+  /** If it returns a promise, wait for that before proposing the batch. Then call `finished`. */
+  admit(): Promise<void> | undefined {
+    const isStale = this.#clock.monotonicMs() - this.#respondedMs > holdMsMax;
+    this.#returning = isStale ? 0 : Math.max(0, this.#returning - 1);
+    const isPaused = this.#pausedFor > 0 && this.#pausedFor-- > 0;
+    if (isPaused || !this.#isBusy || this.#isComplete) {
+      this.#release(1);
+      this.#inFlight++;
+      return undefined;
+    }
+    this.#cancelTimer ??= this.#clock.after(holdMsMax, () => {
+      this.#returning = 0;
+      this.#release(-credit.timeout);
+    });
+    return new Promise((resolve) => this.#held.push(resolve));
+  }
+
+  /** @param calls of the batch; 0 if it failed */
+  finished(calls: number): void {
+    this.#inFlight--;
+    this.#isBusy = calls >= busyCallsMin;
+    if (this.#isBusy) {
+      this.#returning++;
+      this.#respondedMs = this.#clock.monotonicMs();
+    } else if (this.#isComplete) this.#release(0);
+  }
+
+  get #isComplete(): boolean {
+    return this.#inFlight + this.#returning === 0 || this.#held.length + 1 >= heldMax;
+  }
+
+  #release(earned: number): void {
+    const held = this.#held;
+    if (held.length === 0) return;
+    this.#held = [];
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+    this.#credit = Math.min(this.#credit + earned, credit.max);
+    if (this.#credit < 0) {
+      this.#credit = credit.initial;
+      this.#pausedFor = pausedBatches;
+    }
+    this.#inFlight += held.length;
+    for (const proceed of held) proceed();
+  }
+}
