@@ -1,9 +1,10 @@
 /** Fencing: a write can require that a lock or a queue claim is still held. */
 import { QuorateError } from '../base/errors.ts';
 import { toText } from './byte-string.ts';
-import { isRecordKey } from './record-keys.ts';
+import { RecordLayout } from './queue/record-layout.ts';
+import { isRecordKey, queuePrefix } from './record-keys.ts';
 import * as is from './shape.ts';
-import type { View } from './view.ts';
+import type { NativeView, View } from './view.ts';
 
 export const fenceShape = is.object({ key: is.key, token: is.count });
 export type FenceArgs = is.Infer<typeof fenceShape>;
@@ -15,7 +16,7 @@ export function checkFence(view: View, fence: FenceArgs | undefined): void {
   view.authorize('read', key);
   const isHeld =
     view.native && isRecordKey(key)
-      ? view.records.get<{ token?: number }>(key)?.token === token
+      ? isClaimed(view, key, token)
       : view.matches(key, 'create', token);
   if (isHeld) return;
   throw new QuorateError(
@@ -25,4 +26,12 @@ export function checkFence(view: View, fence: FenceArgs | undefined): void {
       details: { fencingToken: token },
     },
   );
+}
+
+/** A claim's fence is the key of its item or, if it was made before finalizing, a worker key. */
+function isClaimed(view: NativeView, key: string, token: number): boolean {
+  if (!key.startsWith(queuePrefix)) return false;
+  const [queue, folder, name] = key.slice(queuePrefix.length).split('/');
+  const id = folder === 'worker' ? view.records.get<{ id: string }>(key)?.id : name;
+  return id !== undefined && RecordLayout.of(view, queue!).claimed({ id, token }) !== undefined;
 }

@@ -22,6 +22,8 @@ export interface Lifetime {
 interface CommonView {
   /** Cluster time, or the caller's wall clock on plain etcd. */
   readonly nowMs: number;
+  /** If false, `authorize` accepts everything, and a rule need not build its arguments. */
+  readonly checksAccess: boolean;
   /** @throws QuorateError `access-denied` */
   authorize(access: 'read' | 'write', key: ByteString, end?: ByteString): void;
   /** @throws QuorateError `lease-not-found`, `access-denied` */

@@ -6,7 +6,9 @@ import { compareBytes } from '../../base/compare-bytes.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { comparePairs, planOf } from '../../mvcc/range.ts';
 import type { KeyValue, RangeRequest, RangeResponse } from '../../mvcc/request.ts';
+import type { StoreView } from '../../ports/store.ts';
 import { endOf, toBytes } from '../../primitives/byte-string.ts';
+import { packBounds, unpack } from '../../primitives/queue/item-table.ts';
 import { recordPrefixes } from '../../primitives/record-keys.ts';
 import { scanRows } from '../../primitives/records/record-table.ts';
 import type { KvMachine } from '../machine.ts';
@@ -44,7 +46,7 @@ export async function withRecords(
   let count = 0;
   const snapshot = machine.recordSnapshot();
   try {
-    for (const [key, stored] of scanRows(snapshot, ...boundsOf(request), plan.reverse)) {
+    for (const [key, stored] of documentedRows(snapshot, ...boundsOf(request), plan.reverse)) {
       if (++count % rowsPerTurn === 0) await pause();
       if (request.countOnly) continue;
       if (count > limit + countedBeyondLimit) break;
@@ -66,6 +68,36 @@ export async function withRecords(
   kvs.sort((a, b) => order(a, b) || compareBytes(a.key, b.key));
   const more = !request.countOnly && (keys.more || keys.kvs.length + count > limit);
   return { type: 'range', revision, kvs: kvs.slice(0, limit), count: keys.count + count, more };
+}
+
+type Row = readonly [key: string, value: Uint8Array];
+
+/** Merges the records that have their own rows with the items in packs. */
+function* documentedRows(
+  store: StoreView,
+  from: string,
+  to: string,
+  reverse: boolean,
+): Generator<Row> {
+  const packed = packedRows(store, from, to, reverse);
+  try {
+    let next = packed.next();
+    for (const row of scanRows(store, from, to, reverse)) {
+      for (; !next.done && next.value[0] < row[0] !== reverse; next = packed.next())
+        yield next.value;
+      yield row;
+    }
+    for (; !next.done; next = packed.next()) yield next.value;
+  } finally {
+    packed.return(undefined);
+  }
+}
+
+function* packedRows(store: StoreView, from: string, to: string, reverse: boolean): Generator<Row> {
+  for (const [key, row] of scanRows(store, ...packBounds(from, to), reverse)) {
+    const items = unpack(key, row).filter(([item]) => item >= from && item < to);
+    yield* reverse ? items.reverse() : items;
+  }
 }
 
 function boundsOf({ key, rangeEnd }: RangeRequest): [from: string, to: string] {

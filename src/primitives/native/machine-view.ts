@@ -62,6 +62,10 @@ export class MachineView implements NativeView {
     return this.space !== spaceLevels.free;
   }
 
+  get checksAccess(): boolean {
+    return this.#state.rules.enabled;
+  }
+
   authorize(access: 'read' | 'write', key: ByteString, end: ByteString = ''): void {
     const { rules } = this.#state;
     if (!rules.enabled) return;

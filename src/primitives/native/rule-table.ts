@@ -52,6 +52,7 @@ export const timerHandlers: Readonly<
   [timerKinds.key]: onKeyTimer,
   [timerKinds.limit]: onLimitTimer,
   [timerKinds.item]: onItemTimer,
+  [timerKinds.claims]: (view, queue) => RecordLayout.of(view, queue).onClaimsTimer(),
   [timerKinds.queue]: (view, queue) => RecordLayout.of(view, queue).onTimer(),
   [timerKinds.topic]: onTopicTimer,
 };

@@ -8,8 +8,14 @@ import { type OptimisticView, rule, type View } from '../view.ts';
 import { dueMsOf, parseItem, placeAt } from './key-layout.ts';
 import { claimRefShape, type Item, type ItemState, itemStates } from './lifecycle.ts';
 import { authorizeQueue, openNativeQueue } from './open-queue.ts';
-import { emptyQueue, isFinished, type QueueState, type RecordItem } from './queue-state.ts';
-import { idOfEntry, queueNames, RecordLayout } from './record-layout.ts';
+import {
+  emptyQueue,
+  idOfEntry,
+  isFinished,
+  type QueueState,
+  type RecordItem,
+} from './queue-state.ts';
+import { queueNames, RecordLayout } from './record-layout.ts';
 import { type Step, stepsOf } from './steps.ts';
 
 export interface Stats extends Pick<QueueState, 'counts' | 'totals' | 'settings'> {
@@ -42,7 +48,7 @@ export const queueStats = rule({
     if (!view.native) return statsOfKeys(view, `${queuePrefix}${queue}/`);
     const layout = RecordLayout.of(view, queue);
     const { counts, totals, settings } = layout.state;
-    const oldest = layout.index('waiting').first();
+    const [oldest] = layout.entries('waiting', 1);
     const oldestAgeMs = oldest === undefined ? 0 : Math.max(0, view.nowMs - leadingNumber(oldest));
     return { counts, totals, settings, oldestAgeMs };
   },
@@ -94,11 +100,8 @@ export const listItems = rule({
       return failedKeys(view, `${queuePrefix}${queue}/failed/`, limit, cursor);
     }
     const layout = openNativeQueue(view, 'read', queue, 'list() on a queue');
-    const index = layout.index(state);
     // One extra entry shows whether there is another page.
-    const entries = reverse
-      ? index.sliceBack(cursor ?? '\xff', limit + 1)
-      : index.slice(cursor ?? '', limit + 1);
+    const entries = layout.entries(state, limit + 1, cursor, reverse);
     const items: Described[] = [];
     let bytes = 0;
     for (const entry of entries) {

@@ -124,6 +124,8 @@ export class KeyLayout implements QueueLayout<KeyItem> {
   }
 
   claimed({ key: workerKey, token, place }: ClaimRef): KeyItem | undefined {
+    // A native claim can outlive its cluster.
+    if (workerKey === undefined) return undefined;
     const stored = this.#view.get(`${this.#prefix}waiting/${place}`);
     if (!this.#view.matches(workerKey, 'create', token)) return undefined;
     if (stored?.modRevision === token) return { ...parseItem(stored), workerKey };

@@ -38,10 +38,10 @@ export interface Item {
 /** An item that a worker now holds. */
 export interface Grant {
   readonly id: ByteString;
-  /** The claim's fence. A token of 0 stands for the revision of the claim. */
-  readonly key: ByteString;
+  /** The fencing token; 0 stands for the revision of the claim. */
   readonly token: number;
-  /** The key layout's name of the item. */
+  /** The key layout's worker key, which is the fence, and its name of the item. */
+  readonly key?: ByteString;
   readonly place?: ByteString;
   /** Absent if the claim ended before the response was built. */
   readonly details?: GrantDetails;
@@ -72,7 +72,7 @@ export type ClaimRequest = is.Infer<typeof claimShape>;
 
 export const claimRefShape = is.object({
   id: is.name,
-  key: is.key,
+  key: is.optional(is.key),
   token: is.count,
   place: is.optional(is.name),
 });

@@ -8,6 +8,7 @@ import { RecordLayout } from './record-layout.ts';
 
 /** Changing a queue reveals its content, so `write` needs both permissions. */
 export function authorizeQueue(view: View, access: 'read' | 'write', queue: ByteString): void {
+  if (!view.checksAccess) return;
   const prefix = `${queuePrefix}${queue}/`;
   const end = endOf(prefix);
   view.authorize('read', prefix, end);

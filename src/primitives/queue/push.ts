@@ -19,7 +19,7 @@ export const pushShape = is.object({
 export type Push = is.Infer<typeof pushShape>;
 
 export function checkPush(view: View, { queue, id, chosen, priority, group }: Push): void {
-  view.authorize('write', `${queuePrefix}${queue}/waiting/${id}`);
+  if (view.checksAccess) view.authorize('write', `${queuePrefix}${queue}/waiting/${id}`);
   if (chosen) native(view, 'the push option `id`');
   if (priority) native(view, 'the push option `priority`');
   if (group !== undefined) native(view, 'the push option `group`');

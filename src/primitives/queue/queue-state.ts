@@ -1,5 +1,5 @@
 /** What a native queue stores about itself and about each item. This is a data format. */
-import type { ByteString } from '../byte-string.ts';
+import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import * as is from '../shape.ts';
 import type { Item, ItemState, RetryPolicy } from './lifecycle.ts';
 
@@ -41,12 +41,19 @@ export interface QueueState {
   readonly retainedBytes: Record<FinishedState, number>;
   /** Recent starts for the rate limit, oldest first. */
   starts: { readonly firstMs: number; lastMs: number; count: number }[];
+  /** How many groups have waiting, running or retrying items. */
+  groups: number;
+  /** The sessions that have running items. */
+  readonly workers: { readonly lease: string; running: number }[];
+  /** Items that started from `sinceMs` on get their own timers when the first of them could time out. */
+  untimed?: { readonly sinceMs: number; timerMs: number | undefined } | undefined;
   timerMs?: number | undefined;
 }
 
 export interface Claim {
   readonly lease: string;
-  readonly key: ByteString;
+  /** The record that fences a claim made before the store was finalized. */
+  readonly key?: ByteString;
   readonly token: number;
   readonly policy: RetryPolicy;
 }
@@ -67,12 +74,42 @@ export interface RecordItem extends Item {
   startedMs?: number | undefined;
   by?: string | undefined;
   claim?: Claim | undefined;
-  /** The end of its delay, sleep or visibility timeout. */
+  /** The end of its delay, sleep or, unless it is untimed, visibility timeout. */
   timerMs?: number | undefined;
   /** JSON texts. */
   progress?: string | undefined;
   result?: string | undefined;
   hasSteps?: boolean | undefined;
+}
+
+export type NewItem = Pick<RecordItem, 'id' | 'priority' | 'group' | 'trace'>;
+
+/** A waiting item. It has the fields that most items get, so that V8 sees one shape. */
+export function newItem(
+  { id, priority, group, trace }: NewItem,
+  sequence: number,
+  pushedMs: number,
+  bytes: number,
+): RecordItem {
+  return {
+    id,
+    attempts: 0,
+    state: 'waiting',
+    sequence,
+    pushedMs,
+    sinceMs: pushedMs,
+    bytes,
+    priority,
+    group,
+    trace,
+    startedMs: undefined,
+    by: undefined,
+    claim: undefined,
+    timerMs: undefined,
+    result: undefined,
+    error: undefined,
+    stack: undefined,
+  };
 }
 
 export function emptyQueue(): QueueState {
@@ -91,8 +128,17 @@ export function emptyQueue(): QueueState {
     totals: { completed: 0, failed: 0, cancelled: 0 },
     retainedBytes: { completed: 0, failed: 0, cancelled: 0 },
     starts: [],
+    groups: 0,
+    workers: [],
   };
 }
+
+/** An item's entry in the index of its state: the time of entering it, the sequence and the id. */
+export function entryOf({ sinceMs, sequence, id }: RecordItem): string {
+  return sortable(sinceMs) + sortable(sequence) + id;
+}
+
+export const idOfEntry = (entry: string): ByteString => entry.slice(2 * sortableLength);
 
 export const journalKey = (queue: ByteString, id: ByteString): ByteString =>
   `#steps/${queue}/${id}`;

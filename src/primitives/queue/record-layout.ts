@@ -2,12 +2,14 @@
  * Queue items as records with indexes, inside the state machine. Every state change goes through
  * `move`, which keeps counts, indexes, timers and claims consistent.
  */
-import { type ByteString, leadingNumber, sortable, sortableLength } from '../byte-string.ts';
+import { type ByteString, leadingNumber } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import { SortedSet } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
 import { durationMsMax } from '../shape.ts';
 import type { NativeView } from '../view.ts';
+import { addClaim, removeClaim, takeUntimed } from './claims.ts';
+import { ItemTable } from './item-table.ts';
 import {
   type ClaimRef,
   type ClaimRequest,
@@ -20,27 +22,25 @@ import {
   type Claim,
   defaultRetention,
   emptyQueue,
+  entryOf,
   type FinishedState,
   finishedStates,
+  idOfEntry,
   isFinished,
   journalKey,
+  type NewItem,
+  newItem,
   type QueueSettings,
   type QueueState,
   type RecordItem,
 } from './queue-state.ts';
-import { StartOrder } from './start-order.ts';
+import { isFresh, StartOrder } from './start-order.ts';
 import { countStart, throttledUntil } from './start-rate.ts';
-
-type NewItem = Pick<RecordItem, 'id' | 'priority' | 'group' | 'trace'>;
 
 const purgedAtOnce = 500;
 
 /** The names of all queues. */
 export const queueNames = (view: NativeView): SortedSet => new SortedSet(view.records, '#queues');
-/** All claims, as `lease/queue/id`. */
-export const allClaims = (view: NativeView): SortedSet => new SortedSet(view.records, '#claims');
-/** The id in an entry of {@link RecordLayout.index}. */
-export const idOfEntry = (entry: string): ByteString => entry.slice(2 * sortableLength);
 
 /** Building a layout's keys costs as much as a push, so consecutive commands share them. */
 const lastUsed = new WeakMap<NativeView, RecordLayout>();
@@ -49,7 +49,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   readonly view: NativeView;
   readonly name: ByteString;
   readonly #stateKey: ByteString;
-  readonly #prefix: ByteString;
+  readonly #tables: Readonly<Record<'waiting' | 'done' | 'failed', ItemTable>>;
   readonly #channels: { readonly ready: string; readonly finished: string };
   readonly #order: StartOrder;
   readonly #indexes = new Map<ItemState, SortedSet>();
@@ -58,7 +58,9 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     this.view = view;
     this.name = name;
     this.#stateKey = `#queue/${name}`;
-    this.#prefix = `${queuePrefix}${name}/`;
+    const table = (folder: string) =>
+      new ItemTable(view.records, `${queuePrefix}${name}/${folder}/`);
+    this.#tables = { waiting: table('waiting'), done: table('done'), failed: table('failed') };
     this.#channels = { ready: `ready/${name}`, finished: `finished/${name}` };
     this.#order = new StartOrder(view.records, name);
   }
@@ -76,8 +78,18 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return this.view.records.get<QueueState>(this.#stateKey) ?? emptyQueue();
   }
 
-  /** The items in a state. Entries: time of entering it, sequence, id. */
-  index(state: ItemState): SortedSet {
+  /** Up to `limit` index entries of a state, after a cursor or, in reverse, before it. */
+  entries(state: ItemState, limit: number, cursor?: string, reverse = false): string[] {
+    const read = (index: SortedSet): string[] =>
+      reverse ? index.sliceBack(cursor ?? '\xff', limit) : index.slice(cursor ?? '', limit);
+    const entries = read(this.#index(state));
+    if (state !== 'waiting') return entries;
+    const all = entries.concat(read(this.#order.fresh)).sort();
+    return (reverse ? all.reverse() : all).slice(0, limit);
+  }
+
+  /** The items in a state, except fresh ones. */
+  #index(state: ItemState): SortedSet {
     let index = this.#indexes.get(state);
     if (index === undefined) {
       index = new SortedSet(this.view.records, `#${state}/${this.name}`);
@@ -92,17 +104,24 @@ export class RecordLayout implements QueueLayout<RecordItem> {
 
   /** Looks only where items in that state are stored. All unfinished states share one place. */
   get(state: ItemState, id: ByteString): RecordItem | undefined {
-    return this.view.records.get(this.#key(state, id));
+    return this.#table(state).get(id);
   }
 
   /** Absent for an item that finished while the store was full. */
   bodyOf({ state, id }: RecordItem): Uint8Array | undefined {
-    return this.view.records.body(this.#key(state, id));
+    return this.#table(state).body(id);
   }
 
   /** Marks an item as modified without changing its state. */
   touch({ state, id }: RecordItem, addedBytes = 0): void {
-    this.view.records.edit(this.#key(state, id), addedBytes);
+    this.#table(state).touch(id, addedBytes);
+  }
+
+  /** The running items, from an entry of their index on. */
+  running(after = ''): RecordItem[] {
+    return this.#index('running')
+      .slice(after, Number.POSITIVE_INFINITY)
+      .map((entry) => this.get('running', idOfEntry(entry))!);
   }
 
   configure(settings: QueueSettings): void {
@@ -111,30 +130,17 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     queue.settings = { ...queue.settings, ...settings };
     if (queue.settings.groupConcurrency !== limitBefore) {
       this.#order.refreshRetrying(queue);
-      for (const entry of this.index('running').slice('', queue.counts.running)) {
-        this.#order.refresh(queue, this.get('running', idOfEntry(entry))!.group);
-      }
+      for (const { group } of this.running()) this.#order.refresh(queue, group);
     }
     this.#maintain(queue);
   }
 
   /** The id must not be in use. */
-  insert({ id, priority, group, trace }: NewItem, body: Uint8Array, delayMs: number): RecordItem {
+  insert(push: NewItem, body: Uint8Array, delayMs: number): RecordItem {
     const queue = this.#edit();
-    const { nowMs, records } = this.view;
-    const item: RecordItem = {
-      id,
-      attempts: 0,
-      state: delayMs > 0 ? 'delayed' : 'waiting',
-      sequence: ++queue.sequence,
-      pushedMs: nowMs,
-      sinceMs: nowMs,
-      bytes: body.length,
-      priority,
-      group,
-      trace,
-    };
-    records.set(this.#key('waiting', id), item, body.slice());
+    const item = newItem(push, ++queue.sequence, this.view.nowMs, body.length);
+    if (delayMs > 0) item.state = 'delayed';
+    this.#tables.waiting.add(item, body, true);
     this.#enter(queue, item, delayMs > 0 ? delayMs : undefined);
     return item;
   }
@@ -155,22 +161,21 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   start(item: RecordItem, { lease, by, policy }: ClaimRequest): Grant {
     // Tokens of the key layout were revisions, and a restore can bump the revision. Both keep growing.
     const token = this.view.revision + this.view.records.increment('#tokens');
-    const key = `${this.#prefix}worker/${lease}-t${token}`;
     item.by = by;
-    this.assign(item, { lease, key, token, policy });
+    this.assign(item, { lease, token, policy });
     const queue = this.#edit();
     countStart(queue, this.view.nowMs);
     this.#wakeAfterThrottle(queue);
-    return { id: item.id, key, token };
+    return { id: item.id, token };
   }
 
   /** Gives a waiting item to a worker. */
   assign(item: RecordItem, claim: Claim): void {
-    this.move(item, 'running', claim.policy.visibilityMs);
+    this.move(item, 'running');
     item.startedMs = this.view.nowMs;
     item.claim = claim;
-    this.view.records.create(claim.key, { id: item.id, token: claim.token });
-    allClaims(this.view).add(`${claim.lease}/${this.name}/${item.id}`);
+    addClaim(this.view, this.name, this.#edit(), claim);
+    if (claim.key !== undefined) this.view.records.set(claim.key, { id: item.id });
   }
 
   claimed({ id, token }: Pick<ClaimRef, 'id' | 'token'>): RecordItem | undefined {
@@ -182,6 +187,14 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   renew(item: RecordItem): void {
     this.touch(item);
     this.#setTimer(item, item.claim!.policy.visibilityMs);
+  }
+
+  /** Gives each untimed item its own timer, which may be due already. */
+  onClaimsTimer(): void {
+    for (const item of this.running(takeUntimed(this.#edit()))) {
+      this.touch(item);
+      this.#setTimer(item, timeoutOf(item) - this.view.nowMs);
+    }
   }
 
   requeue(item: RecordItem, delayMs: number): void {
@@ -208,25 +221,23 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   /** Deletes a finished item. */
   remove(item: RecordItem): void {
     this.#leave(this.#edit(), item);
-    this.view.records.delete(this.#key(item.state, item.id));
+    this.#table(item.state).delete(item.id);
     if (item.hasSteps) this.view.records.delete(journalKey(this.name, item.id));
   }
 
   /** @param timeoutMs when the item's timer fires in the new state */
   move(item: RecordItem, state: ItemState, timeoutMs?: number): void {
-    const { records, nowMs, isFull } = this.view;
+    const { nowMs, isFull } = this.view;
     const queue = this.#edit();
-    const from = this.#key(item.state, item.id);
+    const from = this.#table(item.state);
     this.#leave(queue, item);
     if (isFinished(item.state)) item.sequence = ++queue.sequence;
     if (isFinished(item.state) || isFinished(state)) {
       // Draining a queue must free space in a full store. Failed items still need their payload.
       const dropsBody = isFull && (state === 'completed' || state === 'cancelled');
-      const to = this.#key(state, item.id);
-      records.set(to, item, dropsBody ? undefined : records.body(from));
-      records.edit(to, item.result?.length);
-      records.delete(from);
-    } else records.edit(from);
+      this.#table(state).add(item, dropsBody ? undefined : from.body(item.id));
+      from.delete(item.id);
+    } else from.touch(item.id);
     item.state = state;
     item.sinceMs = nowMs;
     this.#enter(queue, item, timeoutMs);
@@ -256,10 +267,10 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   #enter(queue: QueueState, item: RecordItem, timeoutMs: number | undefined): void {
     const { state } = item;
     queue.counts[state]++;
-    this.index(state).add(entryOf(item));
+    if (!isFresh(item)) this.#index(state).add(entryOf(item));
     this.#order.count(queue, item, 1);
     this.#order.refresh(queue, item.group);
-    this.#setTimer(item, timeoutMs);
+    if (timeoutMs !== undefined || item.timerMs !== undefined) this.#setTimer(item, timeoutMs);
     this.view.notify(this.#channels.ready);
     if (!isFinished(state)) return;
     queue.totals[state]++;
@@ -271,13 +282,13 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   #leave(queue: QueueState, item: RecordItem): void {
     const { state, claim } = item;
     queue.counts[state]--;
-    this.index(state).delete(entryOf(item));
+    if (!isFresh(item)) this.#index(state).delete(entryOf(item));
     this.#order.count(queue, item, -1);
     if (isFinished(state)) queue.retainedBytes[state] -= item.bytes;
     if (claim === undefined) return;
     item.claim = undefined;
-    this.view.records.delete(claim.key);
-    allClaims(this.view).delete(`${claim.lease}/${this.name}/${item.id}`);
+    removeClaim(this.view, this.name, queue, claim);
+    if (claim.key !== undefined) this.view.records.delete(claim.key);
   }
 
   #setTimer(item: RecordItem, timeoutMs = Number.POSITIVE_INFINITY): void {
@@ -296,7 +307,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const { nowMs } = this.view;
     for (let left = purgedAtOnce; queue.counts[state] > 0; left--) {
       if (left === 0) return this.#arm(queue, nowMs + 1);
-      const oldest = this.index(state).first()!;
+      const oldest = this.#index(state).first()!;
       const endsMs = leadingNumber(oldest) + keep.ageMs;
       const fits = queue.counts[state] <= keep.count && queue.retainedBytes[state] <= keep.bytes;
       if (fits && endsMs > nowMs) return this.#arm(queue, Math.max(endsMs, nowMs + 1_000));
@@ -320,12 +331,13 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return this.view.records.set(this.#stateKey, emptyQueue());
   }
 
-  #key(state: ItemState, id: ByteString): ByteString {
-    const folder = state === 'failed' ? 'failed/' : isFinished(state) ? 'done/' : 'waiting/';
-    return this.#prefix + folder + id;
+  #table(state: ItemState): ItemTable {
+    const tables = this.#tables;
+    return state === 'failed' ? tables.failed : isFinished(state) ? tables.done : tables.waiting;
   }
 }
 
-function entryOf({ sinceMs, sequence, id }: RecordItem): string {
-  return sortable(sinceMs) + sortable(sequence) + id;
+/** When the visibility timeout of a running item ends. */
+export function timeoutOf({ timerMs, sinceMs, claim }: RecordItem): number {
+  return timerMs ?? sinceMs + claim!.policy.visibilityMs;
 }

@@ -7,7 +7,7 @@
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import type { Records } from '../records/records.ts';
 import { SortedSet } from '../records/sorted-set.ts';
-import type { QueueState, RecordItem } from './queue-state.ts';
+import { entryOf, type QueueState, type RecordItem } from './queue-state.ts';
 
 interface Group {
   running: number;
@@ -20,10 +20,22 @@ interface Group {
 
 export const priorityMax = 2 ** 31 - 1;
 
+const noPriority = sortable(priorityMax);
+
+/**
+ * Whether the item has no group or priority and has waited since its push. Such items start in the
+ * order in which they are listed, so one index serves both purposes.
+ */
+export function isFresh({ state, group, priority, sinceMs, pushedMs }: RecordItem): boolean {
+  return state === 'waiting' && sinceMs === pushedMs && group === undefined && !priority;
+}
+
 export class StartOrder {
+  /** The fresh items, with the entries of a state's index. */
+  readonly fresh: SortedSet;
   readonly #records: Records;
   readonly #groupPrefix: ByteString;
-  /** Entries: group, `/`, priority, sequence, id. */
+  /** The other waiting items. Entries: group, `/`, priority, sequence, id. */
   readonly #ready: SortedSet;
   /** Entries: priority of the group's first item, turn, group. */
   readonly #rotation: SortedSet;
@@ -33,6 +45,7 @@ export class StartOrder {
   constructor(records: Records, queue: ByteString) {
     this.#records = records;
     this.#groupPrefix = `#group/${queue}/`;
+    this.fresh = new SortedSet(records, `#fresh/${queue}`);
     this.#ready = new SortedSet(records, `#ready/${queue}`);
     this.#rotation = new SortedSet(records, `#rotation/${queue}`);
     this.#retrying = new SortedSet(records, `#retrying/${queue}`);
@@ -40,20 +53,30 @@ export class StartOrder {
 
   nextId(): ByteString | undefined {
     const name = this.#rotation.first()?.slice(2 * sortableLength);
-    return name === undefined ? undefined : this.#head(name)!.slice(2 * sortableLength);
+    if (name === undefined) return undefined;
+    const ready = this.#firstReady(name);
+    const fresh = name === '' ? this.fresh.first() : undefined;
+    const isFreshFirst =
+      fresh !== undefined &&
+      (ready === undefined || noPriority + fresh.slice(sortableLength) < ready);
+    return (isFreshFirst ? fresh : ready!).slice(2 * sortableLength);
   }
 
   /** Records that an item enters (1) or leaves (-1) its state. Follow it with `refresh`. */
   count(queue: QueueState, item: RecordItem, change: 1 | -1): void {
     const { state, group: name = '', priority = 0 } = item;
-    if (state === 'waiting') {
+    if (isFresh(item)) {
+      if (change === 1) this.fresh.add(entryOf(item));
+      else this.fresh.delete(entryOf(item));
+    } else if (state === 'waiting') {
       const entry = `${name}/${sortable(priority + priorityMax)}${sortable(item.sequence)}${item.id}`;
       if (change === 1) this.#ready.add(entry);
       else this.#ready.delete(entry);
     } else if (state === 'running') {
       const group = this.#edit(queue, name);
       group.running += change;
-      if (change === 1) group.turn = ++queue.sequence;
+      // A group that is alone keeps its place in the rotation.
+      if (change === 1 && queue.groups > 1) group.turn = ++queue.sequence;
     } else if (state === 'delayed' && item.startedMs !== undefined) {
       const group = this.#edit(queue, name);
       group.retrying += change;
@@ -70,25 +93,33 @@ export class StartOrder {
   /** Puts the group into the rotation or takes it out. */
   refresh(queue: QueueState, name: ByteString = ''): void {
     const group = this.#edit(queue, name);
-    const head = this.#head(name);
+    const priority = this.#firstPriority(name);
     const limit = name === '' ? undefined : queue.settings.groupConcurrency;
     const used = group.running + (limit === 1 ? group.retrying : 0);
     const entry =
-      head !== undefined && (limit === undefined || used < limit)
-        ? head.slice(0, sortableLength) + sortable(group.turn) + name
+      priority !== undefined && (limit === undefined || used < limit)
+        ? priority + sortable(group.turn) + name
         : undefined;
     if (entry !== group.entry) {
       if (entry !== undefined) this.#rotation.add(entry);
       if (group.entry !== undefined) this.#rotation.delete(group.entry);
       group.entry = entry;
     }
-    if (head === undefined && group.running + group.retrying === 0) {
+    if (priority === undefined && group.running + group.retrying === 0) {
       this.#records.delete(this.#groupPrefix + name);
+      queue.groups--;
     }
   }
 
+  /** The priority of the group's next item, if it has one. */
+  #firstPriority(name: ByteString): string | undefined {
+    const priority = this.#firstReady(name)?.slice(0, sortableLength);
+    if (name !== '' || this.fresh.isEmpty) return priority;
+    return priority !== undefined && priority < noPriority ? priority : noPriority;
+  }
+
   /** The group's first ready entry, without the group. */
-  #head(name: ByteString): string | undefined {
+  #firstReady(name: ByteString): string | undefined {
     const prefix = `${name}/`;
     const entry = this.#ready.first(prefix);
     return entry?.startsWith(prefix) ? entry.slice(prefix.length) : undefined;
@@ -96,14 +127,10 @@ export class StartOrder {
 
   #edit(queue: QueueState, name: ByteString): Group {
     const key = this.#groupPrefix + name;
-    return (
-      this.#records.edit<Group | undefined>(key) ??
-      this.#records.set<Group>(key, {
-        running: 0,
-        retrying: 0,
-        turn: ++queue.sequence,
-        entry: undefined,
-      })
-    );
+    const known = this.#records.edit<Group | undefined>(key);
+    if (known !== undefined) return known;
+    queue.groups++;
+    const group = { running: 0, retrying: 0, turn: ++queue.sequence, entry: undefined };
+    return this.#records.set<Group>(key, group);
   }
 }

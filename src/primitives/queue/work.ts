@@ -4,6 +4,7 @@ import { type ByteString, toText } from '../byte-string.ts';
 import { applyChanges, changesShape } from '../changes.ts';
 import * as is from '../shape.ts';
 import { type NativeView, rule } from '../view.ts';
+import { queuesOf } from './claims.ts';
 import { KeyLayout } from './key-layout.ts';
 import {
   type ClaimRef,
@@ -19,7 +20,7 @@ import {
 } from './lifecycle.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
 import type { RecordItem } from './queue-state.ts';
-import { allClaims, RecordLayout } from './record-layout.ts';
+import { RecordLayout, timeoutOf } from './record-layout.ts';
 
 export interface Claimed {
   grants: Grant[];
@@ -75,13 +76,13 @@ export const claimItems = rule({
   /** Payloads come from state, so the cached result of a claim stays small. */
   respond(view, { queue }, claimed): Claimed {
     const layout = RecordLayout.of(view, queue);
-    const grants = claimed.grants.map(({ id, key, token }): Grant => {
+    const grants = claimed.grants.map(({ id, token }): Grant => {
       const item = layout.claimed({ id, token });
-      if (item === undefined) return { id, key, token };
+      if (item === undefined) return { id, token };
       const { attempts: attempt, hasSteps, trace } = item;
       const blob = view.attach(layout.bodyOf(item)!);
-      const leftMs = item.timerMs! - view.nowMs;
-      return { id, key, token, details: { attempt, blob, leftMs, hasSteps, trace } };
+      const leftMs = timeoutOf(item) - view.nowMs;
+      return { id, token, details: { attempt, blob, leftMs, hasSteps, trace } };
     });
     return { ...claimed, grants, cancelled: layout.state.totals.cancelled };
   },
@@ -186,13 +187,12 @@ export function onItemTimer(view: NativeView, subject: ByteString): void {
 
 /** Returns the items of an expired or revoked session to their queues. */
 export function onSessionEnd(view: NativeView, lease: string): void {
-  const claims = allClaims(view);
-  const prefix = `${lease}/`;
-  for (let entry = claims.first(prefix); entry?.startsWith(prefix); entry = claims.first(entry)) {
-    const [, queue, id] = entry.split('/');
-    const layout = RecordLayout.of(view, queue!);
-    const item = layout.get('running', id!)!;
-    noteCrash(item);
-    layout.requeue(item, 0);
+  for (const queue of queuesOf(view, lease)) {
+    const layout = RecordLayout.of(view, queue);
+    for (const item of layout.running()) {
+      if (item.claim!.lease !== lease) continue;
+      noteCrash(item);
+      layout.requeue(item, 0);
+    }
   }
 }

@@ -8,17 +8,27 @@ const slab = new ByteSlab();
 /** Saves allocating a buffer for each small record. */
 const scratch = new Uint8Array(32 * 1024);
 
-export function encodeRecord(value: unknown, body?: Uint8Array): Uint8Array {
+/** @param body the bytes, or their parts */
+export function encodeRecord(
+  value: unknown,
+  body?: Uint8Array | readonly (Uint8Array | undefined)[],
+): Uint8Array {
   const json = JSON.stringify(value);
   const line =
     3 * json.length <= scratch.length
       ? scratch.subarray(0, encoder.encodeInto(json, scratch).written)
       : encoder.encode(json);
   if (body === undefined) return slab.copy(line);
-  const bytes = slab.take(line.length + 1 + body.length);
+  const parts = ArrayBuffer.isView(body) ? [body] : body;
+  let offset = line.length + 1;
+  const bytes = slab.take(parts.reduce((sum, part) => sum + (part?.length ?? 0), offset));
   bytes.set(line);
   bytes[line.length] = newline;
-  bytes.set(body, line.length + 1);
+  for (const part of parts) {
+    if (part === undefined) continue;
+    bytes.set(part, offset);
+    offset += part.length;
+  }
   return bytes;
 }
 

@@ -32,6 +32,11 @@ export interface RecordLimits {
 const defaultLimits: RecordLimits = { dirtyBytes: 3 * 2 ** 20, generationBytes: 8 * 2 ** 20 };
 const overheadBytes = 160;
 
+/** A value that keeps its body in parts, so that it can change one without copying the others. */
+export abstract class Composite {
+  readonly parts: (Uint8Array | undefined)[] = [];
+}
+
 export class Records {
   /** Counts changes. Replicas that applied the same commands count the same. */
   changes = 0;
@@ -74,6 +79,14 @@ export class Records {
     return this.#replace(this.#cached(key) ?? this.#add(key, false), value, body);
   }
 
+  /** Replaces a parsed value with a richer one that is stored the same way. This is not a change. */
+  revive<Value>(key: ByteString, value: Value): Value {
+    const cached = this.#load(key);
+    cached.value = value;
+    cached.body = undefined;
+    return value;
+  }
+
   delete(key: ByteString): void {
     this.set(key, undefined);
   }
@@ -86,7 +99,8 @@ export class Records {
   /** Writes all changes to the store. Call it between commands, and before a flush or snapshot. */
   save(): void {
     for (const cached of this.#dirty) {
-      const { key, value, body } = cached;
+      const { key, value } = cached;
+      const body = value instanceof Composite ? value.parts : cached.body;
       const bytes = value === undefined ? undefined : encodeRecord(value, body);
       if (bytes !== undefined || cached.maybeStored) writeRow(this.#store, key, bytes);
       if (bytes === undefined) this.#young.delete(key);

@@ -25,9 +25,19 @@ export class SortedSet {
     this.#root = root;
   }
 
+  get isEmpty(): boolean {
+    return this.#records.get(this.#root) === undefined;
+  }
+
   /** The first entry greater than `after`. */
   first(after = ''): string | undefined {
-    return this.slice(after, 1)[0];
+    let page = this.#records.get<Page>(this.#root);
+    if (page === undefined) return undefined;
+    while (page.children !== undefined)
+      page = this.#records.get<Page>(page.children[upperBound(page.keys, after)]!)!;
+    const { keys } = page;
+    const at = upperBound(keys, after);
+    return at < keys.length ? keys[at] : this.slice(after, 1)[0];
   }
 
   /** Up to `limit` entries greater than `after`, in order. */

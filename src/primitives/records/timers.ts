@@ -4,7 +4,14 @@ import type { Records } from './records.ts';
 import { SortedSet } from './sorted-set.ts';
 
 /** The letters are stored. */
-export const timerKinds = { key: 'k', limit: 'l', item: 'i', queue: 'q', topic: 't' } as const;
+export const timerKinds = {
+  key: 'k',
+  limit: 'l',
+  item: 'i',
+  claims: 'c',
+  queue: 'q',
+  topic: 't',
+} as const;
 export type TimerKind = (typeof timerKinds)[keyof typeof timerKinds];
 
 export class Timers {

@@ -34,6 +34,7 @@ export interface Hint {
 
 export class SnapshotView implements OptimisticView {
   readonly native = false;
+  readonly checksAccess = false;
   readonly nowMs: number;
   /** Reads to fetch before the rules can finish. */
   readonly wanted = new Map<string, RangeRequest>();

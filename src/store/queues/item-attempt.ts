@@ -28,7 +28,7 @@ import { decoded, jsonText } from '../keys/formats.ts';
 import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
 import { after } from '../runtime/deadline.ts';
 import { describeError, hasCode, isRejection } from '../runtime/failures.ts';
-import { LazySignal } from '../runtime/lazy-signal.ts';
+import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Session } from '../runtime/session.ts';
 import { type OpenSpan, startItemSpan } from '../tracing.ts';
@@ -69,7 +69,7 @@ export class ItemAttempt implements StepHost {
   readonly #span: OpenSpan | undefined;
   #steps: StepRunner | undefined;
   #postponeMs: number | undefined;
-  #cancelTimeout: Cancel = () => {};
+  #cancelTimeout: Cancel | undefined;
   #handlerEnded = false;
   #report: Promise<void> | undefined;
 
@@ -96,21 +96,17 @@ export class ItemAttempt implements StepHost {
   /** Never rejects. It stays pending if the handler suspends. */
   async run(body: Uint8Array): Promise<void> {
     const { queue, format } = this.context;
-    this.#armTimeout(this.#details.leftMs);
+    const key = `${queuePrefix}${toText(queue)}/waiting/${toText(this.claim.id)}`;
     lockScopes.handlers++;
     let report: () => Promise<unknown>;
     try {
-      const value = await decoded(
-        format,
-        toText(`${queuePrefix}${queue}/waiting/${this.claim.id}`),
-        body,
-      );
+      const value = await decoded(format, key, body);
       if (this.#details.hasSteps) await this.#stepRunner().load();
       if (this.#owner.stopping || this.aborted || !this.session.alive)
         report = () => this.#release(0);
       else {
         const { handler } = this.#owner;
-        const handle = () => handler(value, this.#itemRun());
+        const handle = () => handler(value, this.#itemRun(key));
         const result = await (this.#span ? this.#span.enter(handle) : handle());
         const postponeMs = this.#postponeMs;
         const writes = this.#writes.size === 0 ? undefined : await this.#writes.encode();
@@ -125,6 +121,12 @@ export class ItemAttempt implements StepHost {
     if (this.#steps !== undefined) await this.#steps.close();
     this.#endHandler();
     void this.#decide(report);
+  }
+
+  /** Starts the timer of the visibility timeout, unless the handler was quick enough to need none. */
+  watchTimeout(elapsedMs: number): void {
+    if (this.undecided && this.#cancelTimeout === undefined)
+      this.#armTimeout(this.#details.leftMs - elapsedMs);
   }
 
   abort(reason: unknown): void {
@@ -187,12 +189,11 @@ export class ItemAttempt implements StepHost {
     return this.#steps;
   }
 
-  #itemRun(): ItemRun {
-    const lazy = this.#signal;
-    return {
+  #itemRun(key: string): ItemRun {
+    const run: Omit<ItemRun, 'signal'> = {
       id: this.id,
       attempt: this.#details.attempt,
-      key: toText(this.claim.key),
+      key: this.claim.key === undefined ? key : toText(this.claim.key),
       fencingToken: this.claim.token,
       writes: this.#writes.root(),
       progress: (value) => this.#progress(value),
@@ -203,10 +204,8 @@ export class ItemAttempt implements StepHost {
       step: (name, work) => this.#stepRunner().step(name, work) as Promise<never>,
       sleep: (name, durationMs) => this.#stepRunner().sleep(name, durationMs),
       waitFor: (name, options) => this.#stepRunner().waitFor(name, options) as Promise<never>,
-      get signal() {
-        return lazy.signal;
-      },
     };
+    return withSignal(run, this.#signal);
   }
 
   #progress(value: unknown): Promise<void> {
@@ -227,7 +226,7 @@ export class ItemAttempt implements StepHost {
 
   #armTimeout(delayMs: number): void {
     const { core, policy } = this.context;
-    this.#cancelTimeout();
+    this.#cancelTimeout?.();
     this.#cancelTimeout = after(core.clock, delayMs, () => {
       const error = new QuorateError('timeout', timeoutMessage(policy));
       void this.#decide(() => this.#fail(error));
@@ -244,7 +243,7 @@ export class ItemAttempt implements StepHost {
 
   /** Only the first outcome counts. */
   #decide(report: () => Promise<unknown>): Promise<void> {
-    this.#cancelTimeout();
+    this.#cancelTimeout?.();
     this.#report ??= report().then(() => {
       this.#span?.end();
       this.#owner.reported(this);

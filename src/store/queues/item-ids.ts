@@ -1,4 +1,5 @@
 /** Generates item ids. They sort by due time and then by push order, which is the start order on etcd. */
+import { packItems } from '../../primitives/queue/item-pack.ts';
 import { placeAt } from '../../primitives/queue/key-layout.ts';
 import type { Backend } from '../backends/backend.ts';
 
@@ -7,16 +8,35 @@ export class ItemIds {
   readonly #suffix: string;
   #count = 0;
   #lastMs = 0;
+  /** The start of the current packed ids, and how many of them are used. */
+  #stem = '';
+  #packed = packItems;
 
   constructor(backend: Backend) {
     this.#backend = backend;
     this.#suffix = backend.random.uint32().toString(36) + backend.random.uint32().toString(36);
   }
 
-  next(delayMs: number): string {
+  /** @param inOrder the item will start right after the previous one, so they may share a record */
+  next(delayMs: number, inOrder: boolean): string {
     const wallMs = Math.floor(this.#backend.clock.wallMs());
     // A small correction of the clock must not reorder items, and a large one must not delay them.
-    if (wallMs > this.#lastMs || wallMs < this.#lastMs - 1_000) this.#lastMs = wallMs;
+    if (wallMs > this.#lastMs || wallMs < this.#lastMs - 1_000) {
+      this.#lastMs = wallMs;
+      this.#packed = packItems;
+    }
+    if (!inOrder) {
+      this.#packed = packItems;
+      return this.#unique(delayMs);
+    }
+    if (this.#packed === packItems) {
+      this.#stem = `${this.#unique(0)}.`;
+      this.#packed = 0;
+    }
+    return this.#stem + (this.#packed++).toString(16);
+  }
+
+  #unique(delayMs: number): string {
     const count = (this.#count++).toString(36);
     return placeAt(this.#lastMs + delayMs, count.length.toString(36) + count + this.#suffix);
   }

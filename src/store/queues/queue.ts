@@ -326,14 +326,18 @@ export class Queue<Value, Given = Value> {
     checkNumber('delayMs', delayMs, { max: durationMsMax });
     const { core, queue } = this.#context;
     const chosenId = read('id', options.id, nameOf);
-    const id = chosenId === undefined ? core.itemIds.next(delayMs ?? 0) : String(options.id);
+    const priority = read('priority', options.priority, priorityOf);
+    const group = read('group', options.group, nameOf);
+    const inOrder = !delayMs && !priority && group === undefined;
+    const id =
+      chosenId === undefined ? core.itemIds.next(delayMs ?? 0, inOrder) : String(options.id);
     const push = {
       queue,
       id: chosenId ?? id,
       chosen: chosenId !== undefined || undefined,
       delayMs: delayMs ? wireDuration(delayMs) : undefined,
-      priority: read('priority', options.priority, priorityOf),
-      group: read('group', options.group, nameOf),
+      priority,
+      group,
       trace: activeTrace(),
     };
     return { id, push, body: this.#format.encode(value) };

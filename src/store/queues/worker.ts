@@ -157,6 +157,8 @@ export class Worker implements AttemptOwner {
         'a queue item has no attempts left and was dead-lettered',
       );
     }
+    const started: ItemAttempt[] = [];
+    const startedMs = core.clock.monotonicMs();
     for (const { id, key, token, place, details } of value.grants) {
       if (details === undefined) continue;
       const attempt = new ItemAttempt(
@@ -167,6 +169,7 @@ export class Worker implements AttemptOwner {
       );
       attempt.cancellations = value.cancelled ?? 0;
       this.#attempts.add(attempt);
+      started.push(attempt);
       this.#handlers++;
       this.#isolation = value.isolation;
       if (value.isolation > 0) {
@@ -177,6 +180,10 @@ export class Worker implements AttemptOwner {
       }
       void attempt.run(blobs[details.blob]!);
     }
+    core.clock.endOfTurn(() => {
+      const elapsedMs = core.clock.monotonicMs() - startedMs;
+      for (const attempt of started) attempt.watchTimeout(elapsedMs);
+    });
     this.#cancels.start();
     if (session === this.#session) return;
     this.#session = session;

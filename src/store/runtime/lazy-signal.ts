@@ -1,5 +1,26 @@
 /** An AbortSignal that is created only if a handler reads it: creating one costs as much as a lock. */
 
+/** Not a private field, which a proxy of the object could not reach. */
+const source = Symbol('signal');
+
+/** Shared, because V8 turns an object with its own getter function into a slow dictionary. */
+const signalProperty: PropertyDescriptor = {
+  enumerable: true,
+  configurable: true,
+  get(this: { [source]: LazySignal }) {
+    return this[source].signal;
+  },
+};
+
+/** Adds `signal` to an object for a handler. Spreading the object copies it, like any property. */
+export function withSignal<Target extends object>(
+  target: Target,
+  lazy: LazySignal,
+): Target & { readonly signal: AbortSignal } {
+  Object.defineProperty(target, source, { value: lazy });
+  return Object.defineProperty(target, 'signal', signalProperty) as never;
+}
+
 export class LazySignal {
   #controller: AbortController | undefined;
   #reason: (() => unknown) | undefined;

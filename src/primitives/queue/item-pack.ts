@@ -1,0 +1,83 @@
+/** Up to 16 queue items in one record. This is a data format. */
+import type { ByteString } from '../byte-string.ts';
+import { Composite } from '../records/records.ts';
+import { itemStates } from './lifecycle.ts';
+import { newItem, type RecordItem } from './queue-state.ts';
+
+export const packItems = 16;
+
+/** `apart`: the item has its own record. */
+export type Slot = RecordItem | 'apart' | null;
+
+/** An item with only the usual fields. Times count from the pack's base: small integers encode faster. */
+type Brief = readonly [
+  state: number,
+  attempts: number,
+  sequence: number,
+  bytes: number,
+  pushed: number,
+  since: number,
+  started?: number,
+  by?: string,
+];
+
+/** `lengths` are those of the payloads, or -1. The payloads are the record's body. */
+export type StoredPack = readonly [baseMs: number, slots: (Slot | Brief)[], lengths: number[]];
+
+export class Pack extends Composite {
+  readonly slots: Slot[] = [];
+
+  /** @param stem the ids of its items, without the final digit */
+  constructor(stem: ByteString, stored?: StoredPack, body?: Uint8Array) {
+    super();
+    const [baseMs, slots, lengths] = stored ?? [0, [], []];
+    for (let at = 0, offset = 0; at < packItems; at++) {
+      const slot = slots[at] ?? null;
+      const length = lengths[at] ?? -1;
+      this.slots.push(isBrief(slot) ? expand(stem + at.toString(16), slot, baseMs) : slot);
+      this.parts.push(length < 0 ? undefined : body!.subarray(offset, offset + length));
+      offset += Math.max(0, length);
+    }
+  }
+
+  get isEmpty(): boolean {
+    for (let at = packItems - 1; at >= 0; at--) if (this.slots[at] !== null) return false;
+    return true;
+  }
+
+  toJSON(): StoredPack {
+    const baseMs = this.slots.find(isItem)?.pushedMs ?? 0;
+    return [
+      baseMs,
+      this.slots.map((slot) => (isItem(slot) ? abbreviate(slot, baseMs) : slot)),
+      this.parts.map((part) => part?.length ?? -1),
+    ];
+  }
+}
+
+export const isItem = (slot: Slot): slot is RecordItem => slot !== null && slot !== 'apart';
+const isBrief = (slot: Slot | Brief): slot is Brief => Array.isArray(slot);
+
+function abbreviate(item: RecordItem, baseMs: number): RecordItem | Brief {
+  const { attempts, sequence, bytes, startedMs, by } = item;
+  let fields = 0;
+  for (const name in item) if (item[name as keyof RecordItem] !== undefined) fields++;
+  const state = itemStates.indexOf(item.state);
+  const pushed = item.pushedMs - baseMs;
+  const since = item.sinceMs - baseMs;
+  // Seven fields are required. Counting keeps a field that is added later from being dropped.
+  if (fields === 7) return [state, attempts, sequence, bytes, pushed, since];
+  if (fields !== 9 || startedMs === undefined || by === undefined) return item;
+  return [state, attempts, sequence, bytes, pushed, since, startedMs - baseMs, by];
+}
+
+function expand(id: ByteString, brief: Brief, baseMs: number): RecordItem {
+  const [state, attempts, sequence, bytes, pushed, since, started, by] = brief;
+  const item = newItem({ id }, sequence, baseMs + pushed, bytes);
+  item.state = itemStates[state]!;
+  item.attempts = attempts;
+  item.sinceMs = baseMs + since;
+  item.startedMs = started === undefined ? undefined : baseMs + started;
+  item.by = by;
+  return item;
+}

@@ -1,0 +1,124 @@
+/**
+ * Where a native queue stores its items. This is a data format.
+ *
+ * An item is a record under its documented key, unless its id is *packed*. A client gives consecutive
+ * plain pushes ids that differ only in a final digit, and up to 16 of those share one record. A backlog
+ * is written and read in order, so that saves most of the storage work per item.
+ */
+import { ByteSlab } from '../../base/byte-slab.ts';
+import type { ByteString } from '../byte-string.ts';
+import { decodeRecord, encodeRecord } from '../records/record-codec.ts';
+import type { Records } from '../records/records.ts';
+import { isItem, Pack, type Slot, type StoredPack } from './item-pack.ts';
+import type { RecordItem } from './queue-state.ts';
+
+/** Starts the key of a pack; the key of its items follows, without the final digit. */
+const packMark = '#';
+
+const packedId = /^\d{15}-[0-9a-z]+\.[0-9a-f]$/;
+const inPack = /^quorate\/queue\/[^/]+\/[a-z]+\/\d{15}-[0-9a-z]+\./;
+/** A larger item gets its own record, so that its neighbours stay cheap to read and rewrite. */
+const packedBytesMax = 1_024;
+/** The approximate size of an item without its payload. */
+const itemBytes = 100;
+const slab = new ByteSlab();
+
+/** The items under one prefix. */
+export class ItemTable {
+  readonly #records: Records;
+  readonly #prefix: ByteString;
+  /** The pack used last. Reusing its key saves building and hashing a string per access. */
+  #stem: ByteString | undefined;
+  #packKey = '';
+
+  constructor(records: Records, prefix: ByteString) {
+    this.#records = records;
+    this.#prefix = prefix;
+  }
+
+  get(id: ByteString): RecordItem | undefined {
+    const slot = this.#slot(id);
+    return slot === 'apart' ? this.#records.get(this.#prefix + id) : (slot ?? undefined);
+  }
+
+  /** The item must exist. */
+  body(id: ByteString): Uint8Array | undefined {
+    if (this.#slot(id) === 'apart') return this.#records.body(this.#prefix + id);
+    return this.#pack()!.parts[digitOf(id)];
+  }
+
+  /** Marks an existing item as modified. */
+  touch(id: ByteString, addedBytes = 0): void {
+    this.#records.edit(this.#slot(id) === 'apart' ? this.#prefix + id : this.#packKey, addedBytes);
+  }
+
+  /** Adds an item that does not exist. Copies a body that is only lent. */
+  add(item: RecordItem, body: Uint8Array | undefined, isLent = false): void {
+    const { id, bytes } = item;
+    const isPacked = this.#select(id);
+    const isApart = !isPacked || bytes > packedBytesMax;
+    if (isApart) {
+      this.#records.set(this.#prefix + id, item, isLent ? body?.slice() : body);
+      this.#records.edit(this.#prefix + id, item.result?.length);
+    }
+    if (!isPacked) return;
+    const pack = this.#pack() ?? this.#records.set(this.#packKey, new Pack(this.#stem!));
+    this.#records.edit(this.#packKey, isApart ? 0 : itemBytes + bytes);
+    pack.slots[digitOf(id)] = isApart ? 'apart' : item;
+    if (!isApart) pack.parts[digitOf(id)] = isLent && body ? slab.copy(body) : body;
+  }
+
+  /** The item must exist. */
+  delete(id: ByteString): void {
+    if (this.#slot(id) === 'apart') this.#records.delete(this.#prefix + id);
+    if (!this.#select(id)) return;
+    const pack = this.#records.edit<Pack>(this.#packKey);
+    pack.slots[digitOf(id)] = null;
+    pack.parts[digitOf(id)] = undefined;
+    if (pack.isEmpty) this.#records.delete(this.#packKey);
+  }
+
+  #slot(id: ByteString): Slot {
+    return this.#select(id) ? (this.#pack()?.slots[digitOf(id)] ?? null) : 'apart';
+  }
+
+  /** Returns whether the id is packed, and then points `#packKey` at its pack. */
+  #select(id: ByteString): boolean {
+    const stem = this.#stem;
+    if (stem?.length === id.length - 1 && id.startsWith(stem)) return digitOf(id) >= 0;
+    if (!packedId.test(id)) return false;
+    this.#stem = id.slice(0, -1);
+    this.#packKey = packMark + this.#prefix + this.#stem;
+    return true;
+  }
+
+  #pack(): Pack | undefined {
+    const stored = this.#records.get<Pack | StoredPack>(this.#packKey);
+    if (stored === undefined || stored instanceof Pack) return stored;
+    const pack = new Pack(this.#stem!, stored, this.#records.body(this.#packKey));
+    return this.#records.revive(this.#packKey, pack);
+  }
+}
+
+/** The keys of the packs that can hold items of a range, which may start inside a pack. */
+export function packBounds(from: ByteString, to: ByteString): [from: ByteString, to: ByteString] {
+  return [packMark + (inPack.exec(from)?.[0] ?? from), packMark + to];
+}
+
+/** The items in a pack's row, in key order, each as the row that it would be by itself. */
+export function unpack(key: ByteString, row: Uint8Array): [key: ByteString, row: Uint8Array][] {
+  const { value, body } = decodeRecord(row);
+  const { slots, parts } = new Pack(key.slice(key.lastIndexOf('/') + 1), value as StoredPack, body);
+  return slots.flatMap((slot, at): [ByteString, Uint8Array][] =>
+    isItem(slot)
+      ? [[key.slice(packMark.length) + at.toString(16), encodeRecord(slot, parts[at])]]
+      : [],
+  );
+}
+
+/** The value of the id's final hexadecimal digit, or -1. */
+function digitOf(id: ByteString): number {
+  const code = id.charCodeAt(id.length - 1);
+  if (code >= 48 && code <= 57) return code - 48;
+  return code >= 97 && code <= 102 ? code - 87 : -1;
+}
