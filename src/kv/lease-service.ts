@@ -124,7 +124,7 @@ export class LeaseService implements KvLeases {
     const lease = this.#machine.model.lease(id);
     if (lease === undefined) return absent;
     if (keys) this.#machine.access(options.caller).leaseKeys(id);
-    const held = keys ? this.#machine.model.leaseKeys(id) : [];
+    const held = keys ? this.#machine.leaseKeys(id) : [];
     return { id, ttlSeconds, grantedTtlSeconds: lease.ttlSeconds, keys: held };
   }
 

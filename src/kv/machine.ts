@@ -15,9 +15,11 @@ import { Access } from '../mvcc/auth-access.ts';
 import { type AuthIdentity, AuthStore } from '../mvcc/auth-store.ts';
 import type { KvCommand } from '../mvcc/command.ts';
 import { isDeletion, Model, type ModelOptions } from '../mvcc/model.ts';
-import type { KeyEvents, TxnOperation } from '../mvcc/request.ts';
+import type { KeyEvents, TxnOperation, TxnRequest } from '../mvcc/request.ts';
 import type { Done } from '../ports/callbacks.ts';
 import type { StoreSnapshot } from '../ports/store.ts';
+import { toBytes } from '../primitives/byte-string.ts';
+import { touchesLocks } from '../primitives/native/lock-access.ts';
 import type { KeyState } from '../primitives/native/machine-view.ts';
 import { type StoreCommand, StoreMachine } from '../primitives/native/store-machine.ts';
 import { type RecordLimits, Records } from '../primitives/records/records.ts';
@@ -178,7 +180,19 @@ export class KvMachine implements Machine {
 
   /** What a caller may do. */
   access(identity: AuthIdentity | undefined): Access {
-    return new Access(this.rules, identity, (lease) => this.model.leaseKeys(lease));
+    return new Access(this.rules, identity, (lease) => this.leaseKeys(lease));
+  }
+
+  /** The keys attached to a lease, with those of its fast-path locks. */
+  leaseKeys(id: bigint): Uint8Array[] {
+    const lease = id.toString(16);
+    const holders = this.store.locks.all().filter((holder) => holder.lease === lease);
+    return this.model.leaseKeys(id).concat(holders.map(({ key }) => toBytes(key)));
+  }
+
+  /** Whether a transaction that only reads must be logged, because that promotes the locks it reads. */
+  readsFastLocks(request: TxnRequest): boolean {
+    return touchesLocks(request) && !this.store.locks.isEmpty;
   }
 
   /** Refuses what a caller may not do with keys. */
@@ -192,7 +206,10 @@ export class KvMachine implements Machine {
     try {
       if (this.#prepared?.index !== index) this.#prepared = { index, decoded: this.#decode(bytes) };
       const { command } = this.#prepared.decoded;
-      return isDeletion(command) && this.model.prepare(command);
+      if (!isDeletion(command)) return false;
+      // The preparation needs the keys. `apply` would promote the same holders at the same revision.
+      if (isOnLockKeys(command)) this.store.promoteLocks();
+      return this.model.prepare(command);
     } catch (error) {
       // It is refused when it is applied.
       if (error instanceof QuorateError) return false;
@@ -305,7 +322,10 @@ export class KvMachine implements Machine {
   }
 
   #applyToModel(command: KvCommand): { value: unknown; events: KeyEvents } {
+    const isOnLocks = isOnLockKeys(command);
+    if (isOnLocks) this.store.promoteLocks();
     const { outcome, events } = this.model.apply(command);
+    if (isOnLocks || command.type === 'lease-revoke') this.store.locks.index.observe(events);
     return { value: outcome, events };
   }
 
@@ -353,6 +373,11 @@ export class KvMachine implements Machine {
  * alarms. No user has this name, since a name is never empty.
  */
 export const memberIdentity: AuthIdentity = { user: '', revision: 0 };
+
+function isOnLockKeys(command: KvCommand): boolean {
+  const { type } = command;
+  return (type === 'put' || type === 'delete-range' || type === 'txn') && touchesLocks(command);
+}
 
 function quiet(value: unknown): { value: unknown; events: KeyEvents } {
   return { value, events: [] };

@@ -272,6 +272,7 @@ class KvService {
         const { command, revision, events } = applied;
         this.#writes.add(applied);
         if (events.length > 0) hub.applied(revision, events);
+        else if (command.type === 'store') hub.reached(revision);
         else if (command.type === 'auth') rulesChanged();
       }),
       machine.onReplaced(() => {

@@ -84,14 +84,15 @@ export class KeyWriter {
     return keyValue(entry.latest, recordAt(this.#parts.store, entry.latest));
   }
 
-  put(key: Uint8Array, value: Uint8Array, lease: bigint): void {
+  /** @param createRevision of a new key */
+  put(key: Uint8Array, value: Uint8Array, lease: bigint, createRevision = this.#main): void {
     const { counts, leases, store } = this.#parts;
     const found = findPlace(store, key);
     const entry = found && entryAt(this.#parts, found);
     const before = entry === undefined || entry.deleted ? undefined : entry;
     const state: KeyState = {
       deleted: false,
-      createRevision: before?.createRevision ?? this.#main,
+      createRevision: before?.createRevision ?? createRevision,
       version: (before?.version ?? 0) + 1,
       lease,
     };

@@ -35,7 +35,7 @@ import { type PresentParts, partsOf } from './model-parts.ts';
 import { ModelSnapshot } from './model-snapshot.ts';
 import { type Deletion, deletion, finished, liveEntries, put, transact } from './operations.ts';
 import { checkRevision, type Readable, readRange } from './range.ts';
-import type { IndexEntry } from './record.ts';
+import { type IndexEntry, isLive } from './record.ts';
 import type {
   CompactRequest,
   KeyEvents,
@@ -61,7 +61,13 @@ export interface Applied {
 
 /** A put or a deletion that the caller has already checked. */
 export type KeyChange =
-  | { readonly key: Uint8Array; readonly value: Uint8Array; readonly lease: bigint }
+  | {
+      readonly key: Uint8Array;
+      readonly value: Uint8Array;
+      readonly lease: bigint;
+      /** Backdates a new key to a revision that was skipped for it. */
+      readonly createRevision?: number;
+    }
   | { readonly key: Uint8Array; readonly rangeEnd: Uint8Array };
 
 /** How a model is set up; the same on every replica. */
@@ -222,6 +228,17 @@ export class Model {
     return liveEntries(this.#parts, from, to, limit).map(({ key }) => key);
   }
 
+  /** The existing keys of a range; undefined if it has more than `limit`, deleted ones included. */
+  keysOfShortRange(from: Uint8Array, to: Uint8Array, limit: number): Uint8Array[] | undefined {
+    const keys: Uint8Array[] = [];
+    let left = limit;
+    for (const { key, entry } of walkIndex(this.#store, { from, to })) {
+      if (left-- === 0) return undefined;
+      if (isLive(entry)) keys.push(key);
+    }
+    return keys;
+  }
+
   /** Whether a key with this prefix exists, or was deleted and not yet removed by compaction. */
   hasTraceOf(prefix: Uint8Array): boolean {
     for (const _ of walkIndex(this.#store, { from: prefix, to: prefixEnd(prefix) })) return true;
@@ -232,7 +249,8 @@ export class Model {
   change(changes: readonly KeyChange[]): KeyEvents {
     const writer = new KeyWriter(this.#parts);
     for (const change of changes) {
-      if ('value' in change) writer.put(change.key, change.value, change.lease);
+      if ('value' in change)
+        writer.put(change.key, change.value, change.lease, change.createRevision);
       else
         for (const found of liveEntries(this.#parts, change.key, change.rangeEnd))
           writer.removeFound(found);
@@ -240,6 +258,11 @@ export class Model {
     writer.finish();
     this.#store.commit();
     return writer.events;
+  }
+
+  /** Moves on to a revision in which nothing changes, and returns it. */
+  skipRevision(): number {
+    return ++this.#parts.facts.revision;
   }
 
   /** Grants a lease even under a NOSPACE alarm. @throws QuorateError `lease-exists` */

@@ -5,18 +5,19 @@ import { counterPrefix } from './record-keys.ts';
 import * as is from './shape.ts';
 import { rule, type View } from './view.ts';
 
+const counterKey = is.keyUnder(counterPrefix);
+
 export const getCounter = rule({
   name: 'counter-get',
   query: true,
-  args: is.name,
-  run: (view, name): number => readCounter(view, counterPrefix + name),
+  args: counterKey,
+  run: (view, key): number => readCounter(view, key),
 });
 
 export const addToCounter = rule({
   name: 'counter-add',
-  args: is.object({ name: is.name, by: is.integer }),
-  run(view, { name, by }): number {
-    const key = counterPrefix + name;
+  args: is.tuple(counterKey, is.integer),
+  run(view, [key, by]): number {
     const sum = readCounter(view, key) + by;
     if (Number.isSafeInteger(sum)) return store(view, key, sum);
     throw new QuorateError(
@@ -28,8 +29,8 @@ export const addToCounter = rule({
 
 export const setCounter = rule({
   name: 'counter-set',
-  args: is.object({ name: is.name, value: is.integer }),
-  run: (view, { name, value }): number => store(view, counterPrefix + name, value),
+  args: is.tuple(counterKey, is.integer),
+  run: (view, [key, value]): number => store(view, key, value),
 });
 
 export function readCounter(view: View, key: string): number {

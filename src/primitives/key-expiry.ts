@@ -13,9 +13,13 @@ interface Expiry {
 /** Call it in the command that puts the key. */
 export function setExpiry(view: NativeView, key: ByteString, ttlMs: number): void {
   const record = `#ttl/${key}`;
-  const timerMs = view.records.get<Expiry>(record)?.timerMs;
-  const expiry = { endsMs: view.nowMs + ttlMs, revision: view.revision + 1, timerMs };
-  view.timers.arm(view.records.set(record, expiry), expiry.endsMs, timerKinds.key, key);
+  const endsMs = view.nowMs + ttlMs;
+  const expiry =
+    view.records.edit<Expiry | undefined>(record) ??
+    view.records.set<Expiry>(record, { endsMs, revision: 0, timerMs: undefined });
+  expiry.endsMs = endsMs;
+  expiry.revision = view.revision + 1;
+  view.timers.arm(expiry, endsMs, timerKinds.key, key);
 }
 
 /** Frees the record and timer of a deleted key early. */

@@ -2,6 +2,7 @@
 import { applyChanges, changesShape } from './changes.ts';
 import { readCounter } from './counter.ts';
 import { checkFence, fenceShape } from './fence.ts';
+import { pushShape } from './queue/push.ts';
 import * as is from './shape.ts';
 import { rule } from './view.ts';
 
@@ -16,6 +17,26 @@ export const getKey = rule({
     if (found === undefined) return null;
     view.attach(found.value);
     return [found.modRevision, found.createRevision];
+  },
+});
+
+/** A {@link write} of one key without conditions, in a form that is cheaper to parse. A TTL of 0 is none. */
+export const putKey = rule({
+  name: 'put',
+  args: is.tuple(is.key, is.duration),
+  run(view, [key, ttlMs], blobs): null {
+    applyChanges(view, { puts: [key], ttlMs: ttlMs || undefined }, blobs, false);
+    return null;
+  },
+});
+
+/** The same for one push. */
+export const pushItem = rule({
+  name: 'push',
+  args: pushShape,
+  run(view, item, blobs): null {
+    applyChanges(view, { pushes: [item] }, blobs, false);
+    return null;
   },
 });
 

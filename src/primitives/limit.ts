@@ -16,21 +16,21 @@ export interface Window {
 }
 
 /** The first window is at the top level, where release 0.2 reads it. */
-interface Stored extends Window {
-  readonly others?: readonly Window[] | undefined;
+interface Stored {
+  used: number;
+  endsMs: number;
+  perMs?: number | undefined;
+  others?: readonly Window[] | undefined;
   timerMs?: number | undefined;
 }
 
 const windowsMax = 8;
+const limitKey = is.keyUnder(limitPrefix);
 
 export const takeLimit = rule({
   name: 'limit',
-  args: is.object({ name: is.name, points: is.finite, perMs: is.duration, cost: is.finite }),
-  run(
-    view,
-    { name, points, perMs, cost },
-  ): readonly [allowed: boolean, used: number, leftMs: number] {
-    const key = limitPrefix + name;
+  args: is.tuple(limitKey, is.finite, is.duration, is.finite),
+  run(view, [key, points, perMs, cost]): readonly [allowed: boolean, used: number, leftMs: number] {
     view.authorize('read', key);
     const windows = openWindows(view.record(key), view.nowMs);
     const at = windowFor(windows, perMs, view.nowMs);
@@ -52,9 +52,8 @@ export const takeLimit = rule({
 
 export const resetLimit = rule({
   name: 'limit-reset',
-  args: is.name,
-  run(view, name): null {
-    const key = limitPrefix + name;
+  args: limitKey,
+  run(view, key): null {
     view.authorize('write', key);
     if (view.native) {
       const timerMs = view.records.get<Stored>(key)?.timerMs;
@@ -68,9 +67,11 @@ export const resetLimit = rule({
 export function openWindows(record: unknown, nowMs: number): Window[] {
   if (typeof record !== 'object' || record === null) return [];
   const { used, endsMs, perMs, others } = record as Stored;
-  const windows: Window[] = [{ used, endsMs, perMs }];
-  if (Array.isArray(others)) windows.push(...others);
-  return windows.filter((window) => window?.endsMs > nowMs && Number.isFinite(window.used));
+  const first = { used, endsMs, perMs };
+  const isOpen = (window: Window): boolean =>
+    window?.endsMs > nowMs && Number.isFinite(window.used);
+  if (Array.isArray(others)) return [first, ...others].filter(isOpen);
+  return isOpen(first) ? [first] : [];
 }
 
 /** Stores the windows, and removes the record once all have ended. */
@@ -78,14 +79,19 @@ export function saveWindows(view: View, key: ByteString, windows: readonly Windo
   if (windows.length === 0) return view.setRecord(key, undefined);
   const { used, endsMs, perMs } = windows[0]!;
   const others = windows.length > 1 ? windows.slice(1) : undefined;
-  const stored: Stored = { used, endsMs, perMs, others, timerMs: undefined };
-  const lastMs = windows.reduce((last, window) => Math.max(last, window.endsMs), 0);
-  if (view.native) {
-    stored.timerMs = view.records.get<Stored>(key)?.timerMs;
-    // Whole seconds let one log entry remove many records.
-    view.timers.arm(stored, Math.ceil(lastMs / 1000) * 1000, timerKinds.limit, key);
-  }
-  view.setRecord(key, stored, lastMs - view.nowMs);
+  const lastMs = others?.reduce((last, window) => Math.max(last, window.endsMs), endsMs) ?? endsMs;
+  if (!view.native)
+    return view.setRecord(key, { used, endsMs, perMs, others }, lastMs - view.nowMs);
+  // A new object for each call would stay in the cache long enough to burden the garbage collector.
+  const stored =
+    view.records.edit<Stored | undefined>(key) ??
+    view.records.set<Stored>(key, { used, endsMs, perMs, others, timerMs: undefined });
+  stored.used = used;
+  stored.endsMs = endsMs;
+  stored.perMs = perMs;
+  stored.others = others;
+  // Whole seconds let one log entry remove many records.
+  view.timers.arm(stored, Math.ceil(lastMs / 1000) * 1000, timerKinds.limit, key);
 }
 
 export function onLimitTimer(view: NativeView, key: ByteString): void {

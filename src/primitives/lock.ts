@@ -2,30 +2,30 @@
  * The rules of locks and semaphores. Each contender puts a key under the lock's prefix, attached to its
  * session lease. The oldest keys hold the permits, and a key's create revision is its fencing token.
  * etcd's own locks and release 0.2 use the same layout, so all of them exclude each other.
+ * Natively, an uncontended holder gets its key only when it is needed: see `native/fast-locks.ts`.
  */
-import { endOf } from './byte-string.ts';
+import { endOf, toBytes } from './byte-string.ts';
 import { rejectRecordKey } from './record-keys.ts';
 import * as is from './shape.ts';
-import { native, requireBlobs, rule } from './view.ts';
+import { native, rule } from './view.ts';
 
 /** Joins the queue of a lock. Responds with true if the lock is known to be granted already. */
 export const acquireLock = rule({
   name: 'lock',
-  args: is.object({ key: is.key, lease: is.lease, permits: is.between(0, 10_000) }),
-  run(view, { key, lease }, blobs): boolean {
-    requireBlobs(blobs, 1);
+  args: is.tuple(is.key, is.byteString, is.lease, is.between(0, 10_000)),
+  run(view, [key, instance, lease]): boolean {
     rejectRecordKey(key);
-    const prefix = prefixOf(key);
-    view.authorize('read', prefix, endOf(prefix));
+    if (view.checksAccess) view.authorize('read', prefixOf(key), endOf(prefixOf(key)));
     view.authorize('write', key);
     view.requireLease(lease);
     view.requireSpace();
-    view.put(key, blobs[0]!, { lease });
+    if (view.native && view.lockFast(key, instance, lease)) return true;
+    view.put(key, toBytes(instance), { lease });
     return false;
   },
-  respond(view, { key, permits }): boolean {
+  respond(view, [key, , , permits], granted): boolean {
     // A caller that already watches the lock passes 0 to skip the scan.
-    if (permits === 0) return false;
+    if (granted || permits === 0) return granted;
     const prefix = prefixOf(key);
     const contenders = view.keys(prefix, endOf(prefix), permits + 1);
     return contenders.length <= permits && contenders.includes(key);
@@ -35,9 +35,10 @@ export const acquireLock = rule({
 /** Hands the lock to the next waiter. Returns false if the key was already gone. */
 export const releaseLock = rule({
   name: 'unlock',
-  args: is.object({ key: is.key, token: is.count }),
-  run(view, { key, token }): boolean {
+  args: is.tuple(is.key, is.count),
+  run(view, [key, token]): boolean {
     view.authorize('write', key);
+    if (view.native && view.unlockFast(key, token)) return true;
     if (!view.matches(key, 'create', token)) return false;
     view.delete(key);
     return true;

@@ -5,12 +5,20 @@ import { type ByteString, toText } from './byte-string.ts';
 export const counterPrefix = 'quorate/counter/';
 export const limitPrefix = 'quorate/limit/';
 export const queuePrefix = 'quorate/queue/';
+/** Locks are keys, except on the fast path. */
+export const lockPrefix = 'quorate/lock/';
 
 /** In key order. */
 export const recordPrefixes: readonly string[] = [counterPrefix, limitPrefix, queuePrefix];
 
 export function isRecordKey(key: ByteString): boolean {
   return key.startsWith('quorate/') && recordPrefixes.some((prefix) => key.startsWith(prefix));
+}
+
+/** The prefix that a key shares with the other contenders of its lock; undefined for any other key. */
+export function lockOf(key: ByteString): ByteString | undefined {
+  const end = key.startsWith(lockPrefix) ? key.indexOf('/', lockPrefix.length) : -1;
+  return end < 0 ? undefined : key.slice(0, end + 1);
 }
 
 /** An ordinary write to such a key would be lost. @throws QuorateError `reserved-key` */

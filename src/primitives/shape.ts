@@ -34,10 +34,15 @@ function matching(pattern: RegExp): Shape<string> {
   return (value): value is string => text(value) && pattern.test(value);
 }
 
+export const byteString: Shape<string> = matching(/^[^\u0100-\uffff]*$/);
 /** A byte string that is not empty. */
 export const key: Shape<string> = matching(/^[^\u0100-\uffff]+$/);
 /** An escaped name: one segment of a key. */
 export const name: Shape<string> = matching(/^[^/\u0100-\uffff]{1,3072}$/);
+/** The key of a name under a prefix. A whole key is looked up faster than one that must be joined. */
+export function keyUnder(prefix: string): Shape<string> {
+  return matching(new RegExp(`^${prefix}[^/\\u0100-\\uffff]{1,3072}$`));
+}
 /** A positive lease id in hexadecimal. */
 export const lease: Shape<string> = matching(/^(?:[1-9a-f][0-9a-f]{0,14}|[1-7][0-9a-f]{15})$/);
 
@@ -51,6 +56,17 @@ export function optional<Value>(shape: Shape<Value>): Shape<Value | undefined> {
 
 export function list<Value>(shape: Shape<Value>): Shape<readonly Value[]> {
   return (value): value is Value[] => Array.isArray(value) && value.every(shape);
+}
+
+/** Positional arguments, for the busiest commands: they parse several times faster than an object. */
+export function tuple<const Of extends readonly Shape<unknown>[]>(
+  ...shapes: Of
+): Shape<{ readonly [At in keyof Of]: Infer<Of[At]> }> {
+  return (value): value is never => {
+    if (!Array.isArray(value) || value.length !== shapes.length) return false;
+    for (let at = 0; at < shapes.length; at++) if (!shapes[at]!(value[at])) return false;
+    return true;
+  };
 }
 
 export function object<Of extends Fields>(fields: Of): Shape<ObjectOf<Of>> {

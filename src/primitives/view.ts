@@ -63,6 +63,10 @@ export interface NativeView extends CommonView {
   /** The first keys of a range. */
   keys(from: ByteString, to: ByteString, limit: number): ByteString[];
   grantLease(lease: string, ttlSeconds: number): void;
+  /** Grants a free lock without writing its key. Returns false if the key must be written. */
+  lockFast(key: ByteString, value: ByteString, lease: string): boolean;
+  /** Undoes `lockFast`. Returns false if the holder has a key by now, or is gone. */
+  unlockFast(key: ByteString, token: number): boolean;
   /** Re-evaluates the queries that wait on a channel. */
   notify(channel: string): void;
 }

@@ -79,7 +79,7 @@ export function escaped(name: string): string {
 
 /** A name as commands carry it. @throws QuorateError `invalid-name` */
 export function wireName(name: string): ByteString {
-  return fromText(escaped(name));
+  return typeof name === 'string' && plainName.test(name) ? name : fromText(escaped(name));
 }
 
 export function nameOfWire(name: ByteString): string {

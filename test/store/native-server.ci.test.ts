@@ -5,14 +5,18 @@ import type { kvService } from '../../src/kv/service.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
 import {
+  compareOf,
   openServer,
   putRequest,
   rangeRequest,
   readServerSettings,
   restoreSnapshot,
   saveSnapshot,
+  txnRequest,
 } from '../../src/server.ts';
 import { connectStore, openStore } from '../../src/store.ts';
+import { EtcdProcess } from '../etcd/etcd-process.ts';
+import { Etcdctl } from '../etcd/etcdctl.ts';
 import { startServer } from '../etcd/own-server.ts';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
@@ -96,6 +100,7 @@ it("shows records to etcd's API, and keeps them through a snapshot", async () =>
   const store = closing(connectStore({ endpoints: endpoint, logger }));
   await store.counter('c').add(41);
   const id = await store.queue('q').push('payload');
+  const token = await store.lock('l', ({ fencingToken }) => fencingToken);
   const file = join(folder, 'saved.db');
   await saveSnapshot(file, { url: `http://${endpoint}` });
   const { kvs } = await server.kv.range(rangeRequest('quorate/', { prefix: true }));
@@ -121,8 +126,51 @@ it("shows records to etcd's API, and keeps them through a snapshot", async () =>
   closing(await openServer(settings));
   const restored = closing(connectStore({ endpoints: client!, logger }));
   expect(await restored.counter('c').add()).toBe(42);
+  expect(await restored.lock('l', ({ fencingToken }) => fencingToken)).toBeGreaterThan(token);
   void restored.queue('q').work((value) => value);
   expect(await restored.queue('q').result(id)).toBe('payload');
+});
+
+it("shows an uncontended lock to etcd's API, and excludes etcdctl lock", async () => {
+  const { server, endpoint, stop } = await startServer();
+  onTestFinished(stop);
+  const { kv } = server;
+  const store = closing(connectStore({ endpoints: endpoint, logger }));
+  const contenders = async () => (await kv.range(rangeRequest('quorate/', { prefix: true }))).kvs;
+  const order: string[] = [];
+  let other: Promise<unknown> | undefined;
+  await store.lock('l', async ({ key, fencingToken: createRevision }) => {
+    const [holder] = (await kv.range(rangeRequest(key))).kvs;
+    expect([holder?.createRevision, await contenders()]).toEqual([createRevision, [holder]]);
+    const { keys } = await kv.leaseTimeToLive({ id: holder!.lease, keys: true });
+    expect(keys.map((each) => Buffer.from(each).toString())).toEqual([key]);
+    const isHeld = compareOf(key, 'equal', { target: 'create', createRevision });
+    expect(await kv.txn(txnRequest([isHeld], []))).toMatchObject({ succeeded: true });
+    other = new Etcdctl([endpoint])
+      .run('lock', 'quorate/lock/l', 'true')
+      .then(() => order.push('etcdctl'));
+    await until('etcdctl to wait', async () => (await contenders()).length === 2);
+    order.push('store');
+  });
+  await other;
+  expect(order).toEqual(['store', 'etcdctl']);
+});
+
+it('keeps fencing tokens growing in a snapshot that is restored into etcd', async () => {
+  const { endpoint, stop } = await startServer();
+  onTestFinished(stop);
+  const token = (endpoints: string) =>
+    closing(connectStore({ endpoints, logger })).lock('l', ({ fencingToken }) => fencingToken);
+  await token(endpoint);
+  const before = await token(endpoint);
+  const folder = await directory();
+  await saveSnapshot(join(folder, 'saved.db'), { url: `http://${endpoint}` });
+  await new Etcdctl([endpoint]).run(
+    ...['snapshot', 'restore', join(folder, 'saved.db'), '--data-dir', join(folder, 'data')],
+  );
+  const etcd = await EtcdProcess.start(folder);
+  onTestFinished(() => etcd.stop());
+  expect(await token(etcd.endpoint)).toBeGreaterThan(before);
 });
 
 it("does not count a follower's long polls as requests, which would be logged as slow", async () => {

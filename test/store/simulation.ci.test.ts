@@ -132,7 +132,8 @@ describe.each(['native', 'optimistic', 'finalized midway'] as const)('%s', (mode
               holders[name] = [...holders[name], signal].filter(({ aborted }) => !aborted);
               if (holders[name].length > permits) violations.push(`too many holders of ${name}`);
               if (permits === 1) tokens.push(fencingToken);
-              await cluster.sleep(permits === 1 ? 300 : 1_500);
+              // Some holders leave before they get a key.
+              await cluster.sleep(permits === 1 ? random.below(3) * 90 : 1_500);
             },
             { waitMs: timeoutMs, permits },
           );

@@ -19,6 +19,7 @@ import type { Alarm } from '../../mvcc/facts.ts';
 import { etcdKeyValue, etcdRevisionKey } from '../../mvcc/hash-kv.ts';
 import { leaseBytes, recordPrefix } from '../../mvcc/layout.ts';
 import type { ModelSnapshot } from '../../mvcc/model-snapshot.ts';
+import { lockPrefix } from '../../primitives/record-keys.ts';
 import type { BucketSource } from './bbolt-writer.ts';
 import { encodeFields, type ProtoValue } from './proto-fields.ts';
 
@@ -69,10 +70,16 @@ function hasRecords(snapshot: ModelSnapshot): boolean {
 }
 
 function* keyEntries(snapshot: ModelSnapshot): Generator<Entry> {
+  let latest = Math.max(1, snapshot.compactRevision);
   for (const { revision, record } of snapshot.records()) {
     const key = etcdRevisionKey(revision, record.deleted);
+    latest = Math.max(latest, revision.main);
     yield { key, value: etcdKeyValue(revision, record) };
   }
+  if (latest >= snapshot.revision || !hasRecords(snapshot)) return;
+  // A restore resumes from the last entry, and would issue the tokens of fast-path locks again.
+  const revision = { main: snapshot.revision, sub: 0 };
+  yield { key: etcdRevisionKey(revision, true), value: encodeFields([[1, text(lockPrefix)]]) };
 }
 
 function leaseEntries(snapshot: ModelSnapshot): Entry[] {

@@ -115,6 +115,12 @@ export class WatchHub implements StreamHost {
     else this.#appliedSeveral(revision, events);
   }
 
+  /** Revisions up to this one were skipped: they have no events. */
+  reached(revision: number): void {
+    if (this.#fanout === undefined) this.#revision = revision;
+    else this.#later.push({ revision, events: [] });
+  }
+
   /** The state was replaced by a snapshot: everybody finds the way through history. */
   replaced(): void {
     this.#fanout = undefined;

@@ -7,10 +7,13 @@ import type { KeyChange, Model } from '../../mvcc/model.ts';
 import type { KeyEvents, KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, toBytes } from '../byte-string.ts';
 import { setExpiry } from '../key-expiry.ts';
+import { lockPrefix } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
 import { Timers } from '../records/timers.ts';
 import type { Lifetime, NativeView } from '../view.ts';
+import { FastLocks, type Holder, keyValueOf } from './fast-locks.ts';
 import { KeyCache } from './key-cache.ts';
+import { covers } from './lock-access.ts';
 
 /** `full` rejects new data. `exhausted` also rejects data written by work that is finishing. */
 export const spaceLevels = { free: 0, full: 1, exhausted: 2 } as const;
@@ -34,6 +37,7 @@ export class MachineView implements NativeView {
   readonly native = true;
   readonly records: Records;
   readonly timers: Timers;
+  readonly locks: FastLocks;
   readonly cache = new KeyCache();
   nowMs = 0;
   identity: AuthIdentity | undefined;
@@ -47,11 +51,14 @@ export class MachineView implements NativeView {
   #changes: KeyChange[] = [];
   /** The keys of `#changes`; undefined if one of them is a range. */
   #written: ByteString[] | undefined = [];
+  /** Holders to promote at the commit; undefined if the changes cannot concern a lock. */
+  #promoted: Set<Holder> | undefined;
 
   constructor(state: KeyState, records: Records) {
     this.#state = state;
     this.records = records;
     this.timers = new Timers(records);
+    this.locks = new FastLocks(state.model, records);
   }
 
   get revision(): number {
@@ -92,7 +99,8 @@ export class MachineView implements NativeView {
   }
 
   get(key: ByteString): KeyValue | undefined {
-    return this.cache.get(this.#state.model, key);
+    const holder = this.locks.holderOf(key);
+    return holder?.key === key ? keyValueOf(holder) : this.cache.get(this.#state.model, key);
   }
 
   exists(key: ByteString): boolean {
@@ -100,6 +108,8 @@ export class MachineView implements NativeView {
   }
 
   matches(key: ByteString, target: 'create' | 'mod', revision: number): boolean {
+    const holder = this.locks.holderOf(key);
+    if (holder?.key === key) return holder.token === revision;
     const entry = this.#state.model.entry(toBytes(key));
     return ((target === 'create' ? entry?.createRevision : entry?.latest.main) ?? 0) === revision;
   }
@@ -111,15 +121,16 @@ export class MachineView implements NativeView {
   put(key: ByteString, value: Uint8Array, lifetime?: Lifetime): void {
     const lease = lifetime?.lease === undefined ? 0n : leaseId(lifetime.lease);
     this.#changes.push({ key: toBytes(key), value, lease });
-    this.#written?.push(key);
+    this.#writing(key);
     const ttlMs = lifetime?.ttlMs ?? lifetime?.keepMs;
     if (ttlMs !== undefined) setExpiry(this, key, ttlMs);
   }
 
   delete(key: ByteString, end: ByteString = ''): void {
     this.#changes.push({ key: toBytes(key), rangeEnd: toBytes(end) });
-    if (end === '') this.#written?.push(key);
-    else this.#written = undefined;
+    if (end === '') return this.#writing(key);
+    this.#written = undefined;
+    this.promote(this.locks.all().filter((holder) => covers(key, end, holder.key)));
   }
 
   record(key: ByteString): unknown {
@@ -139,23 +150,55 @@ export class MachineView implements NativeView {
     this.#state.leaseGranted(leaseId(lease), ttlSeconds);
   }
 
+  lockFast(key: ByteString, value: ByteString, lease: string): boolean {
+    if (!this.locks.acquire(key, value, lease, this.nowMs)) return false;
+    this.cache.advance(this.revision, []);
+    return true;
+  }
+
+  unlockFast(key: ByteString, token: number): boolean {
+    return this.locks.release(key, token);
+  }
+
+  /** Turns these holders into keys, ahead of the other changes of the next commit. */
+  promote(holders: readonly Holder[]): void {
+    this.#promoted ??= new Set();
+    for (const holder of holders) {
+      this.#promoted.add(holder);
+      this.#written?.push(holder.key);
+    }
+  }
+
   notify(channel: string): void {
     this.notified.add(channel);
   }
 
   /** Writes the buffered key changes at one revision. */
   commit(): void {
-    if (this.#changes.length === 0) return;
-    const events = this.#state.model.change(this.#changes);
-    if (events.length > 0 && this.#written) this.cache.advance(this.revision, this.#written);
-    this.#changes = [];
-    this.#written = [];
-    if (events.length > 0) this.#state.keysChanged(events);
+    const written = this.#written;
+    const promoted = this.#promoted;
+    let changes = this.#changes;
+    if (changes.length === 0 && promoted === undefined) return;
+    this.rollback();
+    if (promoted !== undefined) changes = [...this.locks.promote([...promoted]), ...changes];
+    const events = this.#state.model.change(changes);
+    if (events.length === 0) return;
+    if (written !== undefined) this.cache.advance(this.revision, written);
+    if (promoted !== undefined) this.locks.index.observe(events);
+    this.#state.keysChanged(events);
   }
 
   rollback(): void {
     this.#changes = [];
     this.#written = [];
+    this.#promoted = undefined;
+  }
+
+  #writing(key: ByteString): void {
+    this.#written?.push(key);
+    if (!key.startsWith(lockPrefix)) return;
+    const holder = this.locks.holderOf(key);
+    this.promote(holder === undefined ? [] : [holder]);
   }
 }
 

@@ -79,13 +79,18 @@ export interface Status {
 }
 
 const encoder = new TextEncoder();
+/** Saves allocating a second buffer for each message of ordinary size. */
+const scratch = new Uint8Array(64 * 1024);
 
 export function encodeMessage(
   kind: number,
   json: string,
   blobs: readonly Uint8Array[] = [],
 ): Uint8Array {
-  const header = encoder.encode(json);
+  const header =
+    3 * json.length <= scratch.length
+      ? scratch.subarray(0, encoder.encodeInto(json, scratch).written)
+      : encoder.encode(json);
   let size = header.length + 16;
   for (const blob of blobs) size += blob.length + 4;
   const writer = new ByteWriter(size).byte(kind).bytes(header);

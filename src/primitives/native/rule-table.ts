@@ -2,7 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import { addToCounter, getCounter, setCounter } from '../counter.ts';
 import { onKeyTimer } from '../key-expiry.ts';
-import { deleteRange, getKey, write } from '../keys.ts';
+import { deleteRange, getKey, pushItem, putKey, write } from '../keys.ts';
 import { onLimitTimer, resetLimit, takeLimit } from '../limit.ts';
 import { acquireLock, openSession, releaseLock } from '../lock.ts';
 import {
@@ -32,7 +32,7 @@ import type { AnyRule, NativeView } from '../view.ts';
 import type { WireCall } from './protocol.ts';
 
 const rules: readonly (readonly AnyRule[])[] = [
-  [getKey, write, deleteRange],
+  [getKey, putKey, pushItem, write, deleteRange],
   [getCounter, addToCounter, setCounter, takeLimit, resetLimit],
   [acquireLock, releaseLock, openSession],
   [claimItems, completeItem, failItem, releaseItem, reportProgress, whenReady],

@@ -10,6 +10,8 @@ import { type ByteString, fromText } from '../byte-string.ts';
 import { onSessionEnd } from '../queue/work.ts';
 import { rejectRecordKey } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
+import type { AnyRule } from '../view.ts';
+import { type FastLocks, promoteAfterMs } from './fast-locks.ts';
 import { type KeyState, MachineView, spaceLevels } from './machine-view.ts';
 import { migrate } from './migration.ts';
 import {
@@ -59,17 +61,21 @@ const ownPrefix = new TextEncoder().encode('quorate/');
 
 export class StoreMachine {
   readonly records: Records;
+  readonly locks: FastLocks;
   /** Called after each entry that may have changed time or state. */
   onApplied: (notified: ReadonlySet<string>) => void = () => {};
   /** Called for an unexpected exception, which fails one command instead of stopping every member. */
   onBug: (error: unknown) => void = () => {};
   readonly #state: KeyState;
   readonly #view: MachineView;
+  /** The latest call of a batch, so that its repetitions are not validated again. */
+  #checked: { readonly call: WireCall; readonly rule: AnyRule } | undefined;
 
   constructor(state: KeyState, records: Records) {
     this.#state = state;
     this.records = records;
     this.#view = new MachineView(state, records);
+    this.locks = this.#view.locks;
   }
 
   /** Undefined until the store is finalized. */
@@ -78,7 +84,9 @@ export class StoreMachine {
   }
 
   get nextTimerMs(): number | undefined {
-    return this.#view.timers.nextMs;
+    const timerMs = this.#view.timers.nextMs;
+    const promotionMs = this.locks.nextPromotionMs;
+    return promotionMs === undefined ? timerMs : Math.min(promotionMs, timerMs ?? promotionMs);
   }
 
   /** Whether no store client ever wrote here: each left a key or, until compaction, a tombstone. */
@@ -116,13 +124,26 @@ export class StoreMachine {
   reset(): void {
     this.records.reset();
     this.#view.cache.clear();
+    this.locks.index.clear();
   }
 
   leaseEnded(id: bigint): void {
     if (this.format === undefined) return;
-    this.#change(0, spaceLevels.free, () =>
-      this.#guarded(() => onSessionEnd(this.#view, id.toString(16))),
-    );
+    const lease = id.toString(16);
+    this.#change(0, spaceLevels.free, () => {
+      for (const holder of this.locks.all())
+        if (holder.lease === lease) this.locks.release(holder.key, holder.token);
+      this.#guarded(() => onSessionEnd(this.#view, lease));
+    });
+  }
+
+  /** Gives every fast-path holder its key, for a command that knows only keys. */
+  promoteLocks(): void {
+    if (this.locks.isEmpty) return;
+    this.#change(0, spaceLevels.free, () => {
+      this.#view.promote(this.locks.all());
+      this.#view.commit();
+    });
   }
 
   /** Rejects writes through etcd's API to keys that are records now. @throws QuorateError `reserved-key` */
@@ -148,7 +169,7 @@ export class StoreMachine {
     const results = applied.results.map((result, at): WireResult => {
       const [name, args] = applied.calls[at]!;
       const rule = rulesByName.get(name);
-      if ('code' in result || rule?.respond === undefined) return result;
+      if (rule?.respond === undefined || 'code' in result) return result;
       view.attached = [];
       const value = rule.respond(view, args, result[0]);
       blobs.push(...view.attached);
@@ -220,6 +241,10 @@ export class StoreMachine {
       if (timer === undefined) break;
       this.#guarded(() => timerHandlers[timer.kind](view, timer.subject));
     }
+    if ((this.locks.nextPromotionMs ?? Number.POSITIVE_INFINITY) <= view.nowMs)
+      view.promote(
+        this.locks.all().filter(({ sinceMs }) => sinceMs + promoteAfterMs <= view.nowMs),
+      );
     view.commit();
   }
 
@@ -241,11 +266,13 @@ export class StoreMachine {
     if (view.nowMs - sinceMs > receiptRetentionMs) return undefined;
     view.identity = identity;
     let blob = 0;
-    const results = calls.map((call) => {
+    const results: WireResult[] = [];
+    for (const call of calls) {
       const own = call[2] === 0 ? noBlobs : blobs.slice(blob, blob + call[2]);
       blob += call[2];
-      return this.#applyCall(call, own);
-    });
+      results.push(this.#applyCall(call, own));
+    }
+    this.#checked = undefined;
     saveReceipt(view, client, { sequence, user, atMs: view.nowMs, results });
     return { calls, results };
   }
@@ -254,7 +281,8 @@ export class StoreMachine {
     const view = this.#view;
     let value: unknown;
     try {
-      value = ruleFor(call, false).run(view, call[1], blobs);
+      if (this.#checked?.call !== call) this.#checked = { call, rule: ruleFor(call, false) };
+      value = this.#checked.rule.run(view, call[1], blobs);
     } catch (error) {
       view.rollback();
       return this.#wireError(error);

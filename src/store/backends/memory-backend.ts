@@ -3,6 +3,7 @@ import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import type { Kv } from '../../kv/api.ts';
+import { holdersIn, withHolders } from '../../kv/store/lock-range.ts';
 import { coversRecords, withRecords } from '../../kv/store/record-range.ts';
 import { onlyReads } from '../../mvcc/check-request.ts';
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
@@ -71,14 +72,15 @@ export class MemoryBackend implements Backend {
 
   async transact(request: TxnRequest): Promise<TxnResponse> {
     this.checkConnected();
-    if (onlyReads(request)) return this.#memory.machine.model.read(request);
+    const { machine } = this.#memory;
+    if (onlyReads(request) && !machine.readsFastLocks(request)) return machine.model.read(request);
     return this.#memory.apply(request) as TxnResponse;
   }
 
   async range(request: RangeRequest): Promise<RangeResponse> {
     this.checkConnected();
     const { machine } = this.#memory;
-    const keys = machine.model.range(request);
+    const keys = withHolders(request, machine.model.range(request), holdersIn(machine, request));
     return coversRecords(machine, request)
       ? withRecords(machine, request, keys, async () => {})
       : keys;

@@ -49,6 +49,7 @@ export class MemoryCluster {
     });
     machine.onApplied(({ command, revision, events }) => {
       if (events.length > 0) this.hub.applied(revision, events);
+      else this.hub.reached(revision);
       if (command.type === 'lease-grant') this.renew(command.id);
     });
     this.service = new StoreService({

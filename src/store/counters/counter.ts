@@ -2,6 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions } from '../../base/known-options.ts';
 import { addToCounter, getCounter, setCounter } from '../../primitives/counter.ts';
+import { counterPrefix } from '../../primitives/record-keys.ts';
 import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
@@ -9,12 +10,12 @@ import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 /** An atomic counter shared by all instances. */
 export class Counter {
   readonly #core: Core;
-  readonly #name: string;
+  readonly #key: string;
 
   /** Use `Store.counter`. */
   constructor(core: Core, name: string) {
     this.#core = core;
-    this.#name = wireName(name);
+    this.#key = counterPrefix + wireName(name);
   }
 
   /**
@@ -25,20 +26,20 @@ export class Counter {
   async add(by = 1, options: CallOptions = {}): Promise<number> {
     checkInteger(by);
     checkOptions(options, callOptionNames);
-    return (await this.#core.executor.run(addToCounter, { name: this.#name, by }, options)).value;
+    return (await this.#core.executor.run(addToCounter, [this.#key, by], options)).value;
   }
 
   /** The current value; 0 for a new counter. */
   async get(options: CallOptions = {}): Promise<number> {
     checkOptions(options, callOptionNames);
-    return (await this.#core.executor.run(getCounter, this.#name, options)).value;
+    return (await this.#core.executor.run(getCounter, this.#key, options)).value;
   }
 
   /** Sets the counter to an integer. */
   async set(value: number, options: CallOptions = {}): Promise<void> {
     checkInteger(value);
     checkOptions(options, callOptionNames);
-    await this.#core.executor.run(setCounter, { name: this.#name, value }, options);
+    await this.#core.executor.run(setCounter, [this.#key, value], options);
   }
 }
 

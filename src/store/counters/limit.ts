@@ -2,6 +2,7 @@
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
 import { resetLimit, takeLimit } from '../../primitives/limit.ts';
+import { limitPrefix } from '../../primitives/record-keys.ts';
 import { wireDuration } from '../check-number.ts';
 import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
@@ -38,6 +39,8 @@ export interface LimitAnswer {
   readonly retryAfterMs: number;
 }
 
+const limitKey = (name: string): string => limitPrefix + wireName(name);
+
 /** @throws QuorateError `out-of-range`, `invalid-name` */
 export async function limit(core: Core, key: string, options: LimitOptions): Promise<LimitAnswer> {
   checkOptions(options, limitOptionNames);
@@ -46,12 +49,12 @@ export async function limit(core: Core, key: string, options: LimitOptions): Pro
     const text = `a rate limit needs points ≥ 0, perMs > 0 and a finite cost, not ${points}, ${perMs} and ${cost}`;
     throw new QuorateError('out-of-range', text);
   }
-  const args = {
-    name: wireName(key),
-    points: Math.min(points, Number.MAX_VALUE),
-    perMs: wireDuration(perMs),
+  const args = [
+    limitKey(key),
+    Math.min(points, Number.MAX_VALUE),
+    wireDuration(perMs),
     cost,
-  };
+  ] as const;
   const [allowed, used, leftMs] = (await core.executor.run(takeLimit, args, options)).value;
   return {
     allowed,
@@ -64,5 +67,5 @@ export async function limit(core: Core, key: string, options: LimitOptions): Pro
 
 export async function reset(core: Core, key: string, options: CallOptions): Promise<void> {
   checkOptions(options, callOptionNames);
-  await core.executor.run(resetLimit, wireName(key), options);
+  await core.executor.run(resetLimit, limitKey(key), options);
 }

@@ -11,7 +11,7 @@ import { rangeRequest } from '../../mvcc/make-request.ts';
 import type { KeyValue, RangeResponse } from '../../mvcc/request.ts';
 import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
-import { deleteRange, getKey, write } from '../../primitives/keys.ts';
+import { deleteRange, getKey, putKey, write } from '../../primitives/keys.ts';
 import { isRecordKey } from '../../primitives/record-keys.ts';
 import { checkNumber, durationMsMax, wholeSeconds } from '../check-number.ts';
 import { type Key, keyText } from '../key-layout.ts';
@@ -163,14 +163,17 @@ export class Keyspace<Value, Given = Value> {
   /** Writes a key. @returns the revision of the write */
   async put(key: Key, value: Given, options: PutOptions = {}): Promise<number> {
     checkOptions(options, putOptionNames);
-    const args = {
-      changes: putOf(this.#ranges.written(key), options),
-      holding: fenceOf(options.holding),
-    };
+    const at = this.#ranges.written(key);
+    const changes = putOf(at, options);
+    const holding = fenceOf(options.holding);
     const encoded = this.#format.encode(value);
     // Awaiting only when necessary keeps this write ahead of the caller's next one.
     const blobs = [ArrayBuffer.isView(encoded) ? encoded : await encoded];
-    return (await this.#core.executor.run(write, args, options, blobs)).revision;
+    const { executor } = this.#core;
+    const { revision } = await (holding === undefined && changes.keepMs === undefined
+      ? executor.run(putKey, [at, changes.ttlMs ?? 0], options, blobs)
+      : executor.run(write, { changes, holding }, options, blobs));
+    return revision;
   }
 
   /** Deletes a key. It also works in a full store. @returns whether the key existed */

@@ -2,13 +2,13 @@
 import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
-import { type ByteString, fromText, toBytes, toText } from '../../primitives/byte-string.ts';
+import { type ByteString, fromText, toText } from '../../primitives/byte-string.ts';
 import { acquireLock, releaseLock } from '../../primitives/lock.ts';
 import { checkInteger, checkNumber } from '../check-number.ts';
 import type { Core } from '../runtime/core.ts';
 import { Deadline } from '../runtime/deadline.ts';
 import { hasCode, isTransient } from '../runtime/failures.ts';
-import { LazySignal } from '../runtime/lazy-signal.ts';
+import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Fence } from '../runtime/options.ts';
 import { leaseGone, type Session } from '../runtime/session.ts';
@@ -115,7 +115,7 @@ export async function acquire(core: Core, key: string, options: AcquireOptions):
           const signals = [deadline.signal, place.session.lost];
           turn = place.granted ? 'granted' : await core.lockWatches.turnOf(place, leftMs, signals);
           if (turn === 'granted' && place.session.alive && deadline.over === undefined)
-            return hold(core, place, signal);
+            return new Hold(core, place, signal);
         }
       } catch (error) {
         abandon(core, joining);
@@ -148,9 +148,8 @@ async function join(core: Core, prefix: ByteString, permits: number): Promise<Pl
   try {
     const { value: granted, revision: token } = await core.executor.run(
       acquireLock,
-      { key, lease: session.id, permits: core.lockWatches.has(prefix) ? 0 : permits },
+      [key, fromText(core.instance), session.id, core.lockWatches.has(prefix) ? 0 : permits],
       { signal: session.lost, timeoutMs: Number.POSITIVE_INFINITY },
-      [toBytes(fromText(core.instance))],
     );
     return { prefix, key, token, permits, session, number, granted };
   } catch (error) {
@@ -170,42 +169,51 @@ function abandon(core: Core, joining: Promise<Place | undefined>): void {
 
 const released = (): QuorateError => new QuorateError('lock-lost', 'the lock was released');
 
-function hold(core: Core, place: Place, signal: CancelSignal | undefined): HeldLock {
-  const { session } = place;
-  const lazy = new LazySignal();
-  const unlisten = whenFired([session.lost, core.tasks.ending, signal], (reason) =>
-    lazy.abort(() => reason),
-  );
-  let lost: boolean | undefined;
-  let releasing: Promise<void> | undefined;
-  return {
-    key: toText(place.key),
-    fencingToken: place.token,
-    get signal() {
-      return lazy.signal;
-    },
-    get lost() {
-      return lost ?? !session.alive;
-    },
-    release() {
-      releasing ??= new Promise((resolve) => {
-        lost = !session.alive;
-        unlisten();
-        lazy.abort(released);
-        const stopWaiting = whenFired([session.lost], (reason) => {
-          // On plain etcd the release itself may discover that the lease was revoked.
-          lost ||= (reason as QuorateError).message === leaseGone;
-          resolve();
-        });
-        void leave(core, place).then((wasGone) => {
-          lost ||= wasGone;
-          stopWaiting();
-          resolve();
-        });
+class Hold implements HeldLock {
+  declare readonly signal: AbortSignal;
+  readonly key: string;
+  readonly fencingToken: number;
+  readonly #core: Core;
+  readonly #place: Place;
+  readonly #lazy = new LazySignal();
+  readonly #unlisten: () => void;
+  #lost: boolean | undefined;
+  #releasing: Promise<void> | undefined;
+
+  constructor(core: Core, place: Place, signal: CancelSignal | undefined) {
+    this.key = toText(place.key);
+    this.fencingToken = place.token;
+    this.#core = core;
+    this.#place = place;
+    withSignal(this, this.#lazy);
+    this.#unlisten = whenFired([place.session.lost, core.tasks.ending, signal], (reason) =>
+      this.#lazy.abort(() => reason),
+    );
+  }
+
+  get lost(): boolean {
+    return this.#lost ?? !this.#place.session.alive;
+  }
+
+  release(): Promise<void> {
+    this.#releasing ??= new Promise((resolve) => {
+      const { session } = this.#place;
+      this.#lost = !session.alive;
+      this.#unlisten();
+      this.#lazy.abort(released);
+      const stopWaiting = whenFired([session.lost], (reason) => {
+        // On plain etcd the release itself may discover that the lease was revoked.
+        this.#lost ||= (reason as QuorateError).message === leaseGone;
+        resolve();
       });
-      return releasing;
-    },
-  };
+      void leave(this.#core, this.#place).then((wasGone) => {
+        this.#lost ||= wasGone;
+        stopWaiting();
+        resolve();
+      });
+    });
+    return this.#releasing;
+  }
 }
 
 /** Deletes the key, retrying while the session lives. Returns whether something else had deleted it. */
@@ -216,7 +224,7 @@ async function leave({ client, executor, lockWatches }: Core, place: Place): Pro
     { action: 'release a lock', fields: { key }, signal: session.lost },
     () => {
       attempts++;
-      return executor.run(releaseLock, { key, token });
+      return executor.run(releaseLock, [key, token]);
     },
   );
   if (reply !== undefined) session.numbers.release(prefix, number);

@@ -3,7 +3,6 @@
  * conflicts with itself on a hot key, and its pushes keep their order.
  */
 import type { Changes } from '../../primitives/changes.ts';
-import { counterPrefix, limitPrefix } from '../../primitives/record-keys.ts';
 import type { Call } from '../runtime/calls.ts';
 
 export interface LaneSpec {
@@ -14,36 +13,35 @@ export interface LaneSpec {
   readonly isRecord?: boolean;
 }
 
+const pushLane = (queue: string): LaneSpec => ({ name: `push ${queue}`, callsMax: 100 });
+const recordLane = (key: string): LaneSpec => ({ name: key, callsMax: 1_000, isRecord: true });
+
 /** Undefined for a call that gets a transaction, and so a revision, of its own. */
 export function laneOf({ rule, args }: Call): LaneSpec | undefined {
-  const {
-    name = args,
-    queue,
-    changes,
-    unchanged,
-  } = Object(args) as {
-    name?: string;
+  const { queue, changes, unchanged } = Object(args) as {
     queue?: string;
     changes?: Changes;
     unchanged?: unknown;
   };
   switch (rule.name) {
     case 'counter-get':
+    case 'limit-reset':
+      return recordLane(args as string);
     case 'counter-add':
     case 'counter-set':
-      return { name: counterPrefix + name, callsMax: 1_000, isRecord: true };
     case 'limit':
-    case 'limit-reset':
-      return { name: limitPrefix + name, callsMax: 1_000, isRecord: true };
+      return recordLane((args as readonly [key: string])[0]);
     case 'claim':
       return { name: `claim ${queue}`, callsMax: 1 };
     case 'complete':
       return changes === undefined ? { name: `complete ${queue}`, callsMax: 48 } : undefined;
+    case 'push':
+      return pushLane(queue!);
     case 'write': {
       const { pushes = [], puts = [], deletes = [] } = changes!;
       const isPush =
         pushes.length === 1 && puts.length + deletes.length === 0 && unchanged === undefined;
-      return isPush ? { name: `push ${pushes[0]!.queue}`, callsMax: 100 } : undefined;
+      return isPush ? pushLane(pushes[0]!.queue) : undefined;
     }
     default:
       return undefined;

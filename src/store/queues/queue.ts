@@ -5,7 +5,7 @@
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
-import { write } from '../../primitives/keys.ts';
+import { pushItem, write } from '../../primitives/keys.ts';
 import { getItem, listItems, type Page } from '../../primitives/queue/inspect.ts';
 import { type ItemState, itemStates } from '../../primitives/queue/lifecycle.ts';
 import {
@@ -102,12 +102,11 @@ export class Queue<Value, Given = Value> {
       const { id, push, body } = this.#prepare(value, options, leniently);
       const blobs = [await body];
       if (!this.#configured) await this.#configure(options);
-      await this.#context.core.executor.run(
-        write,
-        { changes: { pushes: [push] }, holding: fenceOf(options.holding) },
-        options,
-        blobs,
-      );
+      const { executor } = this.#context.core;
+      const holding = fenceOf(options.holding);
+      await (holding === undefined
+        ? executor.run(pushItem, push, options, blobs)
+        : executor.run(write, { changes: { pushes: [push] }, holding }, options, blobs));
       return id;
     });
   }

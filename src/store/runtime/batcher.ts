@@ -104,7 +104,6 @@ export class Batcher {
     const calls: Call[] = [];
     const blobs: Uint8Array[] = [];
     let json = '';
-    let previous = '';
     for (
       let size = 0;
       this.#taken < this.#queue.length && calls.length < batchCallsMax;
@@ -112,12 +111,13 @@ export class Batcher {
     ) {
       const call = this.#queue[this.#taken]!;
       if (call.settled) continue;
-      const part = `["${call.rule.name}",${JSON.stringify(call.args)},${call.blobs.length}]`;
+      const part = isRepeated(call, calls.at(-1))
+        ? `${sameCall}`
+        : `["${call.rule.name}",${JSON.stringify(call.args)},${call.blobs.length}]`;
       size += part.length;
       for (const blob of call.blobs) size += blob.length + 4;
       if (size > sizeMax && calls.length > 0) break;
-      json = calls.push(call) === 1 ? part : `${json},${part === previous ? sameCall : part}`;
-      previous = part;
+      json = calls.push(call) === 1 ? part : `${json},${part}`;
       for (const blob of call.blobs) blobs.push(blob);
     }
     if (2 * this.#taken >= this.#queue.length) {
@@ -168,4 +168,11 @@ export class Batcher {
     }
     if (results.length < calls.length) this.#putBack(calls.slice(results.length));
   }
+}
+
+function isRepeated({ rule, args, blobs }: Call, previous: Call | undefined): boolean {
+  if (rule !== previous?.rule || blobs.length !== previous.blobs.length) return false;
+  const before = previous.args;
+  if (!Array.isArray(args) || !Array.isArray(before)) return args === before;
+  return args.length === before.length && args.every((value, at) => value === before[at]);
 }

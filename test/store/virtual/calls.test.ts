@@ -209,7 +209,7 @@ describe('native commands', () => {
       space.put('k', new Uint8Array(600_000)),
     ]);
     const values = await Promise.all([1, 2, 3].map(() => space.get('k')));
-    expect([values.map((value) => value?.length), t.sent('write'), t.sent('get')]).toEqual([
+    expect([values.map((value) => value?.length), t.sent('put'), t.sent('get')]).toEqual([
       Array(3).fill(600_000),
       1,
       2,

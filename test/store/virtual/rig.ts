@@ -68,7 +68,7 @@ export function rig(mode: (typeof modes)[number] = 'native', options: QueueOptio
       Array.from(
         scanRows(memory.machine.recordSnapshot(), '', '\xff', false),
         ([key]) => key,
-      ).filter((key) => !/^#(format|client|tokens|pages)/.test(key)),
+      ).filter((key) => !/^#(format|client|tokens|pages|locks)/.test(key)),
   };
 }
 

@@ -69,7 +69,7 @@ const readQueue = 'read quorate/queue/q/ quorate/queue/q0';
 const writeQueue = [readQueue, 'write quorate/queue/q/ quorate/queue/q0'];
 const item = { queue: 'q', id: 'i' };
 const held = { queue: 'q', claim };
-const add = ['counter-add', { name: 'c', by: 1 }, 0];
+const add = ['counter-add', ['quorate/counter/c', 1], 0];
 
 const access: Record<'commands' | 'queries', [string, unknown, string[]][]> = {
   commands: [
@@ -80,17 +80,15 @@ const access: Record<'commands' | 'queries', [string, unknown, string[]][]> = {
     ],
     ['write', { changes: {}, exists: 'e', holding: { key: 'h', token: 0 } }, ['read h', 'read e']],
     ['write', { changes: { pushes: [item] } }, ['write quorate/queue/q/waiting/i']],
+    ['put', ['p', 0], ['write p']],
+    ['push', item, ['write quorate/queue/q/waiting/i']],
     ['delete-range', { key: 'a', end: 'b' }, ['write a b']],
     ['counter-add', add[1], ['read quorate/counter/c', 'write quorate/counter/c']],
-    ['counter-set', { name: 'c', value: 1 }, ['write quorate/counter/c']],
-    [
-      'limit',
-      { name: 'l', points: 1, perMs: 1, cost: 1 },
-      ['read quorate/limit/l', 'write quorate/limit/l'],
-    ],
-    ['limit-reset', 'l', ['write quorate/limit/l']],
-    ['lock', { key: 'a/l/k', lease: '7', permits: 1 }, ['read a/l/ a/l0', 'write a/l/k']],
-    ['unlock', { key: 'k', token: 1 }, ['write k']],
+    ['counter-set', ['quorate/counter/c', 1], ['write quorate/counter/c']],
+    ['limit', ['quorate/limit/l', 1, 1, 1], ['read quorate/limit/l', 'write quorate/limit/l']],
+    ['limit-reset', 'quorate/limit/l', ['write quorate/limit/l']],
+    ['lock', ['a/l/k', '', '7', 1], ['read a/l/ a/l0', 'write a/l/k']],
+    ['unlock', ['k', 1], ['write k']],
     [
       'publish',
       { topic: 't', retention: { count: 1, ageMs: 1, bytes: 1 } },
@@ -113,7 +111,7 @@ const access: Record<'commands' | 'queries', [string, unknown, string[]][]> = {
   ],
   queries: [
     ['get', 'k', ['read k']],
-    ['counter-get', 'c', ['read quorate/counter/c']],
+    ['counter-get', 'quorate/counter/c', ['read quorate/counter/c']],
     ['topic-read', { topic: 't', after: 0 }, ['read quorate/topic/t/ quorate/topic/t0']],
     ['queue-stats', 'q', [readQueue]],
     ['queue-ready', 'q', [readQueue]],
@@ -133,7 +131,10 @@ for (const kind of ['commands', 'queries'] as const) {
     t.machine.rules.checkRange = (identity, needs, { key, rangeEnd }) =>
       void t.seen.push(`${identity?.user} ${needs} ${latin1(key)} ${latin1(rangeEnd)}`.trim());
     const fields = typeof args === 'object' ? [...Object.keys(args!), 'unknown'] : [];
-    for (const invalid of [null, 1, {}, ...fields.map((field) => ({ ...args!, [field]: null }))])
+    const spoiled = Array.isArray(args)
+      ? [args.slice(1), [...args, 1], ...args.map((_, at) => args.with(at, null))]
+      : fields.map((field) => ({ ...args!, [field]: null }));
+    for (const invalid of [null, 1, {}, ...spoiled])
       await rejects(t.call(name, invalid, kind), 'malformed-message', name);
     await rejects(
       t.call(name, args, kind === 'queries' ? 'commands' : 'queries'),
@@ -234,7 +235,7 @@ it('allows completions up to the overdraft, and deletes beyond it', async () => 
   await t.call('write', { changes: { deletes: ['k'] } });
   await t.call('session', { lease: 'a', ttlSeconds: 2 });
   await t.pass(2_000);
-  await rejects(t.call('lock', { key: 'l/k', lease: 'a', permits: 1 }), 'lease-not-found');
+  await rejects(t.call('lock', ['l/k', '', 'a', 1]), 'lease-not-found');
 });
 
 it('activates a new store once all members support it, and a used one only on request', async () => {
@@ -261,11 +262,12 @@ it('activates a new store once all members support it, and a used one only on re
       finalized: false,
     });
   expect(await t.send('finalize')).toMatchObject({ mode: 'native', migrating: true });
-  await rejects(t.call('counter-get', 'c', 'queries'), 'too-many-requests');
+  await rejects(t.call('counter-get', 'quorate/counter/c', 'queries'), 'too-many-requests');
   await t.pass(5);
-  expect([await t.call('counter-get', 'c', 'queries'), checkAdmin.mock.calls.length]).toEqual([
-    1, 1,
-  ]);
+  expect([
+    await t.call('counter-get', 'quorate/counter/c', 'queries'),
+    checkAdmin.mock.calls.length,
+  ]).toEqual([1, 1]);
 });
 
 it('logs ticks only as the leader with pending timers, and retries a failed one', async () => {

@@ -1,0 +1,119 @@
+/**
+ * The fast path of locks. Most locks are released before anyone else asks for them, so the first holder
+ * is kept in one record instead of a key, and leaves no history. It still takes a revision as its token.
+ *
+ * A holder is promoted to an ordinary key, with its token as the create revision, before anything else
+ * writes under its prefix, and when it has held the lock for a while. Waiters and etcd's clients
+ * therefore only ever meet keys. A lock never has both a fast-path holder and keys.
+ */
+import { ChurnMap } from '../../base/churn-map.ts';
+import type { KeyChange, Model } from '../../mvcc/model.ts';
+import type { KeyValue } from '../../mvcc/request.ts';
+import { type ByteString, toBytes } from '../byte-string.ts';
+import { lockOf } from '../record-keys.ts';
+import type { Records } from '../records/records.ts';
+import { LockIndex } from './lock-index.ts';
+
+export interface Holder {
+  readonly key: ByteString;
+  readonly value: ByteString;
+  readonly lease: string;
+  readonly token: number;
+  readonly sinceMs: number;
+}
+
+/** Watchers see a lock once it has been held this long. */
+export const promoteAfterMs = 100;
+/** Further holders, and larger ones, get a key at once. */
+export const holdersMax = 1_000;
+const holderBytesMax = 512;
+const recordKey = '#locks';
+
+/** By lock, oldest first. */
+class Holders extends ChurnMap<ByteString, Holder> {
+  toJSON(): Holder[] {
+    return [...this.values()];
+  }
+}
+
+export class FastLocks {
+  readonly index: LockIndex;
+  readonly #model: Model;
+  readonly #records: Records;
+
+  constructor(model: Model, records: Records) {
+    this.index = new LockIndex(model);
+    this.#model = model;
+    this.#records = records;
+  }
+
+  get isEmpty(): boolean {
+    return (this.#holders()?.size ?? 0) === 0;
+  }
+
+  /** When the oldest holder is to be promoted. */
+  get nextPromotionMs(): number | undefined {
+    const oldest = this.#holders()?.values().next().value;
+    return oldest && oldest.sinceMs + promoteAfterMs;
+  }
+
+  /** Grants the lock at a new revision if it has neither a holder nor keys. */
+  acquire(key: ByteString, value: ByteString, lease: string, sinceMs: number): boolean {
+    const lock = lockOf(key);
+    if (lock === undefined || key.length + value.length > holderBytesMax) return false;
+    const holders = this.#holders() ?? this.#records.set(recordKey, new Holders());
+    if (holders.size >= holdersMax || holders.get(lock) !== undefined || this.index.hasKeys(lock))
+      return false;
+    holders.set(lock, { key, value, lease, token: this.#model.skipRevision(), sinceMs });
+    this.#records.edit(recordKey);
+    return true;
+  }
+
+  /** Returns false unless this key and token hold the lock on the fast path. */
+  release(key: ByteString, token: number): boolean {
+    const lock = lockOf(key);
+    const holder = lock === undefined ? undefined : this.#holders()?.get(lock);
+    if (holder?.token !== token || holder.key !== key) return false;
+    this.#records.edit<Holders>(recordKey).delete(lock!);
+    return true;
+  }
+
+  /** The holder of the lock that this key belongs to. */
+  holderOf(key: ByteString): Holder | undefined {
+    const lock = lockOf(key);
+    return lock === undefined ? undefined : this.#holders()?.get(lock);
+  }
+
+  /** All holders, oldest first. */
+  all(): Holder[] {
+    return this.#holders()?.toJSON() ?? [];
+  }
+
+  /** Removes the holders, and returns the puts that the caller must commit in their place. */
+  promote(holders: readonly Holder[]): KeyChange[] {
+    return holders.map((holder) => {
+      this.release(holder.key, holder.token);
+      return keyValueOf(holder);
+    });
+  }
+
+  #holders(): Holders | undefined {
+    const stored = this.#records.get<Holders | Holder[]>(recordKey);
+    if (!Array.isArray(stored)) return stored;
+    const holders = new Holders();
+    for (const holder of stored) holders.set(lockOf(holder.key)!, holder);
+    return this.#records.revive(recordKey, holders);
+  }
+}
+
+/** A holder as reads show it. */
+export function keyValueOf({ key, value, lease, token }: Holder): KeyValue {
+  return {
+    key: toBytes(key),
+    value: toBytes(value),
+    createRevision: token,
+    modRevision: token,
+    version: 1,
+    lease: BigInt(`0x${lease}`),
+  };
+}

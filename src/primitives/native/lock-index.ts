@@ -1,0 +1,66 @@
+/**
+ * Which locks have keys, so that an acquisition need not scan its prefix. It is a local cache: with or
+ * without it, every replica gets the same answer.
+ */
+import { latin1 } from '../../base/latin1.ts';
+import type { Model } from '../../mvcc/model.ts';
+import type { KeyEvents } from '../../mvcc/request.ts';
+import { type ByteString, endOf, toBytes } from '../byte-string.ts';
+import { lockOf, lockPrefix } from '../record-keys.ts';
+
+/** Bounds the index, and the keys, deleted ones included, that are read to build it. */
+export const indexedKeysMax = 20_000;
+/** While there are too many keys, one lookup in this many tries to build the index again. */
+const rebuildEvery = 10_000;
+
+export class LockIndex {
+  readonly #model: Model;
+  /** The number of keys of each lock. */
+  #counts: Map<ByteString, number> | undefined;
+  #untilRebuild = 0;
+
+  constructor(model: Model) {
+    this.#model = model;
+  }
+
+  hasKeys(lock: ByteString): boolean {
+    if (this.#counts === undefined && this.#untilRebuild-- <= 0) this.#build();
+    return this.#counts?.has(lock) ?? this.#model.keys(...boundsOf(lock), 1).length > 0;
+  }
+
+  /** Call it with the events of every revision that may have changed a lock's keys. */
+  observe(events: KeyEvents): void {
+    if (events.length > indexedKeysMax) this.clear();
+    if (this.#counts === undefined) return;
+    for (const { type, kv } of events) {
+      if (type === 'delete') this.#count(kv.key, -1);
+      else if (kv.version === 1) this.#count(kv.key, 1);
+    }
+    if (this.#counts.size > indexedKeysMax) this.clear();
+  }
+
+  clear(): void {
+    this.#counts = undefined;
+    this.#untilRebuild = 0;
+  }
+
+  #build(): void {
+    this.#untilRebuild = rebuildEvery;
+    const keys = this.#model.keysOfShortRange(...boundsOf(lockPrefix), indexedKeysMax);
+    if (keys === undefined) return;
+    this.#counts = new Map();
+    for (const key of keys) this.#count(key, 1);
+  }
+
+  #count(key: Uint8Array, change: 1 | -1): void {
+    const lock = lockOf(latin1(key));
+    if (lock === undefined) return;
+    const count = (this.#counts!.get(lock) ?? 0) + change;
+    if (count === 0) this.#counts!.delete(lock);
+    else this.#counts!.set(lock, count);
+  }
+}
+
+function boundsOf(prefix: ByteString): [from: Uint8Array, to: Uint8Array] {
+  return [toBytes(prefix), toBytes(endOf(prefix))];
+}
