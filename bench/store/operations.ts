@@ -1,7 +1,7 @@
 /** The table of single operations against Redis. */
 
 import { durationMs, only } from './flags.ts';
-import { rateOf, withFleet } from './fleet.ts';
+import { type Run, rateOf, withFleet } from './fleet.ts';
 import type { Contender } from './protocol.ts';
 import type { Order, Row } from './worker.ts';
 
@@ -18,55 +18,88 @@ const targets: Record<Row, number> = {
   drain: 2,
 };
 
-async function measure(contender: Contender, rows: readonly Row[]) {
-  const rates = new Map<Row, number>();
-  const medians: string[] = [];
-  await withFleet<Order, void>(
-    new URL('./worker.js', import.meta.url),
-    { contender },
-    async (run) => {
-      for (const row of rows) {
-        const lanes = row === 'lock, one name' ? 8 : 32;
-        // A warm-up, which for `drain` adds to the backlog.
-        await run(() => ({
-          row: row === 'drain' ? 'push' : row,
-          lanes,
-          durationMs: durationMs / 2,
-        }));
-        rates.set(row, rateOf(await run(() => ({ row, lanes, durationMs }), row)));
-        if (row !== 'rate limit, one key') continue;
-        for (const blocks of [false, true]) {
-          const [first] = await run((at) => ({
-            row,
-            lanes: at === 0 ? 1 : 0,
-            durationMs: durationMs / 2,
-            blocks: blocks && at > 0,
-          }));
-          medians.push(first!.medianMs!.toFixed(1));
-        }
-      }
-    },
+const contenders = ['quorate', 'thread', 'synced', 'single'] as const;
+/** Contenders take turns in short rounds, so a machine that slows down affects them alike. */
+const rounds = 5;
+const roundMs = durationMs / 3;
+
+const median = (values: readonly number[]): number =>
+  values.toSorted((a, b) => a - b)[values.length >> 1]!;
+
+function withFleets<Result>(
+  [contender, ...others]: readonly Contender[],
+  use: (runs: readonly Run<Order>[]) => Promise<Result>,
+): Promise<Result> {
+  if (contender === undefined) return use([]);
+  return withFleet<Order, Result>(new URL('./worker.js', import.meta.url), { contender }, (run) =>
+    withFleets(others, (runs) => use([run, ...runs])),
   );
-  return { rates, latency: medians.join(' / ') };
+}
+
+/** Each contender's result in each round. */
+async function inTurns(
+  runs: readonly Run<Order>[],
+  measure: (run: Run<Order>, round: number) => Promise<number>,
+): Promise<number[][]> {
+  const results = runs.map((): number[] => []);
+  for (let round = 0; round < rounds; round++)
+    for (const [at, run] of runs.entries()) results[at]!.push(await measure(run, round));
+  return results;
+}
+
+async function throughput(runs: readonly Run<Order>[], row: Row): Promise<string[]> {
+  const lanes = row === 'lock, one name' ? 8 : 32;
+  for (const run of runs) {
+    if (row === 'drain')
+      await run(() => ({ row: 'push', lanes, durationMs: durationMs + rounds * roundMs }));
+    // The warm-up.
+    await run(() => ({ row, lanes, durationMs }));
+  }
+  const rates = await inTurns(runs, async (run, round) =>
+    rateOf(await run(() => ({ row, lanes, durationMs: roundMs }), round === 0 ? row : undefined)),
+  );
+  const [synced, single] = rates
+    .slice(2)
+    .map((theirs) => theirs.map((rate, round) => rates[0]![round]! / rate)) as [number[], number[]];
+  return [
+    row,
+    ...rates.map((each) => Math.round(median(each)).toLocaleString('en')),
+    `${median(synced).toFixed(2)} (${Math.min(...synced).toFixed(2)}–${Math.max(...synced).toFixed(2)})`,
+    median(single).toFixed(2),
+    `${targets[row]}`,
+  ];
+}
+
+async function latency(runs: readonly Run<Order>[]): Promise<string[]> {
+  const medians = async (blocks: boolean): Promise<string[]> => {
+    const results = await inTurns(runs, async (run) => {
+      const [first] = await run((at) => ({
+        row: 'rate limit, one key',
+        lanes: at === 0 ? 1 : 0,
+        durationMs: roundMs / 2,
+        blocks: blocks && at > 0,
+      }));
+      return first!.medianMs!;
+    });
+    return results.map((each) => median(each).toFixed(1));
+  };
+  const [idle, blocking] = [await medians(false), await medians(true)];
+  return [
+    'median ms of one `limit()`, others idle / blocking for 50 ms',
+    ...idle.map((each, at) => `${each} / ${blocking[at]}`),
+    ...['', '', '`thread`: ≤ 2 × idle'],
+  ];
 }
 
 export async function printOperations(): Promise<void> {
   const rows = (Object.keys(targets) as Row[]).filter((row) => only.test(row));
   if (rows.length === 0) return;
-  const results = [];
-  for (const contender of ['quorate', 'thread', 'synced', 'single'] as const)
-    results.push(await measure(contender, rows));
+  const print = (cells: readonly string[]): void => console.log(`| ${cells.join(' | ')} |`);
   console.log(
-    '| Operations per second | Quorate | with `thread` | Synced Redis | Default Redis | × synced | × default | Target |\n|---|--:|--:|--:|--:|--:|--:|--:|',
+    '| Operations per second | Quorate | with `thread` | Synced Redis | Default Redis | × synced (range) | × default | Target |\n|---|--:|--:|--:|--:|--:|--:|--:|',
   );
-  for (const row of rows) {
-    const rates = results.map((result) => result.rates.get(row)!);
-    const ratios = rates.slice(2).map((rate) => (rates[0]! / rate).toFixed(2));
-    console.log(
-      `| ${[row, ...rates.map((rate) => Math.round(rate).toLocaleString('en')), ...ratios, targets[row]].join(' | ')} |`,
-    );
-  }
-  console.log(
-    `| median ms of one \`limit()\`, others idle / blocking for 50 ms | ${results.map(({ latency }) => latency).join(' | ')} | | | |`,
-  );
+  await withFleets(contenders, async (runs) => {
+    for (const row of rows) print(await throughput(runs, row));
+    if (rows.includes('rate limit, one key')) print(await latency(runs));
+  });
 }

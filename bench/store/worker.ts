@@ -44,14 +44,16 @@ async function onQuorate() {
     'put with TTL': () => store.put(`s${any()}`, value, { ttlMs: 600_000 }),
     get: () => store.get(`s${any()}`),
     push: () => queue.push({ value }),
-    drain: () => queue.work(handle, { concurrency }),
+    drain: (durationMs = 0) =>
+      queue.work(handle, { concurrency, signal: AbortSignal.timeout(Math.ceil(durationMs)) }),
   };
 }
 
-async function onRedis(): Promise<Record<Row, () => unknown>> {
+async function onRedis(): Promise<Record<Row, (durationMs?: number) => unknown>> {
   const { Queue, Worker } = library('bullmq');
   const redis = await connectRedis();
   const queue = new Queue('q', { connection });
+  let worker: { pause(): Promise<void>; resume(): void } | undefined;
   const limiter = new (library('rate-limiter-flexible').RateLimiterRedis)({
     storeClient: redis,
     points: 1e9,
@@ -75,7 +77,12 @@ async function onRedis(): Promise<Record<Row, () => unknown>> {
     'put with TTL': () => redis.set(`s${any()}`, value, 'PX', 600_000),
     get: () => redis.get(`s${any()}`),
     push: () => queue.add('job', { value }, { removeOnComplete: true }),
-    drain: () => new Worker('q', handle, { connection, concurrency }),
+    async drain(durationMs) {
+      if (worker === undefined) worker = new Worker('q', handle, { connection, concurrency });
+      else worker.resume();
+      await sleep(durationMs);
+      await worker!.pause();
+    },
   };
 }
 
@@ -87,8 +94,9 @@ async function measure({ row, lanes, durationMs, blocks }: Order): Promise<Measu
   const startMs = performance.now();
   const endMs = startMs + durationMs;
   if (row === 'drain') {
-    operations.drain();
-    await sleep(durationMs);
+    drained = 0;
+    await operations.drain(durationMs);
+    if (drained === 0) throw new Error(`the backlog of "${contender}" ran out`);
     return { count: drained, elapsedMs: drainedAtMs - startMs };
   }
   while (blocks && performance.now() < endMs) {
