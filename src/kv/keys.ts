@@ -30,7 +30,6 @@ import type { LongLivedCallers } from './long-lived-callers.ts';
 import { LongReads } from './long-reads.ts';
 import type { KvMachine } from './machine.ts';
 import type { Proposer } from './proposer.ts';
-import { holdersIn, withHolders } from './store/lock-range.ts';
 import { coversRecords, withRecords } from './store/record-range.ts';
 import type { WatchHub } from './watch/watch-hub.ts';
 
@@ -71,18 +70,16 @@ export class Keys implements KvKeys {
     await this.#readable(options);
     this.#machine.checkOperation(options.caller, request);
     const { model } = this.#machine;
-    const holders = holdersIn(this.#machine, request);
     if (coversRecords(this.#machine, request)) {
-      const keys = withHolders(request, model.range(request), holders);
-      return withRecords(this.#machine, request, keys, async () => {
+      return withRecords(this.#machine, request, model.range(request), async () => {
         await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
         this.#refuseIfOver(options);
       });
     }
     const long = model.longRange(request);
-    if (long === undefined) return withHolders(request, model.range(request), holders);
+    if (long === undefined) return model.range(request);
     const answer = await this.#longReads.read(long, () => this.#refuseIfOver(options));
-    return answer ? withHolders(request, answer, holders) : this.range(request, options);
+    return answer ?? this.range(request, options);
   }
 
   /** Waits until what is read here is what was asked for. */
@@ -166,8 +163,6 @@ export class Keys implements KvKeys {
     checkRequest(request, this.#operationsMax);
     await this.#readable(options);
     this.#machine.checkOperation(options.caller, request);
-    if (options.serializable !== true && this.#machine.readsFastLocks(request))
-      return this.#write(request, options);
     const { model } = this.#machine;
     const long = model.longRead(request);
     if (long === undefined) return model.read(request);

@@ -273,7 +273,7 @@ function compareBy(target: SortTarget, a: KeyValue, b: KeyValue): number {
   }
 }
 
-export function withinBounds(
+function withinBounds(
   request: RangeRequest,
   { modRevision, createRevision }: { modRevision: number; createRevision: number },
 ): boolean {

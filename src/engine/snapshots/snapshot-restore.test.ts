@@ -18,7 +18,10 @@ const sound: Required<MachineRestore> = {
 };
 
 /** Restores a snapshot into a machine that takes it as `restore` says; answers how it ended. */
-function restoring(restore: Partial<MachineRestore>): QuorateError | undefined {
+function restoring(
+  restore: Partial<MachineRestore>,
+  turns: (() => void)[] = [],
+): QuorateError | undefined {
   const model = new DiskModel();
   const disk = new DiskRequests();
   const writer = new SnapshotWriter(disk, facts);
@@ -27,11 +30,18 @@ function restoring(restore: Partial<MachineRestore>): QuorateError | undefined {
   model.settle(disk);
   const machine = { restore: () => ({ ...sound, ...restore }) } as Partial<Machine> as Machine;
   const ends: (QuorateError | undefined)[] = [];
-  restoreFile(disk, facts, { machine, state: new GroupState() }, (error) => ends.push(error));
+  const context = { disk, wake: () => void turns.push(() => model.settle(disk)) };
+  restoreFile(context, facts, { machine, state: new GroupState() }, (error) => ends.push(error));
   model.settle(disk);
+  while (turns.length > 0) turns.shift()!();
   expect(ends).toHaveLength(1);
   return ends[0];
 }
+
+it('asks for a turn when a store is ready for more, instead of waiting for a tick', () => {
+  const turns: (() => void)[] = [];
+  expect(restoring({ drain: (done) => turns.push(() => done(null)) }, turns)).toBeUndefined();
+});
 
 function failing(error: Error): () => never {
   return () => {

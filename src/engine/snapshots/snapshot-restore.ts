@@ -5,9 +5,9 @@
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import type { Snapshot } from '../../raft/entry.ts';
+import type { Context } from '../context.ts';
 import type { Machine, MachineRestore } from '../group/machine.ts';
 import type { GroupState } from '../group/state.ts';
-import type { DiskRequests } from '../log/disk-requests.ts';
 import { type SnapshotFacts, snapshotPath } from './snapshot-format.ts';
 import { SnapshotReader } from './snapshot-reader.ts';
 
@@ -22,7 +22,7 @@ export interface RestoreTarget {
  * as `machine-failed` where the machine cannot take it.
  */
 export function restoreFile(
-  disk: DiskRequests,
+  { disk, wake }: Pick<Context, 'disk' | 'wake'>,
   { group, index }: Pick<SnapshotFacts, 'group' | 'index'>,
   target: RestoreTarget,
   then: (error: QuorateError | undefined) => void,
@@ -34,10 +34,15 @@ export function restoreFile(
       if (piece instanceof QuorateError) return then(piece);
       if (piece.kind === 'engine') restore.engine(piece.content);
       if (piece.kind === 'chunk') restore.chunk(piece.content);
-      if (!reader.ended) return restore.drain(next);
+      if (!reader.ended) return restore.drain(resume);
       reader.close();
       then(restore.finish());
     });
+  };
+  // A store calls back outside the engine's events, and the next read would wait for a tick.
+  const resume = (): void => {
+    next();
+    wake();
   };
   next();
 }

@@ -65,7 +65,7 @@ export class SnapshotWork {
     }
     if (!usable) return then(beginning(group, target));
     const { index, term } = facts;
-    restoreFile(this.#context.disk, facts, target, (error) => {
+    restoreFile(this.#context, facts, target, (error) => {
       if (error !== undefined) return then(error);
       if (lacks(group, facts)) this.#beginLogAt(group, facts);
       this.#standsFor(group, facts);
@@ -160,7 +160,7 @@ export class SnapshotWork {
     if (isBeginning(snapshot)) return settled(restoreBeginning(replica, snapshot));
     const { id } = replica;
     const restore = (): void =>
-      restoreFile(this.#context.disk, { group: id, index: snapshot.index }, replica, (error) => {
+      restoreFile(this.#context, { group: id, index: snapshot.index }, replica, (error) => {
         if (error !== undefined) return settled(error);
         this.#kept.settle(id, replica, snapshot, (failed) => {
           settled(failed ?? undefined);

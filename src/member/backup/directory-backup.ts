@@ -120,7 +120,8 @@ async function catalogue({ session, log, found }: OpenDirectory): Promise<readon
   const snapshot = usable(system, found.newest.get(0)?.facts);
   if (snapshot !== undefined) {
     await session.run<null>((then) => {
-      restoreFile(session.requests, snapshot, { machine, state }, (error) => then(error ?? null));
+      const context = { disk: session.requests, wake: () => session.pump() };
+      restoreFile(context, snapshot, { machine, state }, (error) => then(error ?? null));
     });
   }
   const from = snapshot?.index ?? system.firstIndex() - 1;

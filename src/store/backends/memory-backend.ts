@@ -3,7 +3,6 @@ import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import type { Kv } from '../../kv/api.ts';
-import { holdersIn, withHolders } from '../../kv/store/lock-range.ts';
 import { coversRecords, withRecords } from '../../kv/store/record-range.ts';
 import { onlyReads } from '../../mvcc/check-request.ts';
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
@@ -72,15 +71,14 @@ export class MemoryBackend implements Backend {
 
   async transact(request: TxnRequest): Promise<TxnResponse> {
     this.checkConnected();
-    const { machine } = this.#memory;
-    if (onlyReads(request) && !machine.readsFastLocks(request)) return machine.model.read(request);
+    if (onlyReads(request)) return this.#memory.machine.model.read(request);
     return this.#memory.apply(request) as TxnResponse;
   }
 
   async range(request: RangeRequest): Promise<RangeResponse> {
     this.checkConnected();
     const { machine } = this.#memory;
-    const keys = withHolders(request, machine.model.range(request), holdersIn(machine, request));
+    const keys = machine.model.range(request);
     return coversRecords(machine, request)
       ? withRecords(machine, request, keys, async () => {})
       : keys;
