@@ -69,6 +69,8 @@ export class Keys implements KvKeys {
     checkRequest(request);
     await this.#readable(options);
     this.#machine.checkOperation(options.caller, request);
+    const promoted = this.#promoteLocks(request, options);
+    if (promoted !== undefined) await promoted;
     const { model } = this.#machine;
     if (coversRecords(this.#machine, request)) {
       return withRecords(this.#machine, request, model.range(request), async () => {
@@ -88,6 +90,19 @@ export class Keys implements KvKeys {
     // Another state may be on its way into the store, which is no older than what was there.
     while (!this.#machine.isWhole) await this.#proposer.whole(options);
     if (options.serializable === true) refuseIfGone(options);
+  }
+
+  /** Usually undefined. A serializable read must work without a quorum, so it misses such holders. */
+  #promoteLocks(
+    request: RangeRequest | TxnRequest,
+    options: ReadOptions,
+  ): Promise<void> | undefined {
+    const promotion = options.serializable ? undefined : this.#machine.promotionFor(request);
+    if (promotion === undefined) return undefined;
+    const { signal, timeoutMs } = options;
+    return this.#proposer
+      .propose(promotion, { signal, timeoutMs, asMember: true })
+      .then(() => this.#readable({ ...options, serializable: true }));
   }
 
   #refuseIfOver(options: ReadOptions): void {
@@ -163,6 +178,8 @@ export class Keys implements KvKeys {
     checkRequest(request, this.#operationsMax);
     await this.#readable(options);
     this.#machine.checkOperation(options.caller, request);
+    const promoted = this.#promoteLocks(request, options);
+    if (promoted !== undefined) await promoted;
     const { model } = this.#machine;
     const long = model.longRead(request);
     if (long === undefined) return model.read(request);

@@ -14,12 +14,13 @@ import type {
 import { Access } from '../mvcc/auth-access.ts';
 import { type AuthIdentity, AuthStore } from '../mvcc/auth-store.ts';
 import type { KvCommand } from '../mvcc/command.ts';
+import { rangeRequest, txnRequest } from '../mvcc/make-request.ts';
 import { isDeletion, Model, type ModelOptions } from '../mvcc/model.ts';
-import type { KeyEvents, TxnOperation, TxnRequest } from '../mvcc/request.ts';
+import type { KeyEvents, RangeRequest, TxnOperation, TxnRequest } from '../mvcc/request.ts';
 import type { Done } from '../ports/callbacks.ts';
 import type { StoreSnapshot } from '../ports/store.ts';
 import { toBytes } from '../primitives/byte-string.ts';
-import { touchesLocks } from '../primitives/native/lock-access.ts';
+import { type KeyRange, lockRangesOf } from '../primitives/native/lock-access.ts';
 import type { KeyState } from '../primitives/native/machine-view.ts';
 import { type StoreCommand, StoreMachine } from '../primitives/native/store-machine.ts';
 import { type RecordLimits, Records } from '../primitives/records/records.ts';
@@ -190,9 +191,13 @@ export class KvMachine implements Machine {
     return this.model.leaseKeys(id).concat(holders.map(({ key }) => toBytes(key)));
   }
 
-  /** Whether a transaction that only reads must be logged, because that promotes the locks it reads. */
-  readsFastLocks(request: TxnRequest): boolean {
-    return touchesLocks(request) && !this.store.locks.isEmpty;
+  /** The command to apply before a read that reaches fast-path locks, so that it finds their keys. */
+  promotionFor(request: RangeRequest | TxnRequest): TxnRequest | undefined {
+    const holders = this.store.locks.within(lockRangesOf(request));
+    if (holders.length === 0) return undefined;
+    const keys = holders.map(({ key }) => key).sort();
+    const end = toBytes(`${keys.at(-1)}\0`);
+    return txnRequest([], [rangeRequest(toBytes(keys[0]!), { end, countOnly: true })]);
   }
 
   /** Refuses what a caller may not do with keys. */
@@ -208,7 +213,7 @@ export class KvMachine implements Machine {
       const { command } = this.#prepared.decoded;
       if (!isDeletion(command)) return false;
       // The preparation needs the keys. `apply` would promote the same holders at the same revision.
-      if (isOnLockKeys(command)) this.store.promoteLocks();
+      this.store.promoteLocks(lockRangesIn(command));
       return this.model.prepare(command);
     } catch (error) {
       // It is refused when it is applied.
@@ -322,10 +327,11 @@ export class KvMachine implements Machine {
   }
 
   #applyToModel(command: KvCommand): { value: unknown; events: KeyEvents } {
-    const isOnLocks = isOnLockKeys(command);
-    if (isOnLocks) this.store.promoteLocks();
+    const ranges = lockRangesIn(command);
+    if (ranges.length > 0) this.store.promoteLocks(ranges);
     const { outcome, events } = this.model.apply(command);
-    if (isOnLocks || command.type === 'lease-revoke') this.store.locks.index.observe(events);
+    if (ranges.length > 0 || command.type === 'lease-revoke')
+      this.store.locks.index.observe(events);
     return { value: outcome, events };
   }
 
@@ -374,9 +380,9 @@ export class KvMachine implements Machine {
  */
 export const memberIdentity: AuthIdentity = { user: '', revision: 0 };
 
-function isOnLockKeys(command: KvCommand): boolean {
+function lockRangesIn(command: KvCommand): readonly KeyRange[] {
   const { type } = command;
-  return (type === 'put' || type === 'delete-range' || type === 'txn') && touchesLocks(command);
+  return type === 'put' || type === 'delete-range' || type === 'txn' ? lockRangesOf(command) : [];
 }
 
 function quiet(value: unknown): { value: unknown; events: KeyEvents } {

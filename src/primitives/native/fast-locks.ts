@@ -3,15 +3,15 @@
  * is kept in one record instead of a key, and leaves no history. It still takes a revision as its token.
  *
  * A holder is promoted to an ordinary key, with its token as the create revision, before anything else
- * writes under its prefix, and when it has held the lock for a while. Waiters and etcd's clients
- * therefore only ever meet keys. A lock never has both a fast-path holder and keys.
+ * reads or writes under its prefix, and when it has held the lock for a while. Waiters and etcd's
+ * clients therefore only ever meet keys. A lock never has both a fast-path holder and keys.
  */
 import { ChurnMap } from '../../base/churn-map.ts';
 import type { KeyChange, Model } from '../../mvcc/model.ts';
-import type { KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, toBytes } from '../byte-string.ts';
 import { lockOf } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
+import { type KeyRange, reaches } from './lock-access.ts';
 import { LockIndex } from './lock-index.ts';
 
 export interface Holder {
@@ -45,10 +45,6 @@ export class FastLocks {
     this.index = new LockIndex(model);
     this.#model = model;
     this.#records = records;
-  }
-
-  get isEmpty(): boolean {
-    return (this.#holders()?.size ?? 0) === 0;
   }
 
   /** When the oldest holder is to be promoted. */
@@ -89,11 +85,18 @@ export class FastLocks {
     return this.#holders()?.toJSON() ?? [];
   }
 
+  /** The holders of the locks that any of these ranges reaches. */
+  within(ranges: readonly KeyRange[]): Holder[] {
+    if (ranges.length === 0) return [];
+    return this.all().filter(({ key }) => ranges.some((range) => reaches(range, lockOf(key)!)));
+  }
+
   /** Removes the holders, and returns the puts that the caller must commit in their place. */
   promote(holders: readonly Holder[]): KeyChange[] {
-    return holders.map((holder) => {
-      this.release(holder.key, holder.token);
-      return keyValueOf(holder);
+    return holders.map(({ key, value, lease, token }) => {
+      this.release(key, token);
+      const id = BigInt(`0x${lease}`);
+      return { key: toBytes(key), value: toBytes(value), lease: id, createRevision: token };
     });
   }
 
@@ -104,16 +107,4 @@ export class FastLocks {
     for (const holder of stored) holders.set(lockOf(holder.key)!, holder);
     return this.#records.revive(recordKey, holders);
   }
-}
-
-/** A holder as reads show it. */
-export function keyValueOf({ key, value, lease, token }: Holder): KeyValue {
-  return {
-    key: toBytes(key),
-    value: toBytes(value),
-    createRevision: token,
-    modRevision: token,
-    version: 1,
-    lease: BigInt(`0x${lease}`),
-  };
 }

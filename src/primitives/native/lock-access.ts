@@ -1,31 +1,47 @@
-/** Tells which of etcd's requests can see or change the keys of locks. */
+/** Tells which locks one of etcd's requests can see or change. */
 import { compareBytes } from '../../base/compare-bytes.ts';
+import { latin1 } from '../../base/latin1.ts';
 import { rangeEndOf } from '../../mvcc/layout.ts';
 import type { TxnOperation } from '../../mvcc/request.ts';
 import { type ByteString, endOf, toBytes } from '../byte-string.ts';
 import { lockPrefix } from '../record-keys.ts';
 
+/** As in etcd, an empty end means one key, and a zero byte no end. */
+export type KeyRange = readonly [key: ByteString, end: ByteString];
+
 const first = toBytes(lockPrefix);
 const afterLast = toBytes(endOf(lockPrefix));
+const oneKey = new Uint8Array(0);
+const none: readonly KeyRange[] = [];
 
-export function touchesLocks(operation: TxnOperation): boolean {
-  if (operation.type === 'put') return isInside(operation.key);
-  if (operation.type !== 'txn') return overlaps(operation);
-  const { compare, success, failure } = operation;
-  return compare.some(overlaps) || success.some(touchesLocks) || failure.some(touchesLocks);
+/** The request's keys and ranges that reach into the locks. Most requests have none. */
+export function lockRangesOf(operation: TxnOperation): readonly KeyRange[] {
+  if (operation.type === 'put') return lockRange(operation.key, oneKey);
+  if (operation.type !== 'txn') return lockRange(operation.key, operation.rangeEnd);
+  let ranges = none;
+  for (const { key, rangeEnd } of operation.compare)
+    ranges = both(ranges, lockRange(key, rangeEnd));
+  for (const inner of operation.success) ranges = both(ranges, lockRangesOf(inner));
+  for (const inner of operation.failure) ranges = both(ranges, lockRangesOf(inner));
+  return ranges;
 }
 
-/** Whether a range includes the key. As in etcd, an empty end means one key, and a zero byte no end. */
-export function covers(from: ByteString, end: ByteString, key: ByteString): boolean {
-  return end === '' ? key === from : key >= from && (end === '\0' || key < end);
+/** Whether a range includes any key under a lock's prefix. */
+export function reaches([key, end]: KeyRange, lock: ByteString): boolean {
+  if (end === '') return key.startsWith(lock);
+  return key < endOf(lock) && (end === '\0' || end > lock);
 }
 
-function isInside(key: Uint8Array): boolean {
-  return compareBytes(key, first) >= 0 && compareBytes(key, afterLast) < 0;
-}
-
-function overlaps({ key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array }): boolean {
+function lockRange(key: Uint8Array, rangeEnd: Uint8Array): readonly KeyRange[] {
+  if (compareBytes(key, afterLast) >= 0) return none;
   const end = rangeEndOf(rangeEnd);
-  if (end === 'one key') return isInside(key);
-  return compareBytes(key, afterLast) < 0 && (end === 'no end' || compareBytes(end, first) > 0);
+  const isBefore =
+    end === 'one key'
+      ? compareBytes(key, first) < 0
+      : end !== 'no end' && compareBytes(end, first) <= 0;
+  return isBefore ? none : [[latin1(key), latin1(rangeEnd)]];
+}
+
+function both(a: readonly KeyRange[], b: readonly KeyRange[]): readonly KeyRange[] {
+  return b.length === 0 ? a : a.concat(b);
 }

@@ -11,9 +11,8 @@ import { lockPrefix } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
 import { Timers } from '../records/timers.ts';
 import type { Lifetime, NativeView } from '../view.ts';
-import { FastLocks, type Holder, keyValueOf } from './fast-locks.ts';
+import { FastLocks, type Holder } from './fast-locks.ts';
 import { KeyCache } from './key-cache.ts';
-import { covers } from './lock-access.ts';
 
 /** `full` rejects new data. `exhausted` also rejects data written by work that is finishing. */
 export const spaceLevels = { free: 0, full: 1, exhausted: 2 } as const;
@@ -99,8 +98,7 @@ export class MachineView implements NativeView {
   }
 
   get(key: ByteString): KeyValue | undefined {
-    const holder = this.locks.holderOf(key);
-    return holder?.key === key ? keyValueOf(holder) : this.cache.get(this.#state.model, key);
+    return this.cache.get(this.#state.model, key);
   }
 
   exists(key: ByteString): boolean {
@@ -130,7 +128,7 @@ export class MachineView implements NativeView {
     this.#changes.push({ key: toBytes(key), rangeEnd: toBytes(end) });
     if (end === '') return this.#writing(key);
     this.#written = undefined;
-    this.promote(this.locks.all().filter((holder) => covers(key, end, holder.key)));
+    this.promote(this.locks.within([[key, end]]));
   }
 
   record(key: ByteString): unknown {

@@ -12,6 +12,7 @@ import { rejectRecordKey } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
 import type { AnyRule } from '../view.ts';
 import { type FastLocks, promoteAfterMs } from './fast-locks.ts';
+import type { KeyRange } from './lock-access.ts';
 import { type KeyState, MachineView, spaceLevels } from './machine-view.ts';
 import { migrate } from './migration.ts';
 import {
@@ -137,11 +138,12 @@ export class StoreMachine {
     });
   }
 
-  /** Gives every fast-path holder its key, for a command that knows only keys. */
-  promoteLocks(): void {
-    if (this.locks.isEmpty) return;
+  /** Gives the fast-path holders in these ranges their keys, for a command that knows only keys. */
+  promoteLocks(ranges: readonly KeyRange[]): void {
+    const holders = this.locks.within(ranges);
+    if (holders.length === 0) return;
     this.#change(0, spaceLevels.free, () => {
-      this.#view.promote(this.locks.all());
+      this.#view.promote(holders);
       this.#view.commit();
     });
   }

@@ -71,13 +71,15 @@ export class MemoryBackend implements Backend {
 
   async transact(request: TxnRequest): Promise<TxnResponse> {
     this.checkConnected();
-    if (onlyReads(request)) return this.#memory.machine.model.read(request);
-    return this.#memory.apply(request) as TxnResponse;
+    if (!onlyReads(request)) return this.#memory.apply(request) as TxnResponse;
+    this.#promoteLocks(request);
+    return this.#memory.machine.model.read(request);
   }
 
   async range(request: RangeRequest): Promise<RangeResponse> {
     this.checkConnected();
     const { machine } = this.#memory;
+    this.#promoteLocks(request);
     const keys = machine.model.range(request);
     return coversRecords(machine, request)
       ? withRecords(machine, request, keys, async () => {})
@@ -141,6 +143,11 @@ export class MemoryBackend implements Backend {
 
   async close(): Promise<void> {
     this.#closed = true;
+  }
+
+  #promoteLocks(request: RangeRequest | TxnRequest): void {
+    const promotion = this.#memory.machine.promotionFor(request);
+    if (promotion !== undefined) this.#memory.apply(promotion);
   }
 
   checkConnected(): void {

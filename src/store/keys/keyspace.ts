@@ -12,7 +12,7 @@ import type { KeyValue, RangeResponse } from '../../mvcc/request.ts';
 import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { deleteRange, getKey, putKey, write } from '../../primitives/keys.ts';
-import { isRecordKey } from '../../primitives/record-keys.ts';
+import { isRecordKey, lockPrefix } from '../../primitives/record-keys.ts';
 import { checkNumber, durationMsMax, wholeSeconds } from '../check-number.ts';
 import { type Key, keyText } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
@@ -135,7 +135,7 @@ export class Keyspace<Value, Given = Value> {
   async get(key: Key, options: CallOptions = {}): Promise<Value | undefined> {
     checkOptions(options, callOptionNames);
     const at = this.#ranges.wireKey(key);
-    if (isRecordKey(at)) return (await this.entry(key, options))?.value;
+    if (needsRange(at)) return (await this.entry(key, options))?.value;
     const { value, blobs } = await this.#core.executor.run(getKey, at, options);
     return value === null
       ? undefined
@@ -146,7 +146,7 @@ export class Keyspace<Value, Given = Value> {
   async entry(key: Key, options: CallOptions = {}): Promise<Entry<Value> | undefined> {
     checkOptions(options, callOptionNames);
     const at = this.#ranges.wireKey(key);
-    if (isRecordKey(at)) {
+    if (needsRange(at)) {
       const [found] = (await this.#core.client.range(rangeRequest(toBytes(at)), options)).kvs;
       return found && this.#entry(found);
     }
@@ -414,6 +414,11 @@ function putOf(key: ByteString, { ttlMs, keepMs }: PutOptions): Changes {
   checkNumber('ttlMs', ttlMs, lifetimeBounds);
   checkNumber('keepMs', keepMs, lifetimeBounds);
   return { puts: [key], ttlMs: wholeSeconds(ttlMs), keepMs: wholeSeconds(keepMs) };
+}
+
+/** Only the Range call finds records and the holders of fast-path locks. */
+function needsRange(key: ByteString): boolean {
+  return isRecordKey(key) || key.startsWith(lockPrefix);
 }
 
 function keyAfter(key: Uint8Array): Uint8Array {

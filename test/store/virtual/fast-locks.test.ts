@@ -14,7 +14,7 @@ import {
 import { toBytes } from '../../../src/primitives/byte-string.ts';
 import { deleteRange, write } from '../../../src/primitives/keys.ts';
 import { holdersMax } from '../../../src/primitives/native/fast-locks.ts';
-import { touchesLocks } from '../../../src/primitives/native/lock-access.ts';
+import { lockRangesOf } from '../../../src/primitives/native/lock-access.ts';
 import { indexedKeysMax } from '../../../src/primitives/native/lock-index.ts';
 import { LayeredStore } from '../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
@@ -99,41 +99,36 @@ it('shows each holder to watchers after 100 ms, with its token as the create rev
   ]);
 });
 
-it('shows holders to reads, in the order and within the bounds of the request', async () => {
+it('gives a key to the holders that a read reaches, and to no others', async () => {
   const t = await locks();
-  t.memory.apply(putRequest(`${prefix}b/x`, 'key'));
-  const [c, a] = [await hold(t.store, 'c'), await hold(t.other, 'a')];
-  const range = async (options: Parameters<typeof rangeRequest>[1], key = prefix, more = {}) => {
-    const found = await t.etcd.range({ ...rangeRequest(key, options), ...more });
-    const kvs = found.kvs.map((kv) => `${latin1(kv.key)[prefix.length]}=${latin1(kv.value)}`);
-    return `${kvs} of ${found.count}${found.more ? '+' : ''}`;
-  };
-  expect(t.keys()).toHaveLength(1);
-  expect(await range({ prefix: true })).toBe('a=i2,b=key,c=i1 of 3');
-  expect(await range({ end: '\0' }, 'a')).toBe('a=i2,b=key,c=i1 of 3');
-  expect(await range({ prefix: true, limit: 2, keysOnly: true })).toBe('a=,b= of 3+');
-  expect(await range({ prefix: true, limit: 3, sortOrder: 'descend' })).toBe(
-    'c=i1,b=key,a=i2 of 3',
-  );
-  expect(await range({ prefix: true }, prefix, { sortTarget: 'create' })).toBe(
-    'b=key,c=i1,a=i2 of 3',
-  );
-  expect(await range({ prefix: true, countOnly: true })).toBe(' of 3');
-  expect(await range({ prefix: true, revision: c.fencingToken })).toBe('b=key,c=i1 of 2');
-  expect(await range({ prefix: true }, prefix, { minCreateRevision: a.fencingToken })).toBe(
-    'a=i2 of 3',
-  );
-  expect(await range({ end: c.key }, a.key)).toBe('a=i2,b=key of 2');
-  expect(await range({}, c.key)).toBe('c=i1 of 1');
-  expect(await t.store.entry(a.key)).toEqual({
-    key: a.key,
-    value: 'i2',
-    revision: a.fencingToken,
-    createRevision: a.fencingToken,
-  });
-  expect(await t.store.get(`${a.key}0`)).toBeUndefined();
-  expect(await all(t.store.entries({ prefix }))).toHaveLength(3);
+  const [c, b, a] = [await hold(t.store, 'c'), await hold(t.other, 'b'), await hold(t.other, 'a')];
   expect(t.machine.leaseKeys(1n).map((key) => latin1(key))).toEqual([c.key]);
+  await t.etcd.range(rangeRequest('a', { end: `${prefix}a/` }));
+  expect(t.keys()).toEqual([]);
+  expect(await t.store.entry(a.key)).toMatchObject({ value: 'i2', createRevision: a.fencingToken });
+  expect(t.keys()).toHaveLength(1);
+  const entries = await all(t.store.entries({ prefix }));
+  expect(entries.map(({ createRevision }) => createRevision)).toEqual(
+    [a, b, c].map(({ fencingToken }) => fencingToken),
+  );
+  expect(await t.store.get((await hold(t.store, 'd')).key)).toBe('i1');
+});
+
+it('lets a reader repeat its read, compare with it and watch for the release', async () => {
+  const t = await locks();
+  const request = rangeRequest(prefix, { prefix: true });
+  const { kvs, revision } = await t.store.lock('l', async ({ key }) => {
+    const listed = await t.etcd.range(request);
+    const { modRevision } = listed.kvs[0]!;
+    const unchanged = compareOf(key, 'equal', { target: 'mod', modRevision });
+    expect(await t.etcd.transact(txnRequest([unchanged], [putRequest('k', '')]))).toMatchObject({
+      succeeded: true,
+    });
+    return listed;
+  });
+  expect((await t.etcd.range({ ...request, revision })).kvs).toEqual(kvs);
+  const { value } = await t.within(0, t.other.watch({ prefix, after: revision }).next());
+  expect(value).toMatchObject({ type: 'delete', key: latin1(kvs[0]!.key) });
 });
 
 it("queues etcd's clients behind a holder, and a new holder behind them", async () => {
@@ -298,5 +293,5 @@ it.each([
   [txnRequest([], [], [txnRequest([], [rangeRequest('quorate/lock/a')])]), true],
   [txnRequest([createdAt('a', 0)], [rangeRequest('z')]), false],
 ])('tells whether request %# concerns locks', (request, expected) => {
-  expect(touchesLocks(request)).toBe(expected);
+  expect(lockRangesOf(request).length > 0).toBe(expected);
 });
