@@ -155,7 +155,8 @@ export const errorCodes = {
   },
   'version-mismatch': {
     retryable: false,
-    meaning: 'Two members have no version of the protocol in common.',
+    meaning:
+      'Two members have no protocol version in common, or stored data has an unsupported version.',
   },
   'unknown-group': { retryable: false, meaning: 'There is no group of that id or name.' },
   'duplicate-member': {

@@ -13,7 +13,12 @@ import {
   foreignKinds,
   type KvCommand,
 } from '../mvcc/command.ts';
-import { type StoreCommand, storeActions } from '../primitives/native/store-machine.ts';
+import {
+  checkNativeVersion,
+  nativeVersion,
+  type StoreCommand,
+  storeActions,
+} from '../primitives/native/store-machine.ts';
 import type { ClusterCommand } from './cluster-table.ts';
 
 /** A user has proven who it is: every member learns the token. */
@@ -70,7 +75,7 @@ export function encodeCommand(command: Command, identity: AuthIdentity | undefin
     text(text(writer, command.user), command.secret).bytes(command.passwordHash);
   } else if (command.type === 'store') {
     writer
-      .byte(storeActions.indexOf(command.action))
+      .byte((nativeVersion << 4) | storeActions.indexOf(command.action))
       .number(command.nowMs)
       .byte(command.space)
       .raw(command.batch);
@@ -102,7 +107,9 @@ function decodeForeign(kind: number, reader: ByteReader): Command {
       return { type: 'token', user, secret, passwordHash: reader.bytes().slice() };
     }
     case kinds.store: {
-      const action = storeActions[reader.byte()];
+      const head = reader.byte();
+      checkNativeVersion(head >> 4);
+      const action = storeActions[head & 15];
       if (action === undefined) throw new QuorateError('malformed-message', 'unknown store action');
       return {
         type: 'store',

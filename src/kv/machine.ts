@@ -89,6 +89,7 @@ export class KvMachine implements Machine {
     this.rules = new AuthStore(store);
     this.cluster = new ClusterTable(store);
     this.store = new StoreMachine(this.#keyState(), new Records(store, options.records));
+    this.store.checkVersion();
     this.#appliedIndex = store.mark()?.position.index ?? 0;
     if (options.kept !== true) return;
     this.kept = {
@@ -250,7 +251,7 @@ export class KvMachine implements Machine {
       else if (command.type === 'alarm') this.store.records.save();
       return { ok: true, value };
     } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
+      if (!(error instanceof QuorateError) || error.code === 'version-mismatch') throw error;
       if (this.#store.uncommitted) this.#store.rollback();
       return { ok: false, error };
     }
@@ -289,6 +290,7 @@ export class KvMachine implements Machine {
   /** The store holds another state. */
   #reload(): void {
     this.store.reset();
+    this.store.checkVersion();
     this.model.reload();
     this.rules.load();
     this.cluster.load();

@@ -29,6 +29,18 @@ import { ruleFor, rulesByName, timerHandlers } from './rule-table.ts';
 /** In the order of their numbers in the log. `activate` finalizes only a store that was never used. */
 export const storeActions = ['commands', 'tick', 'activate', 'finalize'] as const;
 
+/** Of commands and records together. Each log entry has it, and so does the state. */
+export const nativeVersion = 1;
+
+/** @throws QuorateError `version-mismatch`, which must stop the member: it would misread the data */
+export function checkNativeVersion(version = 0): void {
+  if (version === nativeVersion) return;
+  throw new QuorateError(
+    'version-mismatch',
+    `the store's data has native format ${version}, and this build reads only ${nativeVersion}: open it with the build that wrote it, and copy the data to a new store`,
+  );
+}
+
 /** A log entry of the store, stamped by the leader. */
 export interface StoreCommand {
   readonly type: 'store';
@@ -47,6 +59,7 @@ export interface AppliedBatch {
 
 /** Exists once the store is finalized. */
 interface Format {
+  readonly version: number;
   nowMs: number;
   /** Counts record changes, so that replicas can compare more than their keys. */
   changes: number;
@@ -109,7 +122,12 @@ export class StoreMachine {
     if (this.format === undefined) {
       if (action === 'commands') throw notFinalized();
       if (action === 'tick' || (action === 'activate' && !this.isUnused)) return undefined;
-      this.records.set<Format>(formatKey, { nowMs, changes: 0, migrating: '' });
+      this.records.set<Format>(formatKey, {
+        version: nativeVersion,
+        nowMs,
+        changes: 0,
+        migrating: '',
+      });
     }
     return this.#change(nowMs, command.space, (format) => {
       if (format.migrating !== undefined) {
@@ -119,6 +137,11 @@ export class StoreMachine {
       this.#fireTimers();
       return action === 'commands' ? this.#applyBatch(command.batch, identity) : undefined;
     });
+  }
+
+  /** Call it when the state was loaded. @throws QuorateError `version-mismatch` */
+  checkVersion(): void {
+    if (this.format !== undefined) checkNativeVersion(this.format.version);
   }
 
   /** Drops everything cached, because a snapshot replaces the state. */

@@ -2,6 +2,8 @@
 import { expect, it, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
 import { latin1 } from '../../../src/base/latin1.ts';
+import { encodeCommand } from '../../../src/kv/command.ts';
+import { KvMachine } from '../../../src/kv/machine.ts';
 import { ClusterClock } from '../../../src/kv/store/cluster-clock.ts';
 import { type StoreHost, StoreService } from '../../../src/kv/store/store-service.ts';
 import { putRequest } from '../../../src/mvcc/make-request.ts';
@@ -12,6 +14,8 @@ import {
   type Response,
   type Status,
 } from '../../../src/primitives/native/protocol.ts';
+import { LayeredStore } from '../../../src/storage/layered-store.ts';
+import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
 import { numbers, rejects, rig } from './rig.ts';
 
 function member() {
@@ -325,6 +329,31 @@ it('ends polls on time, on a leader change and on close', async () => {
   expect((await rejects(t.send('commands', t.batch([add])), 'server-stopped')).maybeApplied).toBe(
     true,
   );
+});
+
+it('stops at a log entry or a state of another native format, instead of misreading it', async () => {
+  const t = member();
+  await t.send('status');
+  const tick = {
+    type: 'store',
+    action: 'tick',
+    nowMs: 0,
+    space: 0,
+    batch: Uint8Array.of(),
+  } as const;
+  const entry = encodeCommand(tick, undefined);
+  const apply = () => t.machine.apply(entry, { index: 9, term: 1, timeMs: 0 });
+  expect(apply()).toMatchObject({ ok: true });
+  entry[1]! &= 15;
+  await rejects(apply, 'version-mismatch', 'format 0');
+
+  t.machine.store.records.set('#format', { nowMs: 0, changes: 0 });
+  const chunks = Array.from({ [Symbol.iterator]: () => t.machine.snapshot() });
+  const store = new LayeredStore(new MemoryOrderedStore(() => {}));
+  const restore = new KvMachine(store).restore();
+  for (const chunk of chunks) restore.chunk(chunk);
+  await rejects(() => restore.finish(), 'version-mismatch');
+  await rejects(() => new KvMachine(store), 'version-mismatch');
 });
 
 it('fails only the command or timer that hits a bug', async () => {
