@@ -56,6 +56,9 @@ export interface WireError {
 
 export type WireResult = readonly [value: unknown, revision: number, blobs: number] | WireError;
 
+/** Cheaper than looking for `code` along an array's prototypes. */
+export const isWireError = (result: WireResult): result is WireError => !Array.isArray(result);
+
 export interface Response {
   /** False if the cluster was restored or recreated since the client checked. Nothing was applied. */
   readonly finalized?: false;

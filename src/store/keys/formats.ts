@@ -121,11 +121,16 @@ export async function decoded<Value>(
   try {
     return await format.decode(value);
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
-    const message = `the value of "${key}" is invalid: ${reason}`;
-    const details = { key, ...facts, ...(cause instanceof QuorateError ? cause.details : {}) };
-    throw new QuorateError('invalid-input', message, { cause, details });
+    throw invalidValue(key, cause, facts);
   }
+}
+
+/** The error for a stored value that its format rejected. */
+export function invalidValue(key: string, cause: unknown, facts: object): QuorateError {
+  const reason = cause instanceof Error ? cause.message : String(cause);
+  const message = `the value of "${key}" is invalid: ${reason}`;
+  const details = { key, ...facts, ...(cause instanceof QuorateError ? cause.details : {}) };
+  return new QuorateError('invalid-input', message, { cause, details });
 }
 
 /** @throws QuorateError `unsupported-value` */

@@ -25,7 +25,7 @@ import {
   writeOptionNames,
 } from '../runtime/options.ts';
 import { changesOf, checkRevision } from './changes.ts';
-import { decoded, type Format, type FormatLike, formatOf } from './formats.ts';
+import { decoded, type Format, type FormatLike, formatOf, invalidValue } from './formats.ts';
 import type { Part } from './part.ts';
 import { type KeyRange, keyRangeNames, type Place, Ranges } from './ranges.ts';
 import { type Transaction, transact } from './transaction.ts';
@@ -137,9 +137,12 @@ export class Keyspace<Value, Given = Value> {
     const at = this.#ranges.wireKey(key);
     if (needsRange(at)) return (await this.entry(key, options))?.value;
     const { value, blobs } = await this.#core.executor.run(getKey, at, options);
-    return value === null
-      ? undefined
-      : await decoded(this.#format, toText(at), blobs[0]!, { revision: value[0] });
+    if (value === null) return undefined;
+    try {
+      return await this.#format.decode(blobs[0]!);
+    } catch (cause) {
+      throw invalidValue(toText(at), cause, { revision: value[0] });
+    }
   }
 
   /** The value with its revisions, or undefined if the key does not exist. */

@@ -7,6 +7,7 @@ import {
   batchCallsMax,
   decodeMessage,
   encodeMessage,
+  isWireError,
   messageKinds,
   type Response,
   sameCall,
@@ -158,7 +159,7 @@ export class Batcher {
     let blob = 0;
     for (let at = 0; at < results.length; at++) {
       const result = results[at]!;
-      if ('code' in result) {
+      if (isWireError(result)) {
         calls[at]!.reject(new QuorateError(result.code, result.message, result));
         continue;
       }
