@@ -30,7 +30,7 @@ test('a full volume accepts puts again after deleting and compacting', async (co
   const reason = noLoopDisk();
   context.skip(reason !== undefined, reason);
   const disk = new LoopDisk();
-  onTestFinished(() => disk.remove());
+  onTestFinished(() => disk.removeWhenIdle());
   const dataDir = join(disk.directory, 'a');
   let { kv, close } = await open(dataDir);
   let count = 0;

@@ -100,6 +100,12 @@ export class LoopDisk {
     rmSync(this.#root, { recursive: true, force: true });
   }
 
+  /** For a member in this process, whose store closes its files a moment after the member has closed. */
+  async removeWhenIdle(): Promise<void> {
+    await until('the disk to unmount', () => this.#unmounted());
+    this.remove();
+  }
+
   /**
    * A process with mounts of its own, begun meanwhile, has this one as well for as long as it runs:
    * mounted once more, the disk would still be the one without power.
