@@ -52,20 +52,20 @@ export class ItemTable {
     this.#records.edit(this.#slot(id) === 'apart' ? this.#prefix + id : this.#packKey, addedBytes);
   }
 
-  /** Adds an item that does not exist. Copies a body that is only lent. */
-  add(item: RecordItem, body: Uint8Array | undefined, isLent = false): void {
+  /** Adds an item that does not exist. A borrowed body is a view of the log entry, and is copied. */
+  add(item: RecordItem, body: Uint8Array | undefined, isBorrowed = false): void {
     const { id, bytes } = item;
     const isPacked = this.#select(id);
     const isApart = !isPacked || bytes > packedBytesMax;
     if (isApart) {
-      this.#records.set(this.#prefix + id, item, isLent ? body?.slice() : body);
+      this.#records.set(this.#prefix + id, item, isBorrowed ? body?.slice() : body);
       this.#records.edit(this.#prefix + id, item.result?.length);
     }
     if (!isPacked) return;
     const pack = this.#pack() ?? this.#records.set(this.#packKey, new Pack(this.#stem!));
     this.#records.edit(this.#packKey, isApart ? 0 : itemBytes + bytes);
     pack.slots[digitOf(id)] = isApart ? 'apart' : item;
-    if (!isApart) pack.parts[digitOf(id)] = isLent && body ? slab.copy(body) : body;
+    if (!isApart) pack.parts[digitOf(id)] = isBorrowed && body ? slab.copy(body) : body;
   }
 
   /** The item must exist. */
