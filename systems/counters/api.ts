@@ -1,4 +1,4 @@
-/** The HTTP interface: four paths, JSON whose integers have all their 64 bits. */
+/** The HTTP API: four paths, with JSON that preserves 64-bit integers. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { isLosslessNumber } from 'lossless-json';
 import type { TypedGroup } from 'quorate';
@@ -7,7 +7,7 @@ import { type counters, largest, smallest } from './counters.ts';
 
 type Group = TypedGroup<typeof counters>;
 
-/** @param opened waits for the group to be open, or fails in time */
+/** @param opened resolves to the group once it is open, or rejects after a timeout */
 export function apiOf(opened: () => Promise<Group>): (asked: Asked) => Promise<Reply> {
   return async (asked) => {
     const { method, path, headers } = asked;
@@ -33,7 +33,7 @@ function answer(value: bigint | undefined): Reply {
   return { status: 200, body: { value } };
 }
 
-/** A request that is sent again under the same key takes effect once. */
+/** A request that is retried with the same `Idempotency-Key` takes effect only once. */
 function optionsOf(headers: IncomingHttpHeaders): { readonly idempotencyKey?: string } {
   const idempotencyKey = headers['idempotency-key'];
   if (idempotencyKey === undefined) return {};
@@ -42,7 +42,7 @@ function optionsOf(headers: IncomingHttpHeaders): { readonly idempotencyKey?: st
   throw new Refused(400, 'an Idempotency-Key has 1 to 250 characters');
 }
 
-/** A number or a string, of 64 bits. */
+/** Reads a 64-bit integer field, given as a JSON number or a string. */
 function integer(body: Readonly<Record<string, unknown>>, name: 'key' | 'value'): bigint {
   const given = body[name];
   const text = isLosslessNumber(given) ? given.value : given;

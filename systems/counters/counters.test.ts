@@ -1,4 +1,4 @@
-/** The script of counters, line by line, with real processes. */
+/** End-to-end test of counters, with real processes. Each test builds on the previous one. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -11,7 +11,7 @@ import { stoppedExitCode } from '../../test/processes/windows.ts';
 const script = 'dist/systems/counters/main.js';
 const names = ['a', 'b', 'c'];
 
-describe('the script', () => {
+describe('a three-member counters cluster', () => {
   const members: Program[] = [];
   const urls: string[] = [];
   let folder = '';
@@ -37,7 +37,7 @@ describe('the script', () => {
   async function post(member: number, what: string, body: string, key?: string) {
     const response = await fetch(`${urls[member]}/${what}`, {
       method: 'POST',
-      // The content type that curl sends, which is not JSON's.
+      // The content type that `curl -d` sends by default, even for JSON.
       headers: {
         'content-type': 'application/x-www-form-urlencoded',
         ...(key === undefined ? {} : { 'idempotency-key': key }),
@@ -48,7 +48,7 @@ describe('the script', () => {
     return { status: response.status, text: (await response.text()).trim() };
   }
 
-  test('put, get, inc, delete; each on another member', async () => {
+  test('put, get, inc and delete work across different members', async () => {
     expect(await post(0, 'put', '{"key":1,"value":2}')).toEqual({
       status: 200,
       text: '{"value":2}',
@@ -69,7 +69,7 @@ describe('the script', () => {
     });
   });
 
-  test('64-bit integers survive, as numbers and as strings', async () => {
+  test('preserves 64-bit integers given as numbers or strings, and rejects overflow', async () => {
     const large = '9223372036854775807';
     const put = await post(0, 'put', `{"key":-9223372036854775808,"value":${large}}`);
     expect(put.text).toBe(`{"value":${large}}`);
@@ -80,7 +80,7 @@ describe('the script', () => {
     expect((await post(1, 'get', '{"key":-9223372036854775808}')).text).toBe(`{"value":${large}}`);
   });
 
-  test('what is malformed is answered as such', async () => {
+  test('rejects malformed requests with a 4xx status', async () => {
     const bad = ['', '7', '{"value":1}', '{"key":1.5,"value":1}', '{"key":1}', '{"key":1e3}'];
     for (const body of [...bad, '{"key":9223372036854775808,"value":1}']) {
       const { status, text } = await post(0, 'put', body);
@@ -90,7 +90,7 @@ describe('the script', () => {
     expect((await post(0, 'elsewhere', '{}')).status).toBe(404);
   });
 
-  test('1,000 concurrent inc spread over all give exactly 1,000', async () => {
+  test('1,000 concurrent increments across all members add up to exactly 1,000', async () => {
     const all = Array.from({ length: 1000 }, (_, i) => post(i % 3, 'inc', '{"key":2,"value":1}'));
     const answers = await Promise.all(all);
     expect(answers.filter(({ status }) => status !== 200)).toEqual([]);
@@ -98,7 +98,7 @@ describe('the script', () => {
     expect(new Set(answers.map(({ text }) => text)).size).toBe(1000);
   });
 
-  test('kill -9 the leader in the middle and retry with the same key: still exact', async () => {
+  test('increments retried with an idempotency key count once when the leader is killed', async () => {
     const leader = await leaderOf();
     const count = 300;
     const one = async (n: number): Promise<void> => {
@@ -118,7 +118,7 @@ describe('the script', () => {
     for (const index of living) {
       expect((await post(index, 'get', '{"key":3}')).text).toBe(`{"value":${count}}`);
     }
-    // A retry of one that has taken effect is answered as it was.
+    // Retrying a request that was already applied succeeds without applying it again.
     const again = await post(living[0]!, 'inc', '{"key":3,"value":1}', 'inc 7');
     expect(again.status).toBe(200);
     expect((await post(living[1]!, 'get', '{"key":3}')).text).toBe(`{"value":${count}}`);
@@ -126,7 +126,7 @@ describe('the script', () => {
     expect((await post(leader, 'get', '{"key":3}')).text).toBe(`{"value":${count}}`);
   });
 
-  test('without a majority the answer is 503; after kill -9 of all nothing is lost', async () => {
+  test('responds with 503 without a quorum, and loses no data when all are killed', async () => {
     await Promise.all([1, 2].map((index) => members[index]!.end('SIGKILL')));
     expect((await post(0, 'inc', '{"key":4,"value":1}')).status).toBe(503);
     await members[0]!.end('SIGKILL');
@@ -135,7 +135,7 @@ describe('the script', () => {
     expect(await members[1]!.end('SIGTERM')).toBe(stoppedExitCode);
   });
 
-  /** Who leads says so in its log. */
+  /** The index of the member that logged leadership in the highest term. */
   async function leaderOf(): Promise<number> {
     let found = -1;
     await until('a leader', () => {

@@ -1,4 +1,4 @@
-/** The replicated machine: 64-bit integers by 64-bit integer keys, in the ordered store on disk. */
+/** The replicated state machine: an on-disk ordered map with 64-bit integer keys and values. */
 import { machine, orderedMap, Refusal } from 'quorate';
 
 export const smallest = -(2n ** 63n);

@@ -1,6 +1,6 @@
 /**
- * counters: a strongly consistent integer store, replicated by Raft, behind four HTTP requests.
- * README.md tells the story.
+ * counters: a strongly consistent integer store, replicated by Raft, with four HTTP endpoints. See
+ * README.md for a walkthrough.
  */
 import { mkdirSync } from 'node:fs';
 import { parseArgs } from 'node:util';
@@ -12,7 +12,7 @@ import { counters } from './counters.ts';
 
 const usage =
   'usage: counters --name NAME --peers NAME=HOST:PORT,… --data DIR [--port HTTP_PORT or HOST:PORT]';
-/** How long a request waits for a leader before it is answered 503. */
+/** How long a request waits for a leader before it fails with 503. */
 const requestTimeoutMs = 5000;
 
 const flags = flagsOrExit();
@@ -46,7 +46,7 @@ service.close();
 console.log(ended === null ? 'stopped' : `${ended.code}: ${ended.message}`);
 if (ended !== null) process.exitCode = 1;
 
-/** The group, once it is open; a member that has just started may still look for the others. */
+/** Waits for the group to open. A member that just started may still be finding its peers. */
 function opened(): Promise<TypedGroup<typeof counters>> {
   return new Promise((resolve, reject) => {
     const late = new QuorateError('no-leader', 'no majority of the members has been found yet');
@@ -78,7 +78,7 @@ function flagsOrExit() {
   }
 }
 
-/** All members are started with the same `--peers`, the first time and ever after. */
+/** All members use the same `--peers`, on the first start and on every restart. */
 async function open(): Promise<Member> {
   const { name, peers, data } = flags;
   try {
@@ -97,7 +97,7 @@ function fail(message: string): void {
   void member.close();
 }
 
-/** Lets the requests under way end; then the member hands leadership over, and ends. */
+/** Drains in-flight requests, then closes the member, which transfers leadership. */
 async function stop(): Promise<void> {
   await service.drain();
   await member.close();

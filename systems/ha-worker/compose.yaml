@@ -1,5 +1,5 @@
 # docker compose -f systems/ha-worker/compose.yaml up --build
-# Three copies; their services answer on http://localhost:8081, 8082 and 8083.
+# Three copies; their services listen on http://localhost:8081, 8082 and 8083.
 x-copy: &copy
   build:
     context: ../..

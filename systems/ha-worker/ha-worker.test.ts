@@ -1,4 +1,4 @@
-/** The script of ha-worker, with real processes. */
+/** End-to-end test of ha-worker, with real processes. Each test builds on the previous one. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -18,7 +18,7 @@ interface Status {
   readonly step: number;
 }
 
-describe('the script', () => {
+describe('an ha-worker cluster', () => {
   const copies = new Map<string, ChildProcess>();
   const names = ['a', 'b', 'c', 'd'];
   let folder = '';
@@ -105,7 +105,7 @@ describe('the script', () => {
     return answer;
   }
 
-  /** What is refused because it cannot be done yet is asked again; in the end it is said why. */
+  /** Retries while the error matches `notYet`. A timeout reports the last error. */
   async function untilDone(
     what: string,
     request: () => Promise<unknown>,
@@ -127,7 +127,7 @@ describe('the script', () => {
     });
   }
 
-  /** The id of a member, as soon as the copy that is asked has heard of it. */
+  /** Waits until the first running copy lists the member, and returns its id. */
   async function memberId(name: string): Promise<string> {
     let id: string | undefined;
     await until(`${name} to be a member`, async () => {
@@ -138,7 +138,7 @@ describe('the script', () => {
     return id!;
   }
 
-  test('three copies: exactly one works, the others serve', async () => {
+  test('exactly one of three copies runs the job, and the others serve requests', async () => {
     for (const name of ['a', 'b', 'c']) start(name, 'new', ['a', 'b', 'c']);
     // Two copies elect a worker while the third is still starting.
     for (const name of copies.keys()) await serving(name);
@@ -151,7 +151,7 @@ describe('the script', () => {
     expect(await (await fetch(`${httpUrl(second!)}/notes/x`)).text()).toBe('hello\n');
   });
 
-  test('an ordinary etcd client puts and gets', async () => {
+  test('a standard etcd client can put and get keys', async () => {
     const client = new Etcd3({ hosts: clientUrl('b'), dialTimeout: 5000 });
     try {
       await client.put('ordinary').value('client');
@@ -162,7 +162,7 @@ describe('the script', () => {
     }
   });
 
-  test('kill -9 the worker: another takes over and goes on', async () => {
+  test('another copy continues the job when the worker is killed', async () => {
     const old = await worker();
     copies.get(old)!.kill('SIGKILL');
     copies.delete(old);
@@ -172,7 +172,7 @@ describe('the script', () => {
     await serving(old);
   });
 
-  test('a worker that was asleep writes nothing stale', async (context) => {
+  test('a worker that was paused and replaced makes no stale writes after it resumes', async (context) => {
     skipOnWindows(context, 'signals');
     const old = await worker();
     const sleeper = copies.get(old)!;
@@ -186,8 +186,8 @@ describe('the script', () => {
     await steps(3);
   });
 
-  test('a fourth copy is announced, joins, is made to lead, and the first is removed', async () => {
-    // It must not be known that others were away a moment ago.
+  test('a fourth copy can join and become leader, and the first can be removed', async () => {
+    // Adding a member is rejected until enough voters have been connected for five seconds.
     const announced = { peerURLs: [peerUrl('d')] };
     await untilDone(
       'd to be announced',
@@ -196,7 +196,7 @@ describe('the script', () => {
     );
     start('d', 'existing', names);
     const target = { targetID: await memberId('d') };
-    // It may not vote yet, be too far behind, or lose the lead again.
+    // Retry: d may still be a learner, lag too far behind, or lose leadership again.
     await untilDone(
       'd to lead and work',
       async () => {
@@ -208,7 +208,7 @@ describe('the script', () => {
       },
       /not yet|bad leader transferee|timed out|not leader/,
     );
-    // It must have been connected to the others for five seconds, as with etcd.
+    // As in etcd, the remaining voters must have been connected for five seconds.
     const leaving = { ID: await memberId('a') };
     await untilDone(
       'a to be removed',
@@ -223,10 +223,10 @@ describe('the script', () => {
     await steps(3);
   });
 
-  test('no step was left out or done twice', async () => {
+  test('no job step was skipped or run twice', async () => {
     const client = new Etcd3({ hosts: clientUrl('d'), dialTimeout: 5000 });
     try {
-      // First the position: the job goes on meanwhile.
+      // Read the position first, because the job keeps running.
       const last = Number((await client.get('yandaojiumozhi').string())!.slice('mibao-'.length));
       const done = await client.getAll().prefix('done/').exec();
       const found = done.kvs

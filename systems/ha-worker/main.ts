@@ -1,6 +1,6 @@
 /**
- * ha-worker: an ordinary HTTP service with a job in the background, made highly available by the store
- * that runs inside it. README.md tells the story.
+ * ha-worker: an ordinary HTTP service with a background job, made highly available by an embedded
+ * store. See README.md for a walkthrough.
  */
 import http from 'node:http';
 import { openServer, readServerSettings } from 'quorate/server';
@@ -11,7 +11,7 @@ const settings = await readServerSettings(rest, process.env);
 const server = await openServer(settings);
 const { kv } = server;
 
-/** Ends when this copy ceases to lead. */
+/** Aborted when this copy loses leadership. */
 let leading: AbortController | undefined;
 const stopListening = kv.onLeadership(({ isLeader, leaderId, term }) => {
   console.log(`term ${term}: ${isLeader ? 'this copy works' : `${leaderId.toString(16)} works`}`);
@@ -40,7 +40,7 @@ service.closeAllConnections();
 console.log(ended === null ? 'stopped' : ended.message);
 process.exit(ended === null || ended.code === 'removed-member' ? 0 : 1);
 
-/** The job: one step every so often, from wherever the last worker came to. */
+/** The job: runs one step per interval, continuing from the last stored position. */
 async function work(signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     try {
@@ -49,7 +49,7 @@ async function work(signal: AbortSignal): Promise<void> {
       const done = await advance(kv, position, settings.name);
       console.log(`${jobKey}: step ${position.step + 1} ${done ? 'done' : 'was done by another'}`);
     } catch (error) {
-      // Whether it was done is seen from the position, the next time.
+      // The next read of the position shows whether the step was committed.
       console.log(`a step failed: ${(error as Error).message}`);
     }
     await new Promise<void>((resolve) => {
@@ -62,7 +62,7 @@ async function work(signal: AbortSignal): Promise<void> {
   }
 }
 
-/** What the service answered before it was made highly available, on every copy now. */
+/** The service's ordinary request handler, which every copy runs. */
 async function answer(request: http.IncomingMessage): Promise<[status: number, text: string]> {
   const { pathname } = new URL(request.url ?? '/', 'http://service');
   if (pathname === '/status') {
@@ -89,7 +89,7 @@ async function bodyOf(request: http.IncomingMessage): Promise<string> {
   return text;
 }
 
-/** `--http HOST:PORT` and `--every MS` are ours; all others are the store's, which are etcd's. */
+/** Extracts `--http HOST:PORT` and `--every MS`. The rest are etcd-style flags for the store. */
 function ownFlags(args: readonly string[]) {
   const own = new Map([
     ['--http', '127.0.0.1:8080'],

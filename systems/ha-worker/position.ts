@@ -1,11 +1,11 @@
 /**
- * Where the job stands, in the embedded store. A step is one transaction: it moves the position on and
- * notes who did it, if the position is still the one that was read. So no step is left out or done
- * twice, and a worker that has been replaced without noticing writes nothing.
+ * The job's position in the embedded store. A step is one transaction that advances the position
+ * and records the worker, provided the position is unchanged since it was read. So no step is
+ * skipped or repeated, and a worker that was replaced without noticing writes nothing.
  */
 import { compareOf, type Kv, putRequest, rangeRequest, txnRequest } from 'quorate/server';
 
-/** The key that the job is about, and what its value counts. */
+/** The key that holds the position. Its value is `prefix` followed by the step number. */
 export const jobKey = 'yandaojiumozhi';
 const prefix = 'mibao-';
 
@@ -14,7 +14,7 @@ export interface Position {
   readonly modRevision: number;
 }
 
-/** Linearizable, unless `local` is asked for: then as this copy knows it. */
+/** A linearizable read, or with `local` a possibly stale read of this copy's state. */
 export async function readPosition(kv: Kv, local = false): Promise<Position> {
   const { kvs } = await kv.range(rangeRequest(jobKey), { serializable: local });
   const [found] = kvs;
@@ -23,7 +23,7 @@ export async function readPosition(kv: Kv, local = false): Promise<Position> {
   return { step, modRevision: found.modRevision };
 }
 
-/** Whether the step was done; false if another worker was quicker. */
+/** Commits the next step. Returns false if another worker committed it first. */
 export async function advance(kv: Kv, from: Position, worker: string): Promise<boolean> {
   const step = from.step + 1;
   const { modRevision } = from;

@@ -1,23 +1,23 @@
 /**
- * What the HTTP interfaces of kv-rest and counters have in common: pages of other sites reach nothing
- * through the browser of somebody near; a body is JSON whatever its content type says, and has a
- * limit; an error becomes a status; requests under way may end before the service does.
+ * The HTTP server shared by kv-rest and counters. It rejects cross-site browser requests, parses
+ * size-limited bodies as JSON regardless of content type, maps errors to status codes, and drains
+ * in-flight requests on shutdown.
  */
 import { once } from 'node:events';
 import http from 'node:http';
 import { QuorateError, Refusal } from 'quorate';
 
-/** Requests under way may end before the service does, for this long. */
+/** How long shutdown waits for in-flight requests. */
 const drainMsMax = 3000;
 const connectionsMax = 10_000;
 
-/** What a request is answered with: text as it is, anything else as JSON, nothing at all. */
+/** A response. A string body is sent as text, any other as JSON, and `undefined` as empty. */
 export interface Reply {
   readonly status: number;
   readonly body?: unknown;
 }
 
-/** A request that cannot be done as it is. */
+/** Rejects a request with the given HTTP status. */
 export class Refused extends Error {
   readonly status: number;
 
@@ -31,17 +31,17 @@ export interface HttpServiceInit {
   readonly host: string;
   readonly port: number;
   readonly bodyBytesMax: number;
-  /** How JSON is read and written, where integers need all their 64 bits. */
+  /** A replacement JSON codec, for services that must preserve 64-bit integers. */
   readonly json?: { parse(text: string): unknown; stringify(value: unknown): string | undefined };
   answer(asked: Asked): Promise<Reply>;
-  /** What the body of a refusal looks like. */
+  /** Builds the body of an error response. */
   refusal(message: string): unknown;
 }
 
-/** A request. */
+/** An incoming request. */
 export class Asked {
   readonly method: string;
-  /** Decoded, without the slash at its beginning. */
+  /** URL-decoded, without the leading slash. */
   readonly path: string;
   readonly headers: http.IncomingHttpHeaders;
   readonly #request: http.IncomingMessage;
@@ -60,12 +60,12 @@ export class Asked {
     }
   }
 
-  /** The body, which must be a JSON object; curl says that it is something else. */
+  /** Parses the body as a JSON object. Ignores the content type: curl defaults to form data. */
   async json(): Promise<Readonly<Record<string, unknown>>> {
     const { bodyBytesMax, json = JSON } = this.#init;
     const parts: Buffer[] = [];
     let bytes = 0;
-    // What is too long is read to its end all the same: the answer would not be heard before.
+    // Consume an oversized body too, or the client may never read the error response.
     for await (const part of this.#request as AsyncIterable<Buffer>) {
       bytes += part.length;
       if (bytes <= bodyBytesMax) parts.push(part);
@@ -90,13 +90,13 @@ export class HttpService {
     this.#server.maxConnections = connectionsMax;
   }
 
-  /** Resolves once clients can connect; fails if the address cannot be had. */
+  /** Resolves once clients can connect, and rejects if the address cannot be bound. */
   async listen(): Promise<void> {
     this.#server.listen(this.#init.port, this.#init.host);
     await once(this.#server, 'listening');
   }
 
-  /** Takes no new requests, and resolves when those under way have ended, or have had their time. */
+  /** Stops accepting connections and waits up to `drainMsMax` for in-flight requests. */
   async drain(): Promise<void> {
     const drained = new Promise<void>((resolve) => this.#server.close(() => resolve()));
     this.#server.closeIdleConnections();
@@ -135,7 +135,7 @@ export class HttpService {
 function isForeign(headers: http.IncomingHttpHeaders, own: string): boolean {
   const { host = '', origin, 'sec-fetch-site': site } = headers;
   const name = host.replace(/:\d*$/, '').replace(/^\[|\]$/g, '');
-  // Who listens on every address cannot know by which names it is called.
+  // A server bound to all interfaces cannot know which host names clients use for it.
   const known = ['localhost', '127.0.0.1', '::1', own].includes(name) || isAny(own);
   return !known || (origin !== undefined && origin !== `http://${host}`) || site === 'cross-site';
 }

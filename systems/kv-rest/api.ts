@@ -1,11 +1,11 @@
-/** The HTTP interface: keys at the root, members under `/mgmt/nodes`. */
+/** The HTTP API: keys at the root, members under `/mgmt/nodes`. */
 import type { Member, TypedGroup } from 'quorate';
 import { type Asked, Refused, type Reply } from '../http-service/http-service.ts';
 import type { kv } from './kv.ts';
 
 type Group = TypedGroup<typeof kv>;
 
-/** @returns what answers the requests of a member */
+/** @returns the member's request handler */
 export function apiOf(member: Member, group: Group): (asked: Asked) => Promise<Reply> {
   return async (asked) => {
     const { method, path } = asked;
@@ -40,7 +40,7 @@ async function put(group: Group, { Key, Value }: Readonly<Record<string, unknown
   return { status: 204 };
 }
 
-/** Roles and leadership are those in the database's own group. */
+/** Lists the members, with their role and leadership in the database's Raft group. */
 function nodes(member: Member, group: Group): object[] {
   const { configuration, leader } = group.status();
   return member.members().map(({ id, address, tags }) => ({

@@ -1,5 +1,5 @@
 # docker compose -f systems/kv-rest/compose.yaml up --build
-# Three members; two join through the first, which answers on http://localhost:9091.
+# Three members; two join through the first, which listens on http://localhost:9091.
 x-member: &member
   build:
     context: ../..

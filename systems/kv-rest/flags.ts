@@ -8,10 +8,10 @@ const text = { type: 'string' } as const;
 const options = { raft: text, api: text, join: text, state_dir: text };
 
 /**
- * One dash or two, `=` or a space; `:8080` alone means loopback. Throws with what is wrong.
+ * Accepts one or two dashes, and `=` or a space. `:8080` means loopback. Throws on invalid flags.
  *
- * @returns `raft`: where other members reach this one; `api`: where clients do; `join`: a member to
- *   join through, where this member's own address founds a cluster
+ * @returns `raft`: the peer address; `api`: the client address; `join`: the address of a member to
+ *   join through, or this member's own address to bootstrap a cluster
  */
 export function parseFlags(given: readonly string[]) {
   const args = given.map((arg) => arg.replace(/^-(?=[a-z])/, '--'));

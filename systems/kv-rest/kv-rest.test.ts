@@ -1,4 +1,4 @@
-/** The script of kv-rest, line by line, with real processes. */
+/** End-to-end test of kv-rest, with real processes. Each test builds on the previous one. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -9,7 +9,7 @@ import { until } from '../../test/processes/waiting.ts';
 import { stoppedExitCode } from '../../test/processes/windows.ts';
 import { parseFlags } from './flags.ts';
 
-describe('the script', () => {
+describe('a kv-rest cluster', () => {
   const members: KvRestProcess[] = [];
   let folder = '';
   let ports: number[] = [];
@@ -23,7 +23,7 @@ describe('the script', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  /** Each in another of the ways in which flags may be written. */
+  /** Starts a member. The flag syntax varies by index, to cover every accepted form. */
   function start(index: number): Promise<KvRestProcess> {
     const [raft, api] = [`:${ports[2 * index]}`, `:${ports[2 * index + 1]}`];
     const [join, stateDir] = [`:${ports[0]}`, path.join(folder, `node-${index}`)];
@@ -43,14 +43,14 @@ describe('the script', () => {
     return nodes.filter(({ Role }) => Role === 'voter').map(({ ID }) => ID);
   };
 
-  test('one member: put hello, get it', async () => {
+  test('a single member stores and returns a value', async () => {
     const first = await start(0);
     expect(await first.put('hello', 'medium')).toEqual({ status: 204, text: '' });
     expect(await first.request('/hello')).toEqual({ status: 200, text: 'medium' });
     expect((await first.request('/absent')).status).toBe(404);
   });
 
-  test('two more join; write on one, read on each', async () => {
+  test('two more members join, and a write to any member is readable on all', async () => {
     await Promise.all([start(1), start(2)]);
     for (const [index, member] of members.entries()) {
       expect((await member.put('foo', `from ${index}`)).status).toBe(204);
@@ -62,7 +62,7 @@ describe('the script', () => {
     await until('three voters', async () => (await voters(members[0]!)).length === 3);
   });
 
-  test('the third stops, foo becomes bar, it starts again and answers bar', async () => {
+  test('a restarted member returns a value written while it was down', async () => {
     const [first, , third] = members;
     expect(await third!.end('SIGTERM')).toBe(stoppedExitCode);
     expect((await first!.request('/', 'POST', { Key: 'foo', Value: 'bar' })).status).toBe(204);
@@ -70,7 +70,7 @@ describe('the script', () => {
     expect(await third!.get('foo')).toBe('bar');
   });
 
-  test('what is wrong is answered as such', async () => {
+  test('rejects invalid requests with a 4xx status', async () => {
     const [first] = members;
     expect((await first!.request('/', 'PUT', 'not JSON')).status).toBe(400);
     expect((await first!.request('/', 'PUT', { Key: 'a' })).status).toBe(400);
@@ -85,7 +85,7 @@ describe('the script', () => {
     expect(wrongPath.text).toContain('DELETE /mgmt/nodes/3');
   });
 
-  test('list, remove one by id, its process ends by itself', async () => {
+  test('lists the members, and a member removed by id exits on its own', async () => {
     const [first, second, third] = members;
     const nodes = await second!.nodes();
     expect(nodes.map(({ ID }) => ID)).toEqual(['1', '2', '3']);
@@ -100,7 +100,7 @@ describe('the script', () => {
     expect((await second!.nodes()).map((node) => node.ID)).not.toContain(ID);
   });
 
-  test('an address is changed by id', async () => {
+  test('changes the address of a member by id', async () => {
     const [first, second] = members;
     const own = (await first!.nodes()).find(({ API }) => second!.url === `http://${API}`)!;
     const moved = own.Address.replace('127.0.0.1', 'localhost');
@@ -113,7 +113,7 @@ describe('the script', () => {
     }
   });
 
-  test('remove and replace while writes go on', async () => {
+  test('replaces a member without failing concurrent writes', async () => {
     const [first, second] = members;
     const written: number[] = [];
     const writing = new AbortController();
@@ -127,7 +127,7 @@ describe('the script', () => {
     writer.catch(() => {});
     const fourth = await start(3);
     await until('a third voter', async () => (await voters(first!)).length === 3);
-    // The first members' leader goes, and another takes its place.
+    // Remove one of the original members and start a replacement.
     const old = (await fourth.nodes()).find(({ API }) => second!.url === `http://${API}`)!;
     expect((await fourth.request(`/mgmt/nodes/${old.ID}`, 'DELETE')).status).toBe(204);
     expect(await second!.ended()).toBe(0);
@@ -140,7 +140,7 @@ describe('the script', () => {
     for (const n of [0, soFar, written.length - 1]) expect(await fifth.get(`n-${n}`)).toBe(`${n}`);
   });
 
-  test('after kill -9 of all of them, nothing that was acknowledged is lost', async () => {
+  test('loses no acknowledged write when all members are killed', async () => {
     const living = members.filter(({ running }) => running);
     expect(living).toHaveLength(3);
     expect((await living[2]!.put('last', 'word')).status).toBe(204);
@@ -153,7 +153,7 @@ describe('the script', () => {
   });
 });
 
-test('flags that make no sense are refused, with the reason', () => {
+test('rejects invalid flags with an error that names the cause', () => {
   const stateDir = ['-state_dir', 'x'];
   expect(parseFlags(['-raft', ':1', '--api=:2', ...stateDir])).toEqual({
     raft: '127.0.0.1:1',

@@ -1,4 +1,4 @@
-/** The replicated machine: strings by strings. */
+/** The replicated state machine: a map from strings to strings. */
 import { machine, map } from 'quorate';
 
 export const kv = machine({

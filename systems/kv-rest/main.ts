@@ -1,6 +1,6 @@
 /**
- * kv-rest: a replicated key-value database with live membership, behind a plain HTTP interface.
- * README.md tells the story.
+ * kv-rest: a replicated key-value database with dynamic membership and a plain HTTP API. See
+ * README.md for a walkthrough.
  */
 import { mkdirSync } from 'node:fs';
 import { openMember } from 'quorate';
@@ -16,7 +16,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => 
 
 try {
   mkdirSync(flags.stateDir, { recursive: true, mode: 0o700 });
-  // Once the directory holds a member, `join` is not looked at: one command line joins and restarts.
+  // `join` is ignored once the directory holds a member, so the same flags work for restarts.
   const member = await openMember({
     name: flags.raft,
     dataDir: flags.stateDir,
@@ -26,7 +26,7 @@ try {
     signal: closing.signal,
     ...(flags.join === flags.raft ? {} : { join: [flags.join] }),
   });
-  // A member that was away finds its group by itself; a new one asks the others, however long it takes.
+  // A restarted member has the group locally. A new one waits for its peers, without a timeout.
   const group = await member.group('kv', kv, { timeoutMs: Number.MAX_SAFE_INTEGER });
   const at = flags.api.lastIndexOf(':');
   service = new HttpService({
@@ -52,7 +52,7 @@ try {
 }
 service?.close();
 
-/** Lets the requests under way end; then the member hands leadership over, and ends. */
+/** Drains in-flight requests, then closes the member, which transfers leadership. */
 async function stop(): Promise<void> {
   await service?.drain();
   closing.abort();

@@ -1,5 +1,5 @@
 # docker compose -f systems/one-value/compose.yaml up --build
-# Four members; each joins the one before. The first answers on http://localhost:8081.
+# Four members; each joins the one before. The first listens on http://localhost:8081.
 x-member: &member
   build:
     context: ../..

@@ -1,6 +1,6 @@
 /**
- * one-value: a database of a single value. Members find each other by gossip and announce the value
- * to each other over HTTP; whatever happens, all end with the same one. README.md tells the story.
+ * one-value: an eventually consistent database of a single value. Members discover each other by
+ * gossip and push the value to each other over HTTP. See README.md for a walkthrough.
  */
 import http from 'node:http';
 import os from 'node:os';
@@ -49,7 +49,7 @@ void gossip.closed.then(({ error }) => {
 await ready;
 console.log(`one-value ${name} serves http://${address}:${httpPort}`);
 
-/** Joins, and takes over the newest state of the others, so that no set starts from a stale one. */
+/** Joins and pulls the newest state, so that no `set` builds on a stale generation. */
 async function joinAndPull(): Promise<void> {
   if (!clusterAddress) return;
   try {
@@ -73,7 +73,7 @@ async function joinAndPull(): Promise<void> {
       missing.delete(answer.from);
       if (missing.size === 0) return;
     }
-    // Some answers were lost, but one is enough: the others' news will come by announcement.
+    // Some responses were lost, but one is enough: newer state arrives by notification.
     if (missing.size < asked.length) return;
   }
 }
@@ -111,7 +111,7 @@ async function answer(request: http.IncomingMessage): Promise<readonly [number, 
   return [404, 'not found'];
 }
 
-/** Pages of other sites must not reach a member through the browser of somebody near it. */
+/** Detects cross-site and DNS-rebinding requests, which a local browser could be made to send. */
 function isForeign({ headers }: http.IncomingMessage): boolean {
   const host = new URL(`http://${headers.host ?? 'localhost'}`).hostname;
   const known = ['localhost', '127.0.0.1', '[::1]', address, gossip.address.host].includes(host);
@@ -123,7 +123,7 @@ function others(of: Gossip): Member[] {
   return of.members.alive().filter((member) => member.name !== name);
 }
 
-/** Announces the state to two random living others; each failure is that member's alone. */
+/** Pushes the state to two random live members. One failure does not affect the other. */
 async function notifySome(): Promise<void> {
   if (stopped.signal.aborted) return;
   const left = others(gossip);

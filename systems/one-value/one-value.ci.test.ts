@@ -1,11 +1,11 @@
-/** The last line of one-value's script: a real agent joins, and `serf members` lists all. */
+/** Interoperability test: a real Serf agent joins one-value, and `serf members` lists everyone. */
 import { expect, test } from 'vitest';
 import { OneValueProcess } from '../../test/gossip/one-value-process.ts';
 import { SerfAgent, serfMissing } from '../../test/gossip/serf-process.ts';
 import { freePort } from '../../test/processes/ports.ts';
 import { until } from '../../test/processes/waiting.ts';
 
-test('a real serf agent joins, and lists all', async (context) => {
+test('a real serf agent joins and lists all members', async (context) => {
   context.skip(serfMissing() !== '', serfMissing());
   context.skip(process.platform !== 'linux', 'needs the addresses 127.0.0.1 to 127.0.0.2');
   const [httpPort, gossipPort] = [await freePort('127.0.0.2'), await freePort('127.0.0.2')];

@@ -1,4 +1,4 @@
-/** The script of one-value, line by line, with real processes on 127.0.0.1 to 127.0.0.4. */
+/** End-to-end test of one-value, with real processes on 127.0.0.1 to 127.0.0.4. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { OneValueProcess } from '../../test/gossip/one-value-process.ts';
 import { freePort } from '../../test/processes/ports.ts';
@@ -7,7 +7,7 @@ import { firstState, isGreater, parseInteger } from './state.ts';
 
 const addresses = ['127.0.0.1', '127.0.0.2', '127.0.0.3', '127.0.0.4'];
 
-/** Other systems have the addresses 127.0.0.2 to 4 only if somebody has made them. */
+/** On other systems, 127.0.0.2 to 127.0.0.4 exist only if configured manually. */
 const linux = process.platform === 'linux';
 
 describe('four members', () => {
@@ -45,31 +45,31 @@ describe('four members', () => {
     await Promise.all([...members.values()].map((each) => each.end('SIGKILL')));
   });
 
-  test('begin with 42, each joined to the one before', async () => {
+  test('start with the value 42 and discover each other when joined in a chain', async () => {
     await everywhere('42');
     await until('all in the log', () => /Members: .*127.0.0.4/.test(member(0).log), 10_000);
     await until('the state, too', () => member(0).log.includes('State: Val: 42 Gen: 0'));
   });
 
-  test('set 5 on the first, read 5 on the third within 6 s', async () => {
+  test('propagate a value from the first member to the third within 6 s', async () => {
     expect(await member(0).request('/set/5')).toEqual({ status: 200, text: '5' });
     await until('5 on the third', async () => (await member(2).get()) === '5', 6_000);
     await until('the log', () => /NewVal: 5 Gen: 1 Notifier: member-/.test(member(2).log));
   });
 
-  test('members stop and start while others set and read', async () => {
+  test('converge on the last value set while members stop and restart', async () => {
     expect(await member(3).end('SIGTERM')).toBe(0);
     expect((await member(1).request('/set/6')).text).toBe('6');
     await member(2).end('SIGKILL');
     expect((await member(0).request('/set/-9223372036854775808')).status).toBe(200);
-    // A member that has just started must not lose a set to its own old beginning.
+    // A set on a restarted member must not lose because it started from generation 0.
     const restarted = await start(3, addresses[0]);
     expect((await restarted.request('/set/7')).text).toBe('7');
     await start(2);
     await everywhere('7');
   });
 
-  test('concurrent sets on two members end in one value everywhere', async () => {
+  test('converge on one value after concurrent sets on two members', async () => {
     await Promise.all([
       ...[101, 102, 103].map((value) => member(0).request(`/set/${value}`)),
       ...[201, 202, 203].map((value) => member(3).request(`/set/${value}`)),
@@ -80,7 +80,7 @@ describe('four members', () => {
     });
   });
 
-  test('an announcement is taken only if it is greater', async () => {
+  test('accept a notification only if its (generation, value) is greater', async () => {
     const notify = (path: string) => member(0).request(`/notify/${path}`, { method: 'POST' });
     expect((await notify('9/1000?notifier=test')).status).toBe(200);
     expect((await notify('8/1000?notifier=test')).status).toBe(200);
@@ -101,11 +101,11 @@ describe('four members', () => {
     ['/', 404],
     ['/get/', 404],
     ['/notify/1/2', 404],
-  ])('%s is %i', async (path, status) => {
+  ])('respond to %s with status %i', async (path, status) => {
     expect((await member(0).request(path)).status).toBe(status);
   });
 
-  test('pages of other sites are refused', async () => {
+  test('reject cross-origin requests and malformed notifications', async () => {
     const headers = { origin: 'http://evil.example' };
     expect((await member(0).request('/set/666', { headers })).status).toBe(403);
     const notify = await member(0).request('/notify/x/1', { method: 'POST' });
@@ -113,7 +113,7 @@ describe('four members', () => {
   });
 });
 
-test('a member alone: joining fails, it is logged, and it serves', async () => {
+test('a member that fails to join logs the failure and serves on its own', async () => {
   const [httpPort, gossipPort] = [await freePort(), await freePort()];
   const join = `127.0.0.1:${await freePort()}`;
   const alone = new OneValueProcess({ address: '127.0.0.1', httpPort, gossipPort, join });
@@ -128,7 +128,7 @@ test('a member alone: joining fails, it is logged, and it serves', async () => {
   }
 });
 
-test('states are totally ordered, and integers have 64 bits', () => {
+test('states are totally ordered, and integers are limited to 64 bits', () => {
   const states = [0n, 1n, 5n].flatMap((generation) =>
     [-1n, 42n].map((value) => ({ value, generation })),
   );

@@ -1,6 +1,6 @@
 /**
- * What the members of one-value share: a value of 64 bits and its generation, in a total order by
- * (generation, value), so that all who have heard the same announcements hold the same state.
+ * The shared state of one-value: a 64-bit value and its generation. States are totally ordered by
+ * (generation, value), so members that received the same notifications hold the same state.
  */
 
 /** The value with its generation. */
@@ -16,7 +16,7 @@ export function isGreater(a: State, b: State): boolean {
   return a.generation === b.generation ? a.value > b.value : a.generation > b.generation;
 }
 
-/** A 64-bit integer. Throws a sentence that says why the text is none. */
+/** Parses a signed 64-bit integer. Throws a descriptive error for any other text. */
 export function parseInteger(text: string): bigint {
   if (!/^[+-]?\d{1,20}$/.test(text)) throw new Error(`"${text}" is not an integer`);
   const integer = BigInt(text.replace('+', ''));

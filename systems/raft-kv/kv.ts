@@ -1,4 +1,4 @@
-/** The replicated machine: strings by strings, and who may join. */
+/** The replicated state machine: a string map, and the nodes that are allowed to join. */
 import { machine, orderedMap } from 'quorate';
 
 export const kv = machine({

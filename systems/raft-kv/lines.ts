@@ -1,22 +1,22 @@
-/** The clients' wire: one JSON object a line, on the port that the members use as well. */
+/** The client protocol: one JSON object per line, on the same port as peer traffic. */
 import { parse, stringify } from 'lossless-json';
 import type { Stream } from 'quorate';
 
 const lineBytesMax = 2 ** 20;
-/** A client that does not read its answers or events is cut off. */
+/** A client that does not read its responses or events is disconnected. */
 const unsentBytesMax = 8 * 2 ** 20;
 
 export interface Request {
   readonly method: string;
   readonly params: Readonly<Record<string, unknown>>;
-  /** Called when the client has gone. */
+  /** Registers a listener for the client's disconnection. */
   onClosed(listener: () => void): void;
 }
 
-/** Answers a request; `more` sends further results of a stream. */
+/** Handles a request. `more` sends additional results of a stream. */
 export type Handler = (request: Request, more: (result: unknown) => void) => Promise<unknown>;
 
-/** Serves one client. A handler that answers undefined has said all there is by `more`. */
+/** Serves one client. A handler that returns undefined responds only through `more`. */
 export function serve(stream: Stream, handle: Handler): void {
   const listeners: (() => void)[] = [];
   const decoder = new TextDecoder();

@@ -1,6 +1,6 @@
 /**
- * raft-kv: a replicated map with nothing hidden: every step of Raft can be watched.
- * README.md tells the story.
+ * raft-kv: a replicated map that exposes every step of Raft for observation. See README.md for a
+ * walkthrough.
  */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -30,7 +30,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => 
 try {
   mkdirSync(data, { recursive: true, mode: 0o700 });
   const others = nodes.filter(({ ID }) => ID !== own.ID).map(({ Endpoint }) => Endpoint);
-  // A node that joins waits until it was added; one that was a member once need not be added again.
+  // A joining node waits until it has been added, unless it was already a member.
   if (joins && !existsSync(join(data, 'identity'))) await untilAdded(others);
   const peers = nodes.map(({ ID, Endpoint }) => ({ name: ID, address: Endpoint }));
   const member = await openMember({
@@ -87,14 +87,14 @@ function settingsOrExit() {
   }
 }
 
-/** A file as editors save it: in UTF-8 or UTF-16, and perhaps with a mark that says so. */
+/** Reads a UTF-8 or UTF-16LE file, with or without a byte order mark. */
 function readText(path: string): string {
   const bytes = readFileSync(path);
   const isWide = bytes[1] === 0 || (bytes[0] === 0xff && bytes[1] === 0xfe);
   return new TextDecoder(isWide ? 'utf-16le' : 'utf-8').decode(bytes);
 }
 
-/** Every message of Raft's, with what answers it, as it leaves and as it comes. */
+/** Logs every Raft message that this member sends or receives. */
 function traceMessages(member: Member): void {
   member.onRaft(
     (event) => {
@@ -109,7 +109,7 @@ function traceMessages(member: Member): void {
   );
 }
 
-/** Asks the members, by their clients' wire, until one says that this node was added. */
+/** Polls the members over the client protocol until one reports that this node was added. */
 async function untilAdded(endpoints: readonly string[]): Promise<void> {
   console.log('waiting to be added');
   for (let attempt = 0; ; attempt++) {

@@ -1,11 +1,11 @@
-/** What clients can ask: keys and values, and Raft itself with nothing hidden. */
+/** The client methods: key-value operations, and Raft status, events and membership. */
 import type { Member, RaftEvent, TypedGroup } from 'quorate';
 import type { kv } from './kv.ts';
 import type { Handler, Request } from './lines.ts';
 
 export type Group = TypedGroup<typeof kv>;
 
-/** @param ready what there is once this member has found the others */
+/** @param ready returns the member and its group, or undefined until they are open */
 export function methods(
   self: string,
   ready: () => { readonly member: Member; readonly group: Group } | undefined,
@@ -50,7 +50,7 @@ export function methods(
   };
 }
 
-/** Every change from now on, until the client goes. */
+/** Streams the current role, then every Raft event until the client disconnects. */
 async function events(
   member: Member,
   group: Group,
@@ -83,7 +83,7 @@ function status(member: Member, group: Group) {
   };
 }
 
-/** An event, its members by their names. */
+/** Replaces the member ids in an event with names. */
 export function named(member: Member, event: RaftEvent): object {
   const { group: _group, ...facts } = event;
   const names = (key: string, value: unknown): unknown => {

@@ -1,4 +1,4 @@
-/** The script of raft-kv, line by line, with real processes. */
+/** End-to-end test of raft-kv, with real processes. Each test builds on the previous one. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -25,7 +25,7 @@ interface Status {
   readonly Members: readonly { readonly ID: string; readonly Role: string }[];
 }
 
-describe('the script', () => {
+describe('a raft-kv cluster', () => {
   const members: Program[] = [];
   const clients: LineClient[] = [];
   let folder = '';
@@ -68,7 +68,7 @@ describe('the script', () => {
     return answer;
   };
 
-  /** Which of the running members leads. */
+  /** Waits for a leader among the running members, and returns its index. */
   async function leader(): Promise<number> {
     let found = -1;
     await until('a leader', async () => {
@@ -82,7 +82,7 @@ describe('the script', () => {
     return found;
   }
 
-  test('three members from three files say what they do', async () => {
+  test('three members start from config files, log their startup and respond to a ping', async () => {
     for (const [index, { log }] of members.entries()) {
       expect(log).toContain(`starting node${index + 1}`);
       expect(log).toContain(`service ready on localhost:${ports[index]}`);
@@ -92,7 +92,7 @@ describe('the script', () => {
     expect(ping.Timestamp).toBeGreaterThan(1.7e18);
   });
 
-  test('put, get, delete through any of them', async () => {
+  test('put, get and delete work through any member', async () => {
     const [one, two, three] = await Promise.all([0, 1, 2].map(client));
     expect(await one!.call('KV.Put', { key: 'a', value: 'b' })).toBeNull();
     expect(await two!.call('KV.Get', { key: 'a' })).toBe('b');
@@ -104,14 +104,14 @@ describe('the script', () => {
     expect(await one!.call('KV.Put', { key: 'kept', value: 'yes' })).toBeNull();
   });
 
-  test('--trace tells every message with its answer', async () => {
+  test('--trace logs Raft messages and their replies', async () => {
     await until('a trace', () => {
       const { log } = members[0]!;
       return /(sent|received) node\d → node\d append \{/.test(log) && log.includes('append-reply');
     });
   });
 
-  test('the events of a leader’s death show the election step by step', async () => {
+  test('the event stream shows each election step after the leader is killed', async () => {
     const dead = await leader();
     const living = [0, 1, 2].filter((index) => index !== dead);
     const streams = await Promise.all(
@@ -152,7 +152,7 @@ describe('the script', () => {
     expect(other).toContainEqual(
       expect.objectContaining({ type: 'vote', candidate: `node${next + 1}` }),
     );
-    // And what follows: the new leader's entry is appended, committed, applied.
+    // Then a write to the new leader is appended, committed and applied.
     await (await client(next)).call('KV.Put', { key: 'after', value: 'death' });
     for (const type of ['append', 'commit', 'apply']) {
       await until(type, () => events.slice(at).some((event) => event.type === type));
@@ -161,7 +161,7 @@ describe('the script', () => {
     expect(await (await client(dead)).call('KV.Get', { key: 'after' })).toBe('death');
   });
 
-  test('a member with a stale log asks for votes and is refused', async (context) => {
+  test('a candidate with a stale log is denied votes', async (context) => {
     skipOnWindows(context, 'signals');
     const refusal = ({ type, granted, to }: Event, name: string) =>
       type === 'vote-given' && granted === false && to === name;
@@ -174,7 +174,7 @@ describe('the script', () => {
       const events = (await client(voter)).stream('Raft.Events') as Event[];
       await until('the stream', () => events.length > 0);
       await members[first]!.end('SIGKILL');
-      // The voter lives slowly for a while, so that the stale member mostly asks first.
+      // Pause the voter intermittently, so that the stale member usually campaigns first.
       members[voter]!.signal('SIGSTOP');
       const before = members[stale]!.log.length;
       const back = members[stale]!.restart();
@@ -190,18 +190,25 @@ describe('the script', () => {
         return false;
       });
       await back;
-      const next = await leader();
-      const found = events.some((event) => refusal(event, name));
+      // Only the first election is certain: once the stale member has caught up, it may replace the
+      // voter, which was paused.
+      await until('the voter to win', () => events.some(({ role }) => role === 'leader'));
+      const election = events.slice(
+        0,
+        events.findIndex(({ role }) => role === 'leader'),
+      );
+      const granted = election.filter(({ type, granted }) => type === 'vote-given' && granted);
+      expect(granted.filter(({ to }) => to === name)).toEqual([]);
+      const found = election.some((event) => refusal(event, name));
       await members[first]!.restart();
       if (!found && attempt < 8) continue;
       expect(found).toBe(true);
-      expect(next).toBe(voter);
       expect(await (await client(stale)).call('KV.Get', { key: 'missed 4' })).toBe('x');
       return;
     }
   });
 
-  test('a fourth member is added, one is removed', async () => {
+  test('adds a fourth member and removes an original one', async () => {
     const fourth = start(3);
     await until('the fourth to wait', () => fourth.log.includes('waiting to be added'));
     const one = await client(0);
@@ -226,7 +233,7 @@ describe('the script', () => {
     expect(await (await client(2)).call('KV.Put', { key: 'last', value: 'word' })).toBeNull();
   });
 
-  test('after kill -9 of all of them, nothing that was acknowledged is lost', async () => {
+  test('loses no acknowledged write when all members are killed', async () => {
     const living = members.filter(({ running }) => running);
     expect(living).toHaveLength(3);
     await Promise.all(living.map((each) => each.end('SIGKILL')));
