@@ -1,6 +1,6 @@
 /**
- * What one durable write costs through the disk port: into a preallocated file, one batch after the
- * other, as the log does. Run it on a built tree: `node dist/bench/disk.js [DIRECTORY]`.
+ * The cost of one durable write through the disk port: sequential batches into a preallocated file,
+ * as the log writes them. Run it after a build: `node dist/bench/disk.js [DIRECTORY]`.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -23,7 +23,6 @@ const ways: Readonly<Record<string, Way>> = {
   },
 };
 
-/** Measures and prints a table. */
 export async function main(directory = os.tmpdir()): Promise<void> {
   const root = fs.mkdtempSync(join(directory, 'quorate-bench-'));
   try {
@@ -47,7 +46,7 @@ async function measure(disk: NodeDisk, name: string, way: Way, bytes: number): P
   });
   const sizeBytes = Math.min(64 * 1024 * 1024, writes * bytes);
   await promise((done) => file.preallocate(sizeBytes, done));
-  // A batch is a few buffers: the frame's head, and the entries as they came.
+  // Like a log batch, this has several buffers: the frame header, then the entries.
   const batch = [new Uint8Array(32).fill(1), new Uint8Array(bytes - 32).fill(2)];
   const tookUs: number[] = [];
   const before = process.cpuUsage();

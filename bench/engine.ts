@@ -1,10 +1,10 @@
 /**
- * The engine alone: three members in one process, on disks and links that are only memory, with
- * commands proposed at the leader so many at a time. Shows what the pure part of a write costs on
- * each member: no system calls, no promises, no other processes. The least of many short slices is
- * steady even on a busy machine, where rates are not.
+ * The engine in isolation: three members in one process, with in-memory disks and links, and a
+ * fixed number of proposals in flight at the leader. It shows each member's pure computation per
+ * write, without system calls, promises or other processes. It reports the fastest of many short
+ * slices, which unlike throughput is stable on a busy machine.
  *
- * `npm run bench -- engine [--slices N] [--bytes N]`; to see where the time goes:
+ * `npm run bench -- engine [--slices N] [--bytes N]`. To profile it:
  * `node --cpu-prof dist/bench/engine.js`
  */
 import { QuorateError } from '../src/base/errors.ts';
@@ -29,14 +29,14 @@ const TICK_MS = 50;
 
 const answer: Outcome = { ok: true, value: 1 };
 
-/** Keeps nothing. */
+/** A stateless machine. */
 const nothingKept: Machine = {
   apply: () => answer,
   snapshot: () => [].values(),
   restore: () => ({ chunk: () => {}, finish: () => {} }),
 };
 
-/** A disk of files that are only memory; what is asked is done at once. */
+/** An in-memory disk that completes every task synchronously. */
 class MemoryDisk {
   readonly #files = new Map<string, Uint8Array>();
 
@@ -96,11 +96,10 @@ function absent(path: string): QuorateError {
   return new QuorateError('file-not-found', path);
 }
 
-/** One member, and the time that its engine has taken. */
+/** One member, and the time spent in its engine. */
 class EngineMember {
   readonly name: string;
   readonly startup: Startup;
-  /** Milliseconds within the engine. */
   spentMs = 0;
   answered = 0;
   refused: Error | undefined;
@@ -161,7 +160,7 @@ class EngineMember {
       }
       case 'write': {
         const { other, link } = this.#links.get(effect.link)!;
-        // As a socket would give it: one piece of bytes of its own.
+        // Copy into one new buffer, as a socket would deliver it.
         const bytes = new Uint8Array(Buffer.concat(effect.buffers as Uint8Array[]));
         this.#world.later(other, { type: 'link-received', link, bytes });
         return;
@@ -201,7 +200,7 @@ class World {
     return this.members.find(({ name }) => address === `${name}:1`)!;
   }
 
-  /** One turn of everybody: what has come, then the end of each one's turn. */
+  /** Delivers all pending events, then ends the turn of each member that has one due. */
   turn(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
@@ -240,7 +239,7 @@ class World {
     this.until(() => this.members.some(({ isLeader }) => isLeader));
   }
 
-  /** `count` writes, so many under way at a time: as many more as were answered, each turn. */
+  /** Performs `count` writes, topping up to `inFlight` outstanding ones on each turn. */
   write(leader: EngineMember, inFlight: number, count: number): void {
     const command = new Uint8Array(commandBytes).fill(7);
     const start = leader.answered;

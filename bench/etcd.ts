@@ -1,21 +1,21 @@
 /**
- * Our server beside etcd's, three members and one, in turn in one run, under the same clients: `h2load`
- * with gRPC bodies, which repeats one request, etcd's Go client, and clients of our own with many keys
- * and many watchers.
- * For each row: requests a second, median and 99th percentile, and the processor time that all members
- * took for a request, which is the steadiest figure and the one that is aimed at. Besides: servers
- * that have just started; Kubernetes' API server, where it is installed; and a million keys: memory, and
- * how soon a member answers after a restart.
+ * Compares our server with etcd, with three members and with one. They alternate within one run,
+ * under the same clients: `h2load` repeating one gRPC request, etcd's Go client, and our own
+ * clients for many keys and many watchers.
+ *
+ * Each row reports requests per second, median and p99 latency, and the CPU time of all members per
+ * request. CPU time is the most stable metric, so the targets use it. Also measured: cold starts;
+ * Kubernetes' API server, if installed; and memory and restart time with a million keys.
  *
  * `npm run bench -- etcd [OPTIONS]`
  *
- * - `--only TEXT` the rows of that name, or else those whose name holds the text; may be repeated
- * - `--ours DIR` another built checkout of ours as well, to compare before and after; may be repeated
- * - `--alone` without etcd, and without its client unless `--only` asks for that
- * - `--rounds N`, `--seconds N` of a row in a round
- * - `--keys N` instead of a million, 0 for none
- * - `--short` everything once and briefly, to see that it runs
- * - `--profile` where our leader's time goes, by folder and function, in each row
+ * - `--only TEXT` the row with that name, or else all rows whose name contains it; repeatable
+ * - `--ours DIR` also measure another built checkout, to compare before and after; repeatable
+ * - `--alone` skip etcd, and its Go client unless `--only` selects that
+ * - `--rounds N`, `--seconds N` the number of rounds, and the duration of a row in each
+ * - `--keys N` the key count instead of a million; 0 skips that measurement
+ * - `--short` run everything once and briefly, as a smoke test
+ * - `--profile` print our leader's CPU profile for each row, by folder and function
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -57,7 +57,7 @@ const names = [
   large,
 ];
 
-/** What is to be measured, by name. */
+/** The names of the selected rows. */
 function chosen(): ReadonlySet<string> {
   if (only.length === 0)
     return new Set(names.filter((name) => !(values.alone && name.endsWith('Go client'))));
@@ -79,7 +79,7 @@ process.once('exit', () => {
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
 
 const wanted = chosen();
-// The servers inherit it.
+// The server processes inherit this variable.
 if (profile) process.env.QUORATE_BENCH_PROFILE = join(folder, 'profile');
 const builds = [undefined, ...values.ours];
 const peers = values.alone ? [] : [etcd()];

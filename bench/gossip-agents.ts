@@ -1,6 +1,7 @@
 /**
- * Real agents on loopback: how fast 200 of them in 4 processes converge, and what they cost when
- * nothing happens. `npm run bench -- gossip-agents [--members 200] [--processes 4] [--idle 20]`
+ * Real gossip agents on loopback: how fast 200 of them in 4 processes converge, and their idle
+ * cost.
+ * `npm run bench -- gossip-agents [--members 200] [--processes 4] [--idle 20]`
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { createSocket } from 'node:dgram';
@@ -18,14 +19,14 @@ import { re2Patterns } from '../src/platform/re2-patterns.ts';
 import { silentLogger } from '../src/ports/logger.ts';
 import type { Packets } from '../src/ports/packets.ts';
 
-/** What is measured, and how. */
+/** The benchmark's parameters. */
 interface Plan {
   readonly members: number;
   readonly processes: number;
   readonly idleMs: number;
 }
 
-/** What the parent asks of a child. */
+/** A command from the parent to a child process. */
 type Order =
   | {
       readonly type: 'open';
@@ -38,7 +39,7 @@ type Order =
   | { readonly type: 'bare'; readonly sockets: number; readonly forMs: number }
   | { readonly type: 'close' };
 
-/** What a child has used since it began. */
+/** A child's resource usage since it started. */
 interface Usage {
   readonly cpuMs: number;
   readonly packets: number;
@@ -46,7 +47,9 @@ interface Usage {
   readonly memoryBytes: number;
 }
 
-/** So many join at once in each process; a first one joins the seed, the others join it. */
+/**
+ * How many agents join concurrently in a process. Its first joins the seed; the rest join that one.
+ */
 const openedTogether = 10;
 
 const goalConvergenceMs = 5_000;
@@ -90,7 +93,7 @@ async function parent({ members, processes, idleMs }: Plan): Promise<void> {
     `  CPU until then      ${(spent.cpuMs / 1_000).toFixed(2)} s, starting Node included`,
   );
 
-  // What was begun by joining should be over: broadcasts, the first push/pulls.
+  // Let the traffic caused by joining die down: broadcasts and the first push/pulls.
   await new Promise((resolve) => setTimeout(resolve, 15_000));
   const before = await usage(children);
   await new Promise((resolve) => setTimeout(resolve, idleMs));
@@ -128,7 +131,7 @@ async function usage(children: readonly Child[]): Promise<Usage> {
   };
 }
 
-/** A child process, which answers one order at a time. */
+/** A child process, which handles one command at a time. */
 class Child {
   readonly #process: ChildProcess;
 
@@ -168,7 +171,7 @@ function child(): void {
             return openGossipOn(host(counts), {
               name: `member-${index + at}`,
               bind: '127.0.0.1:0',
-              // Time limits are not what is measured, and a busy machine must still finish.
+              // Timeouts are not under test, and the run must finish on a busy machine.
               settings: { tcpTimeoutMs: 120_000 },
               ...(join === undefined ? {} : { join: [join] }),
             });
@@ -207,8 +210,8 @@ function child(): void {
 }
 
 /**
- * What the packets of idle agents cost without agents: each socket sends one and has one answered
- * each second. It tells how much of the agents' figure is the machine's.
+ * The baseline: the UDP traffic of idle agents, without agents. Each socket sends one ping and
+ * receives one reply per second. It shows how much of the agents' idle cost is due to the machine.
  */
 async function exchangeBare(count: number, forMs: number): Promise<void> {
   const ping = new Uint8Array(113);
@@ -216,7 +219,7 @@ async function exchangeBare(count: number, forMs: number): Promise<void> {
     Array.from({ length: count }, async () => {
       const socket = createSocket('udp4');
       socket.on('message', (bytes, from) => {
-        // A ping is answered; what answers it is a byte longer, and is not.
+        // Reply only to pings. A reply is one byte longer, so it triggers no further reply.
         if (bytes.length === 113) socket.send(new Uint8Array(114), from.port, from.address);
       });
       await new Promise<void>((resolve) => socket.bind(0, '127.0.0.1', resolve));

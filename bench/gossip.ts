@@ -1,9 +1,9 @@
 /**
- * The figures of gossip, in simulation: `npm run bench -- gossip [--quick] [--seed N]`.
+ * Gossip benchmarks, in simulation: `npm run bench -- gossip [--quick] [--seed N]`.
  *
- * 1. How fast an event spreads, beside Serf's model and a direct model of memberlist's algorithm.
- * 2. How fast a crash is seen, and how often members that are well are declared dead while others
- *    are slow: SWIM, each of Lifeguard's extensions alone, all, and with ours.
+ * 1. How fast an event spreads, compared with Serf's model and a direct model of memberlist.
+ * 2. How fast a crash is detected, and how often healthy members are declared dead while others are
+ *    slow: for plain SWIM, each Lifeguard extension alone, all of them, and with ours added.
  */
 import { parseArgs } from 'node:util';
 import { type Detection, detectionVariants, measureDetection } from './gossip/detection.ts';

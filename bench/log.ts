@@ -1,6 +1,6 @@
 /**
- * The log alone, on a real disk: records a second and CPU per record at several sizes of batches,
- * one write and one sync a batch, and how long it takes to recover a million entries.
+ * The log in isolation, on a real disk: records per second and CPU per record at several batch
+ * sizes, with one write and one sync per batch, and the time to recover a million entries.
  *
  * `npm run bench -- log [--seconds N] [--entries N] [--directory PATH]`
  */
@@ -24,17 +24,17 @@ function setting(name: string, otherwise: string): string {
 
 const seconds = Number(setting('seconds', '3'));
 const total = Number(setting('entries', '1000000'));
-/** An entry of the reference's 300-byte records, and one of the aim's 256-byte commands. */
+/** Entry sizes for the write benchmark and for the recovery benchmark. */
 const recordBytes = 300;
 const commandBytes = 256;
 const floorBytes = 64 * 2 ** 20;
 
-/** A log on a directory, driven as a member drives it. */
+/** Drives a log in a directory the way a member does. */
 class Runner {
   readonly disk = new DiskRequests();
   readonly #driver: DiskDriver;
   #log: MemberLog | undefined;
-  /** Called after each operation that has ended. */
+  /** Called after each completed disk operation. */
   onProgress: () => void = () => {};
 
   constructor(directory: string) {
@@ -80,7 +80,7 @@ class Runner {
   }
 }
 
-/** Writes batches of `size` for a while, the next when the one before is durable. */
+/** Writes batches of `size` records for `forMs`, each after the previous one is durable. */
 async function write(runner: Runner, size: number, forMs: number): Promise<number> {
   const { log } = runner;
   const group = log.openGroup(1);
@@ -119,7 +119,7 @@ interface Rate {
   readonly cpuUs: number;
 }
 
-/** The floor: a checksum a record, and as many bytes written and synced, and nothing else. */
+/** The lower bound: only one checksum per record, and a write and sync of the same size. */
 async function bare(directory: string, size: number): Promise<Rate> {
   const disk = new NodeDisk(directory);
   const opened = <T>(start: (done: (result: T | QuorateError) => void) => void): Promise<T> =>

@@ -1,11 +1,11 @@
 /**
- * What the typed machine costs: a counter's `inc` through the typed API beside the same counter on
- * raw bytes, on three members in this process, so that its CPU time is that of all members together;
- * how long a snapshot of a million entries holds others up; and what an entry takes in memory,
- * beside a plain Map's. Aimed at: at most 5 µs more than raw bytes.
+ * The overhead of typed machines. It compares a counter's `inc` through the typed API with the same
+ * counter on raw bytes, on three members in this process, so CPU time covers all members. The
+ * target is at most 5 µs of overhead. It also measures how long a snapshot of a million entries
+ * blocks other work, and the memory per entry compared with a plain Map.
  *
  * `npm run bench -- machine [--seconds N] [--rounds N] [--entries N] [--disk-bytes N]
- * [--directory PATH]`; `--disk-bytes`, by default none, also snapshots a store of that size.
+ * [--directory PATH]`. `--disk-bytes` also snapshots an on-disk store of that size.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,7 +25,7 @@ import type { OrderedStore } from '../src/ports/store.ts';
 const IN_FLIGHT = 256;
 const KEYS = 1000;
 const LOAD_BATCH_BYTES = 32 * 2 ** 20;
-/** A snapshot's steps are of 16 KiB: members take that many between two turns with commands. */
+/** How many 16 KiB snapshot steps a member takes between two turns that apply commands. */
 const STEPS_BETWEEN_COMMANDS = 16;
 
 function setting(name: string, otherwise: string): string {
@@ -50,7 +50,7 @@ const counters = machine({
   },
 });
 
-/** The same without types: two numbers of eight bytes. */
+/** The same counters on raw bytes. A command is two 8-byte integers: key and increment. */
 class RawCounters implements Machine {
   readonly #values = new Map<bigint, bigint>();
 
@@ -76,7 +76,7 @@ interface Measured {
   readonly cpuUsEach: number;
 }
 
-/** Keeps so many on their way for a while. */
+/** Keeps `IN_FLIGHT` calls in flight for the configured duration. */
 async function measure(inc: (n: number) => Promise<unknown>): Promise<Measured> {
   let done = 0;
   const startMs = performance.now();
@@ -142,7 +142,7 @@ function heapBytes(): number {
   return heapUsed + arrayBuffers;
 }
 
-/** Takes a snapshot while commands go on, as the engine does: a chunk, some commands, a chunk … */
+/** Takes a snapshot with commands interleaved between its chunks, as the engine does. */
 async function snapshotWhile(
   walk: Iterator<Uint8Array, void>,
   command: () => void,
@@ -256,7 +256,7 @@ async function onDisk(): Promise<void> {
     const startMs = performance.now();
     for (let key = 0; key < count; key++) {
       put(key);
-      // In large batches: only the loading is to be over soon.
+      // Flush in large batches, only to finish loading quickly.
       if (typed.kept!.store.layerBytes >= LOAD_BATCH_BYTES) await flush();
     }
     await flush();
@@ -279,7 +279,7 @@ async function onDisk(): Promise<void> {
         put(next % count);
       }
     };
-    // As the engine does: what is applied is written behind while the snapshot goes on.
+    // Like the engine, flush applied changes while the snapshot is in progress.
     const behind = (): Promise<void> | undefined => {
       const { heapUsed, arrayBuffers } = process.memoryUsage();
       heldMax = Math.max(heldMax, heapUsed + arrayBuffers);

@@ -1,14 +1,17 @@
 /**
- * A whole cluster: three processes on the loopback interface, commands proposed in process on the
- * leader, a machine in memory, every acknowledged write synced by a majority. Beside it, taking
- * turns in the same run, hashicorp/raft with BoltDB does the same where Go and Debian's packages
- * are there. The table shows what is aimed at.
+ * A complete cluster: three processes on loopback with an in-memory state machine. Commands are
+ * proposed in the leader's process, and a majority syncs every acknowledged write. If Go and the
+ * Debian packages are installed, hashicorp/raft with BoltDB runs the same load in alternating
+ * rounds. The table includes the targets.
  *
  * `npm run bench -- member [--seconds N] [--rounds N] [--entries N] [--writes N] [--directory PATH]
- * [--profile PATH]` where `--entries` is how many entries a restarted member recovers, 0 leaves that
- * out; `--writes` is over how many writes memory shall be flat (10,000,000 takes some minutes), 0
- * leaves that out; and `--profile` names a folder for CPU profiles of our members, one a process.
- * Where an aim is missed, a profile of a short run of its own shows where the time goes.
+ * [--profile PATH]`
+ *
+ * - `--entries` how many entries a restarted member recovers; 0 skips this
+ * - `--writes` over how many writes memory must stay flat (10,000,000 takes minutes); 0 skips this
+ * - `--profile` a folder for CPU profiles of our members, one per process
+ *
+ * If a target is missed, a short extra run is profiled to show where the time goes.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -21,14 +24,14 @@ import { type Row, ratio, table } from './member/table.ts';
 import { type Contender, type Measured, Trio, type Usage } from './member/trio.ts';
 
 const COMMAND_BYTES = 256;
-/** Small enough that a million of them do not make a member take a snapshot. */
+/** Small enough that a million of them do not trigger a snapshot. */
 const RECOVERED_COMMAND_BYTES = 24;
 const ELECTION_TIMEOUT_MS = 1000;
 const FAIL_OVERS = 3;
 const WARMING_WRITES = 300_000;
-/** How often memory is looked at while writing; the first of these is where the comparison begins. */
+/** How many times memory is sampled during the writes. The first sample is the baseline. */
 const MEMORY_SAMPLES = 8;
-/** Memory is flat if it does not grow by more than this from the first sample to the last. */
+/** Memory counts as flat if it grows by at most this factor from the first sample to the last. */
 const FLAT_TIMES = 1.15;
 const PROFILED_FUNCTIONS = 15;
 
@@ -49,7 +52,7 @@ function median(values: readonly number[]): number {
 const inFlights = [256, 64, 1] as const;
 type InFlight = (typeof inFlights)[number];
 
-/** What one contender did in all rounds. */
+/** One contender's results over all rounds. */
 class Record {
   readonly writes = new Map<InFlight, Measured[]>(inFlights.map((inFlight) => [inFlight, []]));
 
@@ -73,7 +76,7 @@ async function measureReads(trio: Trio): Promise<number> {
   return (await trio.load(at, { type: 'read', inFlight: 256, seconds })).perSecond;
 }
 
-/** How long a member takes to be ready with many entries since its last snapshot. */
+/** A member's restart time when it has many entries since its last snapshot. */
 async function measureRestart(contender: Contender, directory: string): Promise<number> {
   const trio = await Trio.start(contender, directory);
   try {
@@ -86,7 +89,7 @@ async function measureRestart(contender: Contender, directory: string): Promise<
   }
 }
 
-/** The memory of all three, looked at now and then while many writes go through. */
+/** Samples the total memory of the three members during a long run of writes. */
 async function measureMemory(trio: Trio): Promise<readonly Usage[]> {
   const samples: Usage[] = [];
   const countMax = Math.ceil(memoryWrites / MEMORY_SAMPLES);
@@ -97,7 +100,7 @@ async function measureMemory(trio: Trio): Promise<readonly Usage[]> {
   return samples;
 }
 
-/** Prints where the time of the leader and of a follower goes. */
+/** Prints CPU profiles of the leader and one follower. */
 async function showProfile({ name, command }: Contender, directory: string): Promise<void> {
   const folder = join(directory, 'profiles');
   const [program, ...rest] = command as [string, ...string[]];
@@ -133,7 +136,7 @@ async function measure(own: Contender, peer: Contender | undefined, root: string
   }
   try {
     const { trio: ownTrio, record: ownRecord } = trios[0]!;
-    // What is compiled on the way shall not count: on a busy machine that takes its time.
+    // Warm up to exclude JIT compilation, which is slow on a busy machine.
     const warming = { ...write(256, 10), countMax: WARMING_WRITES };
     for (const { trio } of trios) await trio.load(await trio.leader(), warming);
     const reads: number[] = [];
@@ -244,7 +247,7 @@ function memoryRows(samples: readonly Usage[]): readonly Row[] {
 
 const root = fs.mkdtempSync(join(setting('directory', os.tmpdir()), 'quorate-bench-member-'));
 try {
-  // What the source was built into lies where this file does.
+  // The worker's compiled output is in the same place relative to this file as its source.
   const source = fileURLToPath(new URL('./member/worker.ts', import.meta.url));
   const worker = source.replace(/\.ts$/, '.js');
   const profile = setting('profile', '');

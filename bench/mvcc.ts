@@ -1,7 +1,7 @@
 /**
- * The key-value model alone, on a real store: commands a second as the engine applies them, with the
- * write-behind going on; reads of one key and of ranges; and how long it takes until a model of many
- * keys is ready again.
+ * The key-value model in isolation, on a real store: commands per second as the engine applies
+ * them, with write-behind flushing; point and range reads; and the time to reopen a model with many
+ * keys.
  *
  * `npm run bench -- mvcc [--keys N] [--directory PATH]`
  */
@@ -26,10 +26,10 @@ const keyCount = Number(setting('keys', '1000000'));
 const directory = fs.mkdtempSync(join(setting('directory', os.tmpdir()), 'quorate-bench-'));
 const stores = new NodeStores(directory);
 const value = new Uint8Array(256).fill(0x76);
-/** As many commands as an engine applies in one turn under load. */
+/** How many commands the engine applies in one turn under load. */
 const turn = 256;
 
-/** Keys of 8 bytes; `scattered` in an order that is far from theirs. */
+/** An 8-byte key. `scattered` hashes the number, so that consecutive keys are far apart. */
 const key = (of: number, scattered: boolean): Uint8Array => {
   const bytes = new Uint8Array(8);
   const number = scattered ? (of * 2_654_435_761) % 2 ** 32 : of;
@@ -44,9 +44,9 @@ class Bench {
   model!: Model;
   #index = 0;
   #flushing: Promise<void> | undefined;
-  /** What the turns of the last {@link Bench.apply} took of the main thread's processor time. */
+  /** The main thread's CPU time for the slowest turn of the last {@link Bench.apply}. */
   worstTurnMs = 0;
-  /** The longest that the event loop stood still meanwhile, other programs' time included. */
+  /** The longest event loop delay in that call, including time lost to other processes. */
   stalledMs = 0;
 
   async open(): Promise<void> {
@@ -71,7 +71,7 @@ class Bench {
     });
   }
 
-  /** Applies a command for each number, in turns, and writes behind as an engine would. */
+  /** Applies `count` commands in turns, with write-behind flushing as in the engine. */
   async apply(count: number, command: (of: number) => Uint8Array): Promise<void> {
     this.worstTurnMs = 0;
     const delay = monitorEventLoopDelay({ resolution: 1 });
@@ -104,8 +104,8 @@ class Bench {
 }
 
 /**
- * Milliseconds for which the main thread has had a processor: on a busy machine the clock tells of
- * other programs. Where the system does not say, the clock has to do.
+ * The main thread's CPU time in milliseconds. On a busy machine, wall-clock time would include
+ * other processes, so it is only the fallback where the OS does not report CPU time.
  */
 function threadMs(): number {
   try {

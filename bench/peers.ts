@@ -1,6 +1,6 @@
 /**
- * Links between members alone: three of them in one thread, streams in memory. What is measured is
- * encoding, checksums, framing and decoding; no sockets, no disk, no Raft.
+ * Peer links in isolation: three members in one thread, with in-memory streams. It measures
+ * encoding, checksums, framing and decoding, without sockets, disks or Raft.
  *
  * `npm run bench -- peers`
  */
@@ -12,7 +12,7 @@ const ids = [1, 2, 3];
 const followers = [2, 3];
 const ENTRY_BYTES = 256;
 const GROUPS = 2000;
-/** What a socket gives at once. */
+/** The size of one socket read. */
 const CHUNK_BYTES = 64 * 1024;
 
 class Member {
@@ -56,7 +56,7 @@ class Member {
   }
 }
 
-/** Hands bytes over as sockets do: in chunks of their own, the frames cut anywhere. */
+/** Delivers bytes as sockets do: in newly allocated chunks that ignore frame boundaries. */
 class Wires {
   readonly members = new Map(ids.map((id) => [id, new Member(id)]));
   readonly #other = new Map<string, { member: Member; link: number }>();
@@ -113,7 +113,7 @@ function entriesOf(count: number, from: number): Entry[] {
   }));
 }
 
-/** CPU time of the whole process, garbage collection too, in microseconds. */
+/** The process's CPU time for `turns` turns, including garbage collection, in microseconds. */
 function cpuOf(turns: number, turn: (at: number) => void): number {
   for (let at = 0; at < turns / 4; at++) turn(at);
   const before = process.cpuUsage();

@@ -1,6 +1,6 @@
 /**
- * The core alone: three instances in one thread, in memory, no I/O, messages handed over as they
- * are. What is measured is Raft's own bookkeeping.
+ * The Raft core in isolation: three instances in one thread, with no I/O and no message encoding.
+ * It measures only Raft's own bookkeeping.
  *
  * `npm run bench -- raft [--seconds N]`
  */
@@ -16,7 +16,7 @@ import {
 const ids = [1, 2, 3];
 const LEADER = 1;
 const PAYLOAD_BYTES = 256;
-/** Entries that the log keeps behind the applied ones, as a member would. */
+/** How many applied entries the log retains, as in a real member. */
 const KEPT = 4096;
 
 interface Member {
@@ -45,7 +45,7 @@ class Trio {
     this.#members[LEADER - 1]!.raft.step({ type: 'propose', entries: batch });
   }
 
-  /** Works until nobody has anything to do. */
+  /** Runs until no member has pending work or messages. */
   settle(): void {
     for (;;) {
       for (const member of this.#members) {
@@ -68,7 +68,7 @@ class Trio {
     this.#compact(raft.status().applied);
   }
 
-  /** All members forget at once, so that none needs a snapshot. */
+  /** All members compact together, so that none needs a snapshot. */
   #compact(applied: number): void {
     if (applied < this.#compactAt) return;
     this.#compactAt = applied + KEPT;

@@ -1,7 +1,7 @@
 /**
- * How fast simulated worlds are on one core: events by what they do, each alone, and then whole
- * members with clients, faults and checkers, as `quorate sim` runs them. Figures are a second of CPU
- * time, which is steady on a busy machine.
+ * Simulator speed on one core: first each kind of event in isolation, then complete members with
+ * clients, faults and checkers, as `quorate sim` runs them. Rates are per second of CPU time, which
+ * is stable on a busy machine.
  *
  * `npm run bench -- sim [--seeds N] [--from SEED]`
  */
@@ -12,7 +12,6 @@ import { EventHeap } from '../src/sim/event-heap.ts';
 import { World } from '../src/sim/world.ts';
 import { wholeMembers } from './sim/whole-members.ts';
 
-/** Measures and prints tables. */
 export async function main(): Promise<void> {
   worlds();
   await wholeMembers({ seeds: setting('seeds', 4), from: setting('from', 1) });
@@ -54,7 +53,7 @@ function heap(waiting: number): Measured {
 }
 
 function timed(world: World, forMs: number): Measured {
-  // What is compiled on the way shall not count.
+  // Warm up to exclude JIT compilation.
   world.runFor(forMs / 5);
   const before = world.steps;
   const startMs = cpuMs();

@@ -1,6 +1,6 @@
 /**
- * The ordered store alone, on a real disk: synced batches of several sizes, keys that append at the
- * end and keys all over the place; then single reads and walks.
+ * The ordered store in isolation, on a real disk: synced batches of several sizes with sequential
+ * and scattered keys, then point reads and scans.
  *
  * `npm run bench -- storage [--entries N] [--directory PATH]`
  */
@@ -19,7 +19,7 @@ const entries = Number(setting('entries', '100000'));
 const directory = fs.mkdtempSync(join(setting('directory', os.tmpdir()), 'quorate-bench-'));
 const value = new Uint8Array(300).fill(0x76);
 
-/** Keys of 13 bytes; the space keeps rounds apart. */
+/** A 13-byte key. The `space` prefix separates the rounds. */
 function key(space: number, of: number, scattered: boolean): Uint8Array {
   const bytes = new Uint8Array(13);
   bytes[0] = space;

@@ -19,7 +19,7 @@ if (name === undefined || !names.includes(name)) {
   console.log(`npm run bench -- NAME, where NAME is one of: ${names.join(', ') || '(none yet)'}`);
   process.exitCode = name === undefined ? 0 : 1;
 } else {
-  // What a figure rests on belongs beside it, so the collector can be driven by hand.
+  // `--expose-gc` lets benchmarks force a garbage collection before they measure.
   const run = spawnSync(process.execPath, ['--expose-gc', join(folder, `${name}.js`), ...rest], {
     cwd: root,
     stdio: 'inherit',

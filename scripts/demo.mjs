@@ -10,7 +10,7 @@ try {
     console.log('npm run demo [-- --port N]  runs a shop on three instances (default port: 3000)');
   else {
     await setUpOrExit();
-    // It imports packages that a fresh clone has only just installed.
+    // Imported late: it needs packages that a fresh clone has only just installed.
     const { runDemo } = await import('./demo/run.mjs');
     await runDemo(port === undefined ? undefined : Number(port));
   }

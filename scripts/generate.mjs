@@ -14,7 +14,7 @@ import { setUpOrExit } from './set-up.mjs';
 const folder = join(root, 'src', 'etcd', 'proto');
 
 /**
- * Writes the generated code below `target`, whose content is replaced.
+ * Replaces the contents of `target` with the generated code.
  * @param {string} target
  */
 export function generate(target) {
@@ -29,7 +29,7 @@ export function generate(target) {
   if (run.status !== 0) throw new Error(`buf generate: ${run.stderr || run.error}`);
 }
 
-/** Puts today's table of errors into its page, in the place of the one that is there. */
+/** Regenerates the error table in docs/errors.md. */
 async function writeErrorPage() {
   await setUpOrExit();
   const { errorTable } = await import(pathToFileURL(builtPath('src/cli/explain.ts')).href);

@@ -45,7 +45,7 @@ for (const signal of ['SIGINT', 'SIGTERM']) {
 /** @param {string} html */
 function withRecording(html) {
   if (!recording) return html;
-  // Within a script element only `<` could end it.
+  // Escape `<`, the only character that could close the script element.
   const json = readFileSync(recording, 'utf8').replaceAll('<', '\\u003c');
   const element = `<script type="application/json" id="recording">${json}</script>`;
   return html.replace('<!--recording-->', () => element);

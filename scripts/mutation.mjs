@@ -48,7 +48,7 @@ console.log(
   `${sample.length} of ${mutants.length} mutants in ${files.length} files, seed ${values.seed}`,
 );
 
-/** @type {(Mutant & { status: string })[]} */
+/** @type {(Mutant & { status: string, statusReason?: string })[]} */
 const results = await new Stryker({
   mutate: sample.map(
     ({ fileName, location: { start, end } }) =>
@@ -67,6 +67,9 @@ const results = await new Stryker({
     '/test/*',
     '!/test/store',
     '!/test/processes',
+    '!/test/cluster',
+    '!/test/member',
+    '!/test/member-world',
     '!/scripts',
     '!/package.json',
   ],
@@ -81,14 +84,19 @@ const results = await new Stryker({
 
 const withStatus = (/** @type {string[]} */ ...wanted) =>
   results.filter(({ status }) => wanted.includes(status));
+const timeouts = withStatus('Timeout');
+// Stryker gives a reason if a mutant ran 100 times as often as the original. Otherwise wall-clock time
+// ran out, which also happens to a survivor on a busy machine.
+const loops = timeouts.filter(({ statusReason }) => statusReason?.startsWith('Hit limit'));
+const undecided = timeouts.filter((mutant) => !loops.includes(mutant));
 const survivors = withStatus('Survived', 'NoCoverage');
-for (const { fileName, location, replacement, status } of survivors) {
+for (const { fileName, location, replacement, status } of [...survivors, ...undecided]) {
   const place = `${relative(root, fileName)}:${location.start.line}:${location.start.column}`;
   console.log(`${status} ${place} ${replacement.replace(/\s+/g, ' ').slice(0, 80)}`);
 }
-const killed = withStatus('Killed', 'Timeout').length;
-const score = (100 * killed) / (killed + survivors.length);
+const killed = withStatus('Killed').length + loops.length;
+const score = (100 * killed) / (killed + survivors.length + undecided.length);
 console.log(
-  `${killed} killed (${withStatus('Timeout').length} by timeout), ${survivors.length} survived, ${withStatus('RuntimeError').length} not counted because they crashed the runner: ${score.toFixed(1)} %`,
+  `${killed} killed (${loops.length} in endless loops), ${survivors.length} survived, ${undecided.length} timed out and count as survivors, ${withStatus('RuntimeError').length} not counted because they crashed the runner: ${score.toFixed(1)} %`,
 );
 process.exitCode = score >= scoreMin ? 0 : 1;

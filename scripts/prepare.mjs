@@ -8,10 +8,10 @@ import { installingVariable } from './set-up/install.mjs';
 import { root } from './set-up/root.mjs';
 import { setUpOrExit } from './set-up.mjs';
 
-// Our own set-up installs and then builds, and holds a lock for which the build here would wait.
+// Our setup script builds after installing, and holds the lock that a build here would wait for.
 const comesFromSetUp = process.env[installingVariable] !== undefined;
 const npmInstalls = ['install', 'ci'].includes(process.env.npm_command ?? '');
-// `npm install --omit=dev` asks for no tools to build with.
+// `npm install --omit=dev` does not install the build tools.
 const withoutTools = npmInstalls && !existsSync(join(root, 'node_modules', 'typescript'));
 
 if (!comesFromSetUp && !withoutTools) await setUpOrExit({ install: !npmInstalls });

@@ -20,7 +20,7 @@ export const programs = {
 };
 
 /**
- * Absolute path of what a program's source was built into; of `quorate` that is the bundle.
+ * The absolute path of a program's build output. For `quorate`, that is the bundle.
  * @param {string} source
  */
 export function builtPath(source) {

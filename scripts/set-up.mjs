@@ -1,10 +1,9 @@
 /**
- * Gets a checkout ready before any other script runs: checks Node, installs what the lockfile
- * names if something else is installed, and builds into dist/ if a source has changed. So the
- * first command on a fresh clone works, and costs next to nothing afterwards.
+ * Prepares a checkout before any other script runs: checks the Node version, installs dependencies
+ * if they differ from the lockfile, and builds into dist/ if a source has changed. The first
+ * command on a fresh clone therefore works, and later ones pay almost nothing.
  *
- * Only Node's own modules may be imported here and in what this file imports, since nothing else
- * is installed yet.
+ * This file and its imports may import only Node built-ins, since nothing else is installed yet.
  */
 import { pathToFileURL } from 'node:url';
 import { buildIsCurrent, runBuild } from './set-up/build.mjs';
@@ -13,7 +12,7 @@ import { withLock } from './set-up/lock.mjs';
 import { nodeVersionProblem } from './set-up/node-version.mjs';
 import { root } from './set-up/root.mjs';
 
-/** A reason to stop that the reader can act on; it is shown without a stack. */
+/** An error that the user can act on. It is printed without a stack trace. */
 export class SetUpError extends Error {}
 
 /**
@@ -27,8 +26,8 @@ export async function setUp({ build = true, install = true } = {}) {
   const problem = nodeVersionProblem(root, process.versions.node);
   if (problem !== undefined) throw new SetUpError(problem);
   if (installed() && built()) return;
-  // Two scripts started at once would install over each other; the second waits, then finds the
-  // work done.
+  // Concurrent scripts would corrupt each other's install. The second one waits, then finds nothing
+  // left to do.
   await withLock(root, async () => {
     if (!installed()) {
       console.log('Installing what package-lock.json names (npm ci) …');
@@ -44,7 +43,7 @@ export async function setUp({ build = true, install = true } = {}) {
 }
 
 /**
- * Sets up, or prints why that is not possible and ends the process.
+ * Runs {@link setUp}, or prints why it failed and exits.
  * @param {{ build?: boolean, install?: boolean }} [options]
  */
 export async function setUpOrExit(options) {

@@ -9,7 +9,7 @@ import { counters, raftKv } from './start/systems.mjs';
 import { runTrio } from './start/trio.mjs';
 
 /**
- * What can be started, by name; the first is what `npm start` alone starts.
+ * The programs by name. The first is the default for `npm start`.
  * @type {Map<string, { does: string, start: (folder?: string) => Promise<void> }>}
  */
 const starts = new Map([
@@ -44,7 +44,7 @@ const starts = new Map([
     {
       does: 'one instance of an application with an embedded store',
       start: (folder) => {
-        // The program reads its flags by itself; ours are not among them.
+        // The program parses `process.argv` itself, so replace this script's arguments.
         process.argv.splice(2, Infinity, ...(folder === undefined ? [] : ['--data-dir', folder]));
         return import(pathToFileURL(builtPath(programs.haWorker)).href);
       },
@@ -70,7 +70,7 @@ if (help || chosen === undefined) {
 }
 
 /**
- * What goes wrong is said in one line.
+ * Wraps `run` so that a failure prints only its message and sets the exit code.
  * @param {(options: { folder?: string }) => Promise<void>} run
  * @returns {(folder?: string) => Promise<void>}
  */
@@ -85,7 +85,7 @@ function orSay(run) {
   };
 }
 
-/** An election, a replication and a change of leader among three cores. */
+/** Traces an election, replication and a leader change on three Raft cores. */
 async function playTimeline() {
   const timeline = await import(pathToFileURL(builtPath(programs.timeline)).href);
   timeline.playTimeline((/** @type {string} */ line) => console.log(line));

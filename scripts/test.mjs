@@ -1,6 +1,6 @@
 /**
- * The one runner of all tests. It ends with `N passed, N failed` (`, N skipped` may follow), and
- * with an exit code other than 0 unless everything passed. See HACKING.md for the three tiers.
+ * The test runner. It ends by printing `N passed, N failed` (optionally with `, N skipped`), and
+ * exits with a non-zero code unless everything passed. See HACKING.md for the three tiers.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -18,7 +18,8 @@ if (!/\.m?ts$/.test(file) || !existsSync(file)) {
 }
 await setUpOrExit();
 
-// A copy below the package, where `quorate` means this clone; a single file is all that is run.
+// Copy the file into the package, where `quorate` resolves to this clone. Only this one file is
+// copied.
 const made = mkdtempSync(join(root, 'dist', 'try-'));
 process.on('exit', () => rmSync(made, { recursive: true, force: true }));
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {});

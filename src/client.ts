@@ -60,7 +60,7 @@ const accessFileNames: NamesOf<AccessFiles> = {
  */
 export async function readAccess(
   files: AccessFiles,
-): Promise<Pick<ConnectOptions, 'secret' | 'tls'>> {
+): Promise<Pick<ConnectOptions, 'tls'> & { readonly secret?: string }> {
   const text = (path: string | undefined): Promise<string | undefined> =>
     new Promise((resolve, reject) => {
       if (path === undefined) return resolve(undefined);

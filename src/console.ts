@@ -4,6 +4,7 @@
  */
 import { QuorateError } from './base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
+import { BackendConsole } from './console/backend-console.ts';
 import { Console } from './console/console.ts';
 import type { Rights } from './console/protocol.ts';
 import type { Kv } from './kv/api.ts';
@@ -13,7 +14,6 @@ import { mountedExchange } from './platform/http/mounted-http.ts';
 import { NodeClock } from './platform/node-clock.ts';
 import type { HttpExchange } from './ports/http.ts';
 import type { Store } from './store/store.ts';
-import { consoleProxies } from './store/thread/console-proxy.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { Rights } from './console/protocol.ts';
@@ -27,7 +27,7 @@ export interface ConsoleRequest {
 
 /** Options of `consoleListener()`. Either `store` or `member` is required. */
 export interface ConsoleListenerOptions<Request extends ConsoleRequest = ConsoleRequest> {
-  /** A store from `openStore()`. Default: none. */
+  /** A store from `openStore()`, `connectStore()` or `memoryStore()`. Default: none. */
   readonly store?: Store;
   /** A member from `openMember()`. Default: the member of `store`. */
   readonly member?: Member;
@@ -58,9 +58,9 @@ export interface ConsoleListener<Request extends ConsoleRequest = ConsoleRequest
 
 /**
  * Creates a request listener that serves the web console for an embedded member, its cluster and
- * its store.
+ * its store. A connected or in-memory store shows its keys, queues and scheduled jobs.
  *
- * @throws QuorateError `invalid-config` without a member, or if the store is not embedded
+ * @throws QuorateError `invalid-config` without a store or a member
  *
  * @example
  * ```ts
@@ -76,13 +76,12 @@ export interface ConsoleListener<Request extends ConsoleRequest = ConsoleRequest
 export function consoleListener<Request extends ConsoleRequest = ConsoleRequest>(
   options: ConsoleListenerOptions<Request>,
 ): ConsoleListener<Request> {
-  checkOptions(options, listenerOptionNames);
-  const { store, authorize = () => 'none' as const, hostNames = [] } = options;
+  checkOptions(options, listenerOptionNames, options?.store?.core?.isStrict);
+  const { authorize = () => 'none' as const } = options;
   const requests = new WeakMap<HttpExchange, Request>();
-  // What is asked for is the application's own request, with what its middleware knows.
+  // Authorize the application's original request, which carries its middleware's data.
   const rightsOf = (exchange: HttpExchange) => authorize(requests.get(exchange)!);
-  const proxy = store && consoleProxies.get(store);
-  const console = proxy ? proxy.open(hostNames, rightsOf) : localConsole(options, rightsOf);
+  const console = openConsole(options, rightsOf);
   const listener = (request: Request, response: object): void => {
     const exchange = mountedExchange(request, response);
     requests.set(exchange, request);
@@ -91,28 +90,23 @@ export function consoleListener<Request extends ConsoleRequest = ConsoleRequest>
   return Object.assign(listener, { close: () => console.close() });
 }
 
-function localConsole(
+function openConsole(
   options: Omit<ConsoleListenerOptions, 'authorize'>,
   authorize: (exchange: HttpExchange) => Rights | Promise<Rights>,
-): Console {
+): Console | BackendConsole {
   const { store, hostNames = [] } = options;
-  const { member, kv } = store?.served ?? options;
-  if (member === undefined) {
-    const text =
-      store === undefined
-        ? 'a console needs a store or a member'
-        : 'a console needs a store from openStore(), not connectStore() or memoryStore()';
-    throw new QuorateError('invalid-config', text);
+  const backend = store?.core?.client.backend;
+  const isEmbedded = (backend?.served ?? backend?.consoleHost) !== undefined;
+  const { member, kv } = options;
+  const server = { hostNames, readPage: readConsolePage, authorize, clock: new NodeClock() };
+  if (member === undefined || isEmbedded) {
+    if (store === undefined)
+      throw new QuorateError('invalid-config', 'a console needs a store or a member');
+    if (store.core === undefined) throw wrongValue('store', store, 'a store');
+    return new BackendConsole(store.core, server);
   }
   if (typeof member.members !== 'function') {
     throw wrongValue('member', member, 'a member from openMember()');
   }
-  return new Console({
-    member,
-    kv,
-    hostNames,
-    clock: new NodeClock(),
-    readPage: readConsolePage,
-    authorize,
-  });
+  return new Console({ ...server, member, kv });
 }

@@ -1,6 +1,8 @@
 /** `quorate/express-rate-limit`: rate limits shared by all instances of a service. */
 import { checkOptions } from './base/known-options.ts';
+import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import { callOptionsOf } from './store/adapters/options.ts';
+import { fittedName } from './store/key-layout.ts';
 import type { CallOptions } from './store/runtime/options.ts';
 import type { Store } from './store/store.ts';
 
@@ -44,7 +46,7 @@ export class RateLimitStore {
 
   /** @param store the backing store, which the caller must close */
   constructor(store: Store, options: RateLimitStoreOptions = {}) {
-    checkOptions(options, { prefix: true, timeoutMs: true });
+    checkOptions(options, { prefix: true, timeoutMs: true }, store?.core?.isStrict);
     const { prefix = 'rate/' } = options;
     this.#store = store;
     this.#call = callOptionsOf(options);
@@ -73,13 +75,18 @@ export class RateLimitStore {
 
   /** Resets a client's hit count. */
   resetKey(key: string): Promise<void> {
-    return this.#store.resetLimit(this.prefix + key, this.#call);
+    return this.#store.resetLimit(this.#nameOf(key), this.#call);
   }
 
-  /** The library compares with its limit, and wants to know of those beyond it, too. */
+  /** Keys come from requests. A rejected one would fail the request, or escape its limit. */
+  #nameOf(key: string): string {
+    return fittedName(this.prefix + key, new NodeCrypto());
+  }
+
+  /** The library applies the limit itself, so hits above it must be counted too. */
   async #count(key: string, cost: number): Promise<ClientHits> {
     const limit = { ...this.#call, points: Number.POSITIVE_INFINITY, perMs: this.#windowMs, cost };
-    const { used, resetAt } = await this.#store.limit(this.prefix + key, limit);
+    const { used, resetAt } = await this.#store.limit(this.#nameOf(key), limit);
     return { totalHits: used, resetTime: resetAt };
   }
 }

@@ -56,9 +56,21 @@ const dayMs = 86_400_000;
 export function sessionStore<Base extends object>(
   library: { readonly Store: abstract new () => Base },
   store: Store,
+  options?: SessionStoreOptions,
+): Base;
+/** Creates a store for `@fastify/session`, whose types declare `Store` as an instance. */
+export function sessionStore<Base extends Readonly<Record<'get' | 'set' | 'destroy', unknown>>>(
+  library: { readonly Store: Base },
+  store: Store,
+  options?: SessionStoreOptions,
+): Base;
+/** Both libraries export a `Store` class at run time. */
+export function sessionStore(
+  library: { readonly Store: object },
+  store: Store,
   options: SessionStoreOptions = {},
-): Base {
-  checkOptions(options, { prefix: true, timeoutMs: true, ttlMs: true });
+): object {
+  checkOptions(options, { prefix: true, timeoutMs: true, ttlMs: true }, store?.core?.isStrict);
   const { prefix = 'sessions/', ttlMs = dayMs } = options;
   const sessions = new TtlMap<SessionContent>(store, prefix, callOptionsOf(options));
   const timeOf = ({ cookie }: SessionContent): number => {
@@ -72,7 +84,7 @@ export function sessionStore<Base extends object>(
         answer,
       ),
     set: (id, session, answer) => settle(sessions.put(id, session, timeOf(session)), answer),
-    // Only the cookie has changed, with which the library begins anew.
+    // Only the cookie has changed: the library has reset its expiry.
     touch: (id, session, answer) => {
       const { cookie } = session;
       const touched = sessions.touch(id, timeOf(session), (before) =>
@@ -89,8 +101,8 @@ export function sessionStore<Base extends object>(
       ),
     clear: (answer) => settle(sessions.clear(), answer),
   };
-  // Its own class lacks only these methods.
-  return Object.assign(new (library.Store as new () => Base)(), methods);
+  // These are the only methods that the library's base class lacks.
+  return Object.assign(new (library.Store as new () => object)(), methods);
 }
 
 async function allOf(sessions: TtlMap<SessionContent>): Promise<Record<string, SessionContent>> {
@@ -101,7 +113,7 @@ async function allOf(sessions: TtlMap<SessionContent>): Promise<Record<string, S
 
 function nothing(): void {}
 
-/** What the callback throws is its own affair, and no answer to it. */
+/** Passes the result to a callback. An error that the callback throws is not passed back to it. */
 function settle<Value>(promise: Promise<Value>, answer: Answer<never> | Answer<Value> = nothing) {
   const tell = answer as Answer<Value>;
   promise.then(

@@ -2,6 +2,8 @@
 
 import { wrongValue } from './base/known-options.ts';
 import { readOptions } from './base/lenient-options.ts';
+import { hasCluster } from './cluster/has-cluster.ts';
+import type { ClusterMemberOptions } from './cluster/options.ts';
 import { FIRST_VIEW_FILE } from './engine/cluster/first-view.ts';
 import { BackupFile } from './member/backup/backup-file.ts';
 import type { BackupSource } from './member/backup/backup-source.ts';
@@ -17,12 +19,12 @@ import {
   restoreMemberOn,
   restoreMemberOptionNames,
 } from './member/backup/restored-directory.ts';
-import { readMemberOptions } from './member/check-options.ts';
+import { checkMemberOptions, readMemberOptions } from './member/check-options.ts';
 import { type LostMajorityReport, recoverLostMajorityOn } from './member/cluster/lost-majority.ts';
 import { mayBeFromFirstRelease } from './member/first-release.ts';
 import type { Member } from './member/member.ts';
 import { openMemberOn } from './member/open-member.ts';
-import type { MemberOptions } from './member/options.ts';
+import { type MemberOptions, memberOptionNames } from './member/options.ts';
 import {
   TestCluster,
   type TestClusterOptions,
@@ -37,6 +39,7 @@ import { nodePorts } from './platform/node-ports.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
 export type { Feature, Features } from './base/features.ts';
+export type { ClusterMemberOptions, ClusterOptions } from './cluster/options.ts';
 export type {
   BackupGroupHead,
   BackupGroupTotals,
@@ -101,7 +104,9 @@ export type { RestoredMember, RestoreMemberOptions } from './member/backup/resto
 export type { RestoreGroupOptions } from './member/backup/restored-group.ts';
 export type { DeadMemberPolicy, Discovery } from './member/cluster/discovery.ts';
 export type { LostMajorityReport } from './member/cluster/lost-majority.ts';
+export type { ManagedStatus } from './member/cluster/manager.ts';
 export type { MemberInfo } from './member/cluster/member-info.ts';
+export type { RemoveMemberOptions } from './member/cluster/removal.ts';
 export type { Group, LeaderHandler, Leading, ProposeOptions } from './member/groups/group.ts';
 export type { Leadership } from './member/groups/leadership.ts';
 export type { GroupInfo } from './member/groups/member-groups.ts';
@@ -118,9 +123,24 @@ export type { RaftEvent, RaftEventOptions, RaftFact } from './member/monitoring/
 export type { MemberOptions, MemberSettings, PeerOption } from './member/options.ts';
 export type { RequestOptions } from './member/requests.ts';
 export type { TestCluster, TestClusterOptions } from './member/test-cluster.ts';
+export type {
+  Bucket,
+  BucketCredentials,
+  BucketObject,
+  BucketOptions,
+  BucketRequestOptions,
+} from './ports/bucket.ts';
 export type { Logger } from './ports/logger.ts';
 export type { Stream, StreamEvents } from './ports/streams.ts';
 
+/**
+ * Starts a member of a cluster that manages its own membership. Every replica runs the same call. It
+ * resolves once the member is in touch with a leader; open the groups, then await `member.ready()`.
+ *
+ * @throws QuorateError `bucket-rejected`, `insecure-listener`, `wrong-cluster`, `backup-damaged`, and
+ *   the errors of a member without `cluster`
+ */
+export function openMember(options: ClusterMemberOptions): Promise<Member>;
 /**
  * Starts a cluster member. It recovers from its data directory, or bootstraps or joins a cluster if
  * the directory is empty, and runs until it is closed or removed.
@@ -143,13 +163,27 @@ export type { Stream, StreamEvents } from './ports/streams.ts';
  * await member.close();
  * ```
  */
-export async function openMember(options: MemberOptions): Promise<Member> {
-  const isExisting = typeof options?.dataDir === 'string' && (await holdsMember(options.dataDir));
-  options = readMemberOptions(options, isExisting);
+export function openMember(options: MemberOptions): Promise<Member>;
+/** Both signatures start the same member. */
+export async function openMember(given: MemberOptions | ClusterMemberOptions): Promise<Member> {
+  if (hasCluster(given)) return openClusterMember(given);
+  const isExisting = typeof given?.dataDir === 'string' && (await holdsMember(given.dataDir));
+  const options = readMemberOptions(given, isExisting);
   const { dataDir, logger } = options;
   const ports = nodePorts(logger === undefined ? { dataDir } : { dataDir, logger });
   const isLegacy = (): boolean => mayBeFromFirstRelease(readSmallFile(dataDir, FIRST_VIEW_FILE));
   return openMemberOn(ports, options, { isLegacy });
+}
+
+async function openClusterMember(options: ClusterMemberOptions): Promise<Member> {
+  const { cluster: _, ...plain } = options;
+  checkMemberOptions(plain as Partial<MemberOptions>, memberOptionNames, true);
+  const { openManagedMember } = await import('./cluster/open-replica.ts');
+  const { dataDir, logger } = options;
+  return openManagedMember(
+    nodePorts(logger === undefined ? { dataDir } : { dataDir, logger }),
+    options,
+  );
 }
 
 /**

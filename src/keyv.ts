@@ -43,26 +43,32 @@ export class KeyvStorage {
   /** Keyv 5 enables iteration only for adapters that have these options. */
   readonly opts = { dialect: 'etcd', url: '' };
   readonly #values: TtlMap<unknown>;
+  #isAttached = false;
 
   /** @param store the backing store; Keyv's `disconnect()` does not close it */
   constructor(store: Store, options: KeyvStorageOptions = {}) {
-    checkOptions(options, { prefix: true, timeoutMs: true });
+    checkOptions(options, { prefix: true, timeoutMs: true }, store?.core?.isStrict);
     const { prefix = 'keyv/' } = options;
     this.#values = new TtlMap(store, prefix, callOptionsOf(options));
   }
 
   /** Required by Keyv. No events are emitted: an error rejects the call that caused it. */
   on(): this {
+    this.#isAttached = true;
     return this;
   }
 
   /** Returns the value, or undefined if the key is missing or expired. */
   async get<Value>(key: string): Promise<Value | undefined> {
-    for (const place of this.#placesOf(key)) {
-      const value = await this.#values.get(place);
-      if (value !== undefined) return value as Value;
-    }
-    return undefined;
+    const [place, ...older] = this.#placesOf(key);
+    // `set()` deletes the entry of release 0.3, so one that exists was written later, during a rollout.
+    let value = this.namespace?.includes(':')
+      ? await this.#values.getUnowned(older.shift()!)
+      : undefined;
+    if (value === undefined) value = await this.#values.get(place);
+    for (const legacy of older)
+      if (value === undefined) value = await this.#values.getUnowned(legacy);
+    return value as Value | undefined;
   }
 
   /** The values in the order of the keys. */
@@ -72,9 +78,9 @@ export class KeyvStorage {
 
   /** Writes a value. @param ttlMs the TTL. Default: no expiry. */
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
-    const [place, legacy] = this.#placesOf(key);
-    await this.#values.put(place, value, ttlMs || undefined);
-    if (legacy !== undefined) await this.#values.delete(legacy);
+    const [place, ...older] = this.#placesOf(key);
+    await this.#values.put(place, value, ttlMs || undefined, this.namespace ?? '');
+    for (const legacy of older) await this.#values.deleteUnowned(legacy);
     return true;
   }
 
@@ -85,13 +91,18 @@ export class KeyvStorage {
 
   /** Deletes a key. @returns whether it existed */
   async delete(key: string): Promise<boolean> {
-    const deletes = this.#placesOf(key).map((place) => this.#values.delete(place));
+    const deletes = this.#placesOf(key).map((place, at) =>
+      at === 0 ? this.#values.delete(place) : this.#values.deleteUnowned(place),
+    );
     return (await Promise.all(deletes)).includes(true);
   }
 
-  /** Deletes several keys. @returns whether any of them existed */
+  /** Deletes several keys. @returns whether any of them existed; to Keyv 6, whether each did */
   async deleteMany(keys: readonly string[]): Promise<boolean> {
-    return (await Promise.all(keys.map((key) => this.delete(key)))).includes(true);
+    const existed = await Promise.all(keys.map((key) => this.delete(key)));
+    // Both versions subscribe to errors, but only Keyv 5 assigns a namespace. Its types need a boolean.
+    const isKeyv6 = this.#isAttached && !Object.hasOwn(this, 'namespace');
+    return (isKeyv6 ? existed : existed.includes(true)) as boolean;
   }
 
   /** Whether the key exists and has not expired. */
@@ -106,24 +117,48 @@ export class KeyvStorage {
 
   /** Deletes the namespace's entries, or all of the adapter's entries if no namespace is set. */
   async clear(): Promise<void> {
-    await this.#values.clear(beginningOf(this.namespace));
+    const { namespace } = this;
+    const [beginning, legacy] = [placeOf(namespace), beginningOf(namespace)];
+    await this.#values.clear(beginning);
+    if (legacy === beginning) return;
+    for await (const [key] of this.#values.unowned(legacy)) await this.#values.deleteUnowned(key);
   }
 
   /** Iterates over the entries of one namespace, or of all namespaces. */
   async *iterator(namespace?: string): AsyncGenerator<[key: string, value: unknown], void> {
-    const added = beginningOf(namespace) + unprefixedMark;
-    for await (const [key, value] of this.#values.entries(beginningOf(namespace))) {
-      yield [key.startsWith(added) ? key.slice(added.length) : key, value];
+    const [beginning, legacy] = [placeOf(namespace), beginningOf(namespace)];
+    const keyOf = (rest: string): string =>
+      namespace !== undefined && rest.startsWith(unprefixedMark) ? rest.slice(1) : legacy + rest;
+    for await (const [key, value] of this.#values.entries(beginning)) {
+      const rest = key.slice(beginning.length);
+      if (legacy === beginning || (await this.#values.getUnowned(legacy + rest)) === undefined)
+        yield [keyOf(rest), value];
     }
+    if (legacy === beginning) return;
+    for await (const [key, value] of this.#values.unowned(legacy))
+      yield [keyOf(key.slice(legacy.length)), value];
   }
 
-  /** With `useKeyPrefix: false` the adapter adds the namespace. Release 0.2 stored such keys without it. */
-  #placesOf(key: string): [place: string] | [place: string, legacy: string] {
-    const beginning = beginningOf(this.namespace);
-    return String(key).startsWith(beginning) ? [key] : [beginning + unprefixedMark + key, key];
+  /**
+   * Where a key is stored, and then where earlier releases stored it. Those places may belong to another
+   * namespace, so an entry counts there only if it has no owner. With `useKeyPrefix: false` the adapter
+   * adds the namespace, which release 0.2 did not.
+   */
+  #placesOf(key: string): [place: string, ...older: string[]] {
+    if (this.namespace === undefined) return [key];
+    const legacy = beginningOf(this.namespace);
+    const rest = String(key).startsWith(legacy) ? key.slice(legacy.length) : unprefixedMark + key;
+    const place = placeOf(this.namespace) + rest;
+    return [place, ...new Set([legacy + rest, key].filter((older) => older !== place))];
   }
 }
 
+/** How Keyv prefixes the keys of a namespace. */
 function beginningOf(namespace: string | undefined): string {
   return namespace === undefined ? '' : `${namespace}:`;
+}
+
+/** Colons are replaced, or the namespace `a:b` would be part of the namespace `a`. */
+function placeOf(namespace: string | undefined): string {
+  return beginningOf(namespace?.replaceAll(':', unprefixedMark));
 }

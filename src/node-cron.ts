@@ -42,7 +42,7 @@ const dayMs = 86_400_000;
  * ```
  */
 export function runCoordinator(store: Store, options: RunCoordinatorOptions = {}): RunCoordinator {
-  checkOptions(options, { prefix: true, timeoutMs: true, keepMs: true });
+  checkOptions(options, { prefix: true, timeoutMs: true, keepMs: true }, store?.core?.isStrict);
   const { prefix = 'node-cron/', keepMs = dayMs } = options;
   const call = callOptionsOf(options);
   const taken = store.keyspace(prefix, text);

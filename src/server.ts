@@ -145,7 +145,7 @@ export function tellServiceManager(text: string): Promise<void> {
   return notifyServiceManager(text);
 }
 
-/** Makes the certificates that the server is to make itself. */
+/** Generates the certificates that the server is configured to create itself. */
 async function withCertificates(settings: ServerSettings): Promise<ServerSettings> {
   const { dataDir, autoTlsValidityYears: validityYears, clusterToken } = settings;
   const hostsOf = (urls: readonly string[], listened: readonly Endpoint[]): string[] =>

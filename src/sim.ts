@@ -119,7 +119,7 @@ export async function simulate(
   return simulateKind(typedMachine(machine), seeded(typed), telling);
 }
 
-/** The one seed that is asked for, if one is. */
+/** Restricts the run to `QUORATE_SEED`, if it is set. */
 function seeded<Options extends object>(options: Options): Options {
   const asked = process.env.QUORATE_SEED;
   return asked === undefined ? options : { ...options, seed: Number(asked), seeds: 1 };
@@ -127,7 +127,7 @@ function seeded<Options extends object>(options: Options): Options {
 
 const telling = { replay, readPlayer: simulationHost.readPlayer, keepPage };
 
-/** Keeps the page of a failure where that is wished for, and says where it is, or how to have it. */
+/** Saves a failure's HTML page if requested. Returns its location, or how to request it. */
 async function keepPage({ seed, text, html }: FailureReport): Promise<string> {
   const folder = process.env.QUORATE_PAGES;
   if (folder === undefined || folder === '') {
@@ -142,7 +142,7 @@ async function keepPage({ seed, text, html }: FailureReport): Promise<string> {
   );
 }
 
-/** How whoever ran this runs it again. */
+/** The command that reproduces a seed. */
 function replay(seed: number): string {
   return `QUORATE_SEED=${seed} ${ownCommand()}`;
 }

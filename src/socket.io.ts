@@ -1,12 +1,16 @@
 /** `quorate/socket.io`: a Socket.IO cluster adapter on a store's topic. */
 import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
+import { nodeSealedBoxes } from './platform/crypto/node-sealed-box.ts';
 import { timerDelayMsMax } from './ports/clock.ts';
 import { QuorateAdapter } from './store/adapters/socket-io/adapter.ts';
+import { type AnyEvents, Emitter, type EventMap } from './store/adapters/socket-io/emitter.ts';
 import { Router } from './store/adapters/socket-io/router.ts';
 import { checkNumber } from './store/check-number.ts';
 import { bytes } from './store/keys/formats.ts';
 import type { Retention } from './store/retention.ts';
 import type { Store } from './store/store.ts';
+
+export type { AnyEvents, Emitter, EventMap } from './store/adapters/socket-io/emitter.ts';
 
 /** Options of `createAdapter()`. Use the same ones on every instance. */
 export interface AdapterOptions {
@@ -18,7 +22,7 @@ export interface AdapterOptions {
   readonly sessionKeyPrefix?: string;
   /** How long the store may be unresponsive before operations fail. Default 4,000. */
   readonly timeoutMs?: number;
-  /** Milliseconds between a server's heartbeats. Default 5,000. */
+  /** Milliseconds between a server's heartbeats, if it has to send them. Default 5,000. */
   readonly heartbeatInterval?: number;
   /** Milliseconds after which the others stop waiting for a silent server. Default 10,000. */
   readonly heartbeatTimeout?: number;
@@ -38,6 +42,8 @@ const optionNames: NamesOf<AdapterOptions> = {
   heartbeatInterval: true,
   heartbeatTimeout: true,
 };
+const topicDefault = 'socket.io';
+const timeoutMsDefault = 4_000;
 const keptBatchesDefault = 100_000;
 
 /**
@@ -56,25 +62,20 @@ const keptBatchesDefault = 100_000;
  * ```
  */
 export function createAdapter(store: Store, options: AdapterOptions = {}): AdapterFactory {
-  if (typeof store?.topic !== 'function') throw wrongValue('store', store, 'an open store');
-  checkOptions(options, optionNames);
+  checkOptions(options, optionNames, store?.core?.isStrict);
   const {
-    topic = 'socket.io',
+    topic = topicDefault,
     sessionKeyPrefix = `${topic}/session/`,
-    timeoutMs = 4_000,
+    timeoutMs = timeoutMsDefault,
     heartbeatInterval = 5_000,
     heartbeatTimeout = 10_000,
   } = options;
-  checkNumber('timeoutMs', timeoutMs, { min: 1 });
   checkNumber('heartbeatInterval', heartbeatInterval, { min: 1, max: timerDelayMsMax });
   checkNumber('heartbeatTimeout', heartbeatTimeout, { min: heartbeatInterval });
-  const keep = { count: keptBatchesDefault, ...options.keep };
   const init = {
-    router: new Router(store.core, store.topic(topic, bytes, { keep }), {
-      timeoutMs,
-      heartbeatTimeout,
-    }),
-    clock: store.core.clock,
+    router: routerOf(store, options, heartbeatTimeout),
+    core: store.core,
+    boxes: nodeSealedBoxes,
     sessions: store.keyspace(sessionKeyPrefix, bytes),
     timeoutMs,
     heartbeat: { heartbeatInterval, heartbeatTimeout },
@@ -83,4 +84,39 @@ export function createAdapter(store: Store, options: AdapterOptions = {}): Adapt
   return function adapterFor(nsp) {
     return new QuorateAdapter(nsp, init) as typeof nsp.adapter;
   };
+}
+
+/** Options of `createEmitter()`. Use the servers' `topic` and `keep`. */
+export type EmitterOptions = Pick<AdapterOptions, 'topic' | 'keep' | 'timeoutMs'>;
+
+/**
+ * Sends to the clients of the servers that use `createAdapter()`, from a script or a worker. It
+ * reads nothing from the topic and keeps no process alive.
+ *
+ * @throws QuorateError `invalid-config`, `invalid-name`
+ *
+ * @example
+ * ```ts
+ * import { createEmitter } from 'quorate/socket.io';
+ * import { memoryStore } from 'quorate/store';
+ *
+ * await createEmitter(memoryStore()).to('kitchen').emit('order', 42);
+ * ```
+ */
+export function createEmitter<Events extends EventMap<Events> = AnyEvents>(
+  store: Store,
+  options: EmitterOptions = {},
+): Emitter<Events> {
+  // One options object can serve both functions.
+  checkOptions(options, optionNames, store?.core?.isStrict);
+  return new Emitter(routerOf(store, options, 0).bus);
+}
+
+function routerOf(store: Store, options: EmitterOptions, heartbeatTimeout: number): Router {
+  if (typeof store?.topic !== 'function') throw wrongValue('store', store, 'an open store');
+  const { topic = topicDefault, timeoutMs = timeoutMsDefault } = options;
+  checkNumber('timeoutMs', timeoutMs, { min: 1 });
+  const keep = { count: keptBatchesDefault, ...options.keep };
+  const messages = store.topic(topic, bytes, { keep });
+  return new Router(store.core, messages, { timeoutMs, heartbeatTimeout });
 }

@@ -4,7 +4,9 @@
  */
 
 import { checkOptions, checkOptionValues, type NamesOf, wrongValue } from './base/known-options.ts';
+import { has } from './base/prototypes.ts';
 import type { Client } from './client/client.ts';
+import { hasCluster } from './cluster/has-cluster.ts';
 import {
   type OperatedServers,
   type Operator,
@@ -20,9 +22,10 @@ import { NodeCompression } from './platform/node-compression.ts';
 import { AsyncLocalStorage } from './platform/process/async-context.ts';
 import { runCommand } from './platform/process/child-command.ts';
 import { nextTurn } from './platform/process/next-turn.ts';
-import { hostName, isUnderPm2 } from './platform/process/process-facts.ts';
+import { heapLimitBytes, hostName, isUnderPm2 } from './platform/process/process-facts.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
 import type { Logger } from './ports/logger.ts';
+import type { Backend } from './store/backends/backend.ts';
 import {
   type ConnectMembersOptions,
   type ConnectStoreOptions,
@@ -31,15 +34,26 @@ import {
 } from './store/connect.ts';
 import type { Held } from './store/locks/lock.ts';
 import { MemoryStore, type MemoryStoreOptions } from './store/memory.ts';
-import type { OpenStoreOptions } from './store/open.ts';
+import type { ClusterStoreOptions, OpenStoreOptions, SharedStoreOptions } from './store/open.ts';
 import { lockScopes } from './store/runtime/lock-scopes.ts';
+import { pendingBytesDefault } from './store/runtime/pending-bytes.ts';
 import { type Store, type StoreOptions, storeOptionNames } from './store/store.ts';
+import type { StrictStore } from './store/strict-store.ts';
 
 export { type ErrorCode, QuorateError } from './base/errors.ts';
+export type { ClusterOptions } from './cluster/options.ts';
 export type { StandardSchema } from './machine/standard-schema.ts';
+export type { ManagedStatus } from './member/cluster/manager.ts';
 export type { ClusterHealth } from './operator/health.ts';
 export type { OperatedMember, Operation } from './operator/operation.ts';
 export type { OperatedServers, Operator } from './operator/operator.ts';
+export type {
+  Bucket,
+  BucketCredentials,
+  BucketObject,
+  BucketOptions,
+  BucketRequestOptions,
+} from './ports/bucket.ts';
 export type { ItemState } from './primitives/queue/lifecycle.ts';
 export type { StoreMember } from './store/backends/backend.ts';
 export type { ConnectMembersOptions, ConnectStoreOptions } from './store/connect.ts';
@@ -67,11 +81,12 @@ export type {
 export type { KeyRange } from './store/keys/ranges.ts';
 export type { Setting, SettingOptions } from './store/keys/setting.ts';
 export type { Transaction } from './store/keys/transaction.ts';
-export type { Writes } from './store/keys/write-buffer.ts';
+export type { EventOptions, LifetimeOptions, Writes } from './store/keys/write-buffer.ts';
 export type { Held, LockOptions, SemaphoreOptions } from './store/locks/lock.ts';
 export type { OnceOptions, Run } from './store/locks/once.ts';
 export type { MemoryStore, MemoryStoreOptions } from './store/memory.ts';
-export type { OpenStoreOptions } from './store/open.ts';
+export type { ClusterStoreOptions, OpenStoreOptions, SharedStoreOptions } from './store/open.ts';
+export type { ErrorDetails } from './store/queues/error-details.ts';
 export type { FailedItem, ItemInfo, QueueInfo, StepInfo } from './store/queues/item-info.ts';
 export {
   type ItemRun,
@@ -83,15 +98,18 @@ export type {
   ItemOptions,
   PushOptions,
   QueueOptions,
-  QueueWorkOptions,
+  RetryOptions,
+  SendOptions,
 } from './store/queues/options.ts';
 export type { ListOptions, Queue } from './store/queues/queue.ts';
+export type { HookRun, QueueWorkOptions } from './store/queues/work-options.ts';
 export type { Retention } from './store/retention.ts';
 export type { CallOptions, Fence, WriteOptions } from './store/runtime/options.ts';
 export type { Job, RunRecord } from './store/schedules/jobs.ts';
 export type { ScheduledRun, ScheduleOptions } from './store/schedules/options.ts';
 export type { Schedule } from './store/schedules/schedule.ts';
 export type { Store, StoreOptions } from './store/store.ts';
+export type { StrictMethods, StrictStore } from './store/strict-store.ts';
 export type {
   Message,
   SubscribeOptions,
@@ -99,9 +117,23 @@ export type {
   Topic,
   TopicOptions,
 } from './store/topics/topic.ts';
+export type { StepOptions } from './store/workflows/step-policy.ts';
+export type {
+  AnyEvents,
+  Workflow,
+  WorkflowOptions,
+  WorkflowRun,
+} from './store/workflows/workflow.ts';
 
 lockScopes.storage = new AsyncLocalStorage();
+pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);
 
+/** With `strict: true` or `cluster`, option warnings are errors, and `once()` is typed as JSON. */
+export function openStore(
+  options:
+    | ((OpenStoreOptions | SharedStoreOptions) & { readonly strict: true })
+    | (ClusterStoreOptions & { readonly strict?: true }),
+): Promise<StrictStore>;
 /**
  * Opens an embedded store: this process becomes a cluster member and keeps a replica on its disk.
  * No separate server is needed. A cluster of three tolerates the loss of one member.
@@ -120,31 +152,83 @@ lockScopes.storage = new AsyncLocalStorage();
  * await store.close();
  * ```
  */
-export async function openStore(options: OpenStoreOptions): Promise<Store> {
+export function openStore(
+  options: OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions,
+): Promise<Store>;
+/** Both signatures create the same store. */
+export async function openStore(
+  stated: OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions,
+): Promise<Store> {
   // Loaded on demand: programs that only connect do not need the member's code.
   const { checkMemberOptions } = await import('./member/check-options.ts');
-  const { openStoreOptionNames } = await import('./store/open.ts');
-  checkMemberOptions(options, openStoreOptionNames);
+  const { openStoreOptionNames, storeOn, withClusterDefaults } = await import('./store/open.ts');
+  const given = withClusterDefaults(stated);
+  checkMemberOptions(given, openStoreOptionNames, given?.strict === true);
   // `pm2 reload` starts the new process before it stops the old one.
-  const waits = options.directoryWaitMs === undefined && isUnderPm2();
-  const store = await openEmbedded(waits ? { ...options, directoryWaitMs: 60_000 } : options);
-  await store.replacePredecessor(sessionFile(options.dataDir));
+  const waits = given.directoryWaitMs === undefined && isUnderPm2();
+  // Without `share`, opening the member rejects a missing name.
+  const options = (waits ? { ...given, directoryWaitMs: 60_000 } : given) as OpenStoreOptions;
+  const isManaged = hasCluster(options);
+  const { thread = false, share = false } = options;
+  if (typeof thread !== 'boolean') throw wrongValue('thread', thread, 'true or false');
+  if (typeof share !== 'boolean') throw wrongValue('share', share, 'true or false');
+  if (share) return openShared(options, isManaged);
+  const name = isManaged ? instanceName(options.name) : options.name;
+  const store = await storeOn(await openEmbedded(options), { ...options, name });
+  // A client has no directory of its own.
+  if (!isManaged || options.cluster.role !== 'client')
+    await store.replacePredecessor(sessionFile(options.dataDir));
   return store;
 }
 
-async function openEmbedded(options: OpenStoreOptions): Promise<Store> {
-  const { dataDir, logger, thread = false } = options;
-  if (typeof thread !== 'boolean') throw wrongValue('thread', thread, 'true or false');
-  if (thread) {
-    const { startStoreThread } = await import('./platform/process/store-thread.ts');
-    const { openThreadedStore } = await import('./store/thread/thread-backend.ts');
-    return openThreadedStore(portsWith(logger), options, startStoreThread);
-  }
-  const { openStoreOn } = await import('./store/open.ts');
-  const { nodePorts } = await import('./platform/node-ports.ts');
-  return openStoreOn(nodePorts(logger === undefined ? { dataDir } : { dataDir, logger }), options);
+/** Identical processes have the same name, or none. */
+function instanceName(name: string | undefined): string {
+  return `${name ?? hostName()}-${nodeRandom().uint32().toString(16).padStart(8, '0')}`;
 }
 
+async function openEmbedded(options: OpenStoreOptions): Promise<Backend> {
+  const { dataDir, logger, thread = false } = options;
+  if (thread) {
+    const { startStoreThread } = await import('./platform/process/store-thread.ts');
+    const { openThreadedBackend } = await import('./store/thread/thread-backend.ts');
+    return openThreadedBackend(portsWith(logger), options, startStoreThread);
+  }
+  const { openBackend } = await import('./store/open.ts');
+  const { nodePorts } = await import('./platform/node-ports.ts');
+  return openBackend(nodePorts(logger === undefined ? { dataDir } : { dataDir, logger }), options);
+}
+
+async function openShared(options: OpenStoreOptions, needsLastClose: boolean): Promise<Store> {
+  const { dataDir, name, logger, signal, directoryWaitMs } = options;
+  if (typeof dataDir !== 'string') throw wrongValue('dataDir', dataDir, 'a path');
+  if (name !== undefined && (typeof name !== 'string' || name === ''))
+    throw wrongValue('name', name, 'a string that is not empty');
+  const { serveConsoles } = await import('./console/console-host.ts');
+  const { NodeSharedDirectory } = await import('./platform/files/node-shared-directory.ts');
+  const { readConsolePage: readPage } = await import('./platform/http/console-page.ts');
+  const { storeOn } = await import('./store/open.ts');
+  const { openSharedBackend } = await import('./store/share/shared-backend.ts');
+  const ports = portsWith(logger);
+  const directory = new NodeSharedDirectory(dataDir);
+  const instance = instanceName(name);
+  const backend = await openSharedBackend({
+    ...{ ports, directory, name, signal, directoryWaitMs, needsLastClose },
+    serveConsoles: (channel, own) => serveConsoles(channel, own, { instance, readPage }),
+    open: (own) => openEmbedded({ ...options, ...own, dataDir: directory.dataDir }),
+  });
+  const store = await storeOn(backend, { ...options, name: instance });
+  // The directory's owner ends the sessions of departed processes.
+  await store.replacePredecessor({
+    read: () => undefined,
+    write: (lease) => directory.recordSession(lease),
+  });
+  return store;
+}
+
+/** With `strict: true`, option warnings are errors, and `once()` is typed as JSON. */
+export function connectStore(
+  options: (ConnectStoreOptions | ConnectMembersOptions) & { readonly strict: true },
+): StrictStore;
 /**
  * Creates a client of a remote store: an etcd v3 cluster (including `quorate serve`), or instances
  * that called {@link openStore}. It connects on the first request and fails over between endpoints.
@@ -162,12 +246,14 @@ async function openEmbedded(options: OpenStoreOptions): Promise<Store> {
  * await store.close();
  * ```
  */
+export function connectStore(options: ConnectStoreOptions | ConnectMembersOptions): Store;
+/** Both signatures create the same store. */
 export function connectStore(options: ConnectStoreOptions | ConnectMembersOptions): Store {
   checkOptionValues(options, { endpoints: true, client: true, name: true });
-  if ('tls' in options && options.tls) checkEnforceable(options.tls);
+  if (has(options, 'tls') && options.tls) checkEnforceable(options.tls);
   const ports = portsWith(options.logger);
   const named = { name: hostName(), ...options };
-  return 'client' in named ? connectMembersOn(ports, named) : connectStoreOn(ports, named);
+  return has(named, 'client') ? connectMembersOn(ports, named) : connectStoreOn(ports, named);
 }
 
 function portsWith(logger: Logger = jsonLogger({ level: 'warn' })) {
@@ -212,9 +298,9 @@ export function connectOperator(
 ): Operator {
   checkOptions(options, { ...operatorOptionNames, logger: true });
   const ports = portsWith(options.logger);
-  if ('tls' in options && options.tls) checkEnforceable(options.tls);
+  if (has(options, 'tls') && options.tls) checkEnforceable(options.tls);
   const known = { ...options, instance: hostName() };
-  return 'client' in known
+  return has(known, 'client')
     ? operateMembers(ports, known.client, known)
     : operateServers(ports, known);
 }
@@ -235,6 +321,10 @@ export function runHolding(
   return runCommand({ program, args, env, signal });
 }
 
+/** With `strict: true`, option warnings are errors, and `once()` is typed as JSON. */
+export function memoryStore(
+  options: MemoryStoreOptions & { readonly strict: true },
+): StrictStore<MemoryStore>;
 /**
  * Creates an in-memory store for tests, with the same semantics, no latency and a virtual clock.
  *
@@ -249,6 +339,8 @@ export function runHolding(
  * console.log(await other.get('code')); // undefined
  * ```
  */
+export function memoryStore(options?: MemoryStoreOptions): MemoryStore;
+/** Both signatures create the same store. */
 export function memoryStore(options: MemoryStoreOptions = {}): MemoryStore {
   return MemoryStore.open(options, nextTurn, async () => {
     const { NodeCrypto } = await import('./platform/crypto/node-crypto.ts');

@@ -69,7 +69,11 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
  * ```
  */
 export function storageDriver(store: Store, options: StorageDriverOptions = {}): StorageDriver {
-  checkOptions(options, { prefix: true, timeoutMs: true, ttl: true, watchFailed: true });
+  checkOptions(
+    options,
+    { prefix: true, timeoutMs: true, ttl: true, watchFailed: true },
+    store?.core?.isStrict,
+  );
   const { prefix = 'unstorage/' } = options;
   const items: Keyspace<Uint8Array> = store.keyspace(prefix, bytes);
   const call = callOptionsOf(options);
@@ -115,7 +119,7 @@ export function storageDriver(store: Store, options: StorageDriverOptions = {}):
   };
 }
 
-/** Goes on where a history was lost that nobody can be told any more. */
+/** Forwards changes to the watcher, and restarts the watch if missed history was compacted. */
 async function tell(
   items: Keyspace<Uint8Array>,
   watcher: StorageWatcher,

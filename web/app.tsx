@@ -4,7 +4,7 @@ import { AppearanceChoices } from './parts/appearance.tsx';
 import { Notice } from './parts/basics.tsx';
 import { Mark } from './parts/mark.tsx';
 import { Said } from './parts/said.tsx';
-import { offline } from './state/live.ts';
+import { hasMember, isManaged, offline } from './state/live.ts';
 import { linkTo, route, type View, views } from './state/route.ts';
 import { loginNeeded, logout, refused, session } from './state/session.ts';
 import { Access } from './views/access.tsx';
@@ -71,7 +71,7 @@ function Navigation() {
           {text[name]}
         </a>
       ))}
-      {/* A page of its own, which shows nothing of this cluster. */}
+      {/* A separate page, which shows no data from this cluster. */}
       <a href="./lab" target="_blank" rel="noreferrer">
         {text.laboratory}
       </a>
@@ -79,10 +79,11 @@ function Navigation() {
   );
 }
 
-/** Where there is something behind it that one may see. */
+/** Whether the view has content that the current user may see. */
 function isOffered(view: View): boolean {
   const { hasStore = false, hasMachines = false, user } = session.value ?? {};
-  if (view === 'overview') return true;
+  if (view === 'overview') return hasMember.value || isManaged.value;
+  if ((view === 'access' || view === 'machines') && !hasMember.value) return false;
   const isUser = user !== undefined && !user.everything;
   if (view === 'machines') return hasMachines && !isUser;
   return hasStore && !(view === 'access' && isUser);
@@ -90,7 +91,8 @@ function isOffered(view: View): boolean {
 
 function viewShown(): View {
   const { view } = route.value;
-  return isOffered(view) ? view : 'overview';
+  if (isOffered(view)) return view;
+  return isOffered('overview') ? 'overview' : 'queues';
 }
 
 function CurrentView() {

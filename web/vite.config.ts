@@ -4,7 +4,7 @@ import { defineConfig } from 'vite';
 
 export default defineConfig({
   root: fileURLToPath(new URL('.', import.meta.url)),
-  // It is served under whatever path an application mounts it at.
+  // Relative URLs, because an application can mount the console at any path.
   base: './',
   logLevel: 'warn',
   build: {

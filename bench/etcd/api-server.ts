@@ -1,4 +1,4 @@
-/** Kubernetes' API server on loopback, with one user who may do everything. */
+/** Runs Kubernetes' API server on loopback, with a single administrator. */
 import type { ChildProcess } from 'node:child_process';
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
@@ -46,14 +46,14 @@ export class ApiServer {
     const endsMs = performance.now() + startMsMax;
     while (performance.now() < endsMs && this.#child.exitCode === null) {
       if ((await this.ask('/readyz').catch(() => undefined)) === 200) return;
-      // It may not have written all of its certificate yet.
+      // The certificate file may have been incomplete, so read it again on the next attempt.
       this.#agent = undefined;
       await pause(100);
     }
     throw new Error(`${apiServerProgram} does not become ready`);
   }
 
-  /** Reads, or creates an object; answers the status. */
+  /** GETs `path`, or POSTs `object` to it. Returns the HTTP status. */
   ask(path: string, object?: object): Promise<number | undefined> {
     return new Promise((resolve, reject) => {
       this.#agent ??= new https.Agent({

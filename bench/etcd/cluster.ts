@@ -1,4 +1,4 @@
-/** Servers of one kind on this machine, and what they have used of the processor. */
+/** Runs a local cluster of one contender, and measures its CPU and memory use. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -33,7 +33,7 @@ export class Cluster {
     });
   }
 
-  /** A new cluster, once all its members are healthy. */
+  /** Starts a new cluster and waits until all members are healthy. */
   static async start(contender: Contender, members: number): Promise<Cluster> {
     const ports = await freePorts(members * 2);
     const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-etcd-'));
@@ -52,21 +52,21 @@ export class Cluster {
     return this.contender.name;
   }
 
-  /** Microseconds of processor time that all members have used, in user and kernel. */
+  /** The user and system CPU time of all members, in microseconds. */
   cpuMicros(): number {
     return this.#children
       .map(({ pid }) => microsOf(`/proc/${pid}/stat`))
       .reduce((sum, micros) => sum + micros);
   }
 
-  /** What one member has used on the thread that does its work, where there is one such thread. */
+  /** The CPU time of one member's event loop thread, or of its process if it has no event loop. */
   busiestMicros(at: number): number {
     const pid = this.#children[at]!.pid!;
     const thread = this.contender.eventLoop ? `task/${pid}/` : '';
     return microsOf(`/proc/${pid}/${thread}stat`);
   }
 
-  /** MiB that each has in memory, pages of mapped files included, and without those. */
+  /** Each member's resident memory in MiB: `all` includes mapped files, and `own` does not. */
   memoryMiB(): { readonly all: number; readonly own: number }[] {
     return this.#children.map(({ pid }) => {
       const status = readFileSync(`/proc/${pid}/status`, 'utf8');
@@ -76,7 +76,7 @@ export class Cluster {
     });
   }
 
-  /** The place of the member that leads. */
+  /** The index of the leader. */
   async leader(): Promise<number> {
     for (let tries = 0; tries < 100; tries++) {
       for (const [at, port] of this.ports.entries()) {
@@ -97,20 +97,20 @@ export class Cluster {
     return this.ports[await this.leader()]!;
   }
 
-  /** Sends a signal to one server; answers its process. */
+  /** Sends a signal to one member and returns its PID. */
   signal(at: number, signal: NodeJS.Signals): number {
     const child = this.#children[at]!;
     child.kill(signal);
     return child.pid!;
   }
 
-  /** Ends all members as they should be ended, and starts them again. */
+  /** Stops all members gracefully and starts them again. */
   async restart(): Promise<void> {
     await Promise.all(this.#children.map((_, at) => this.#end(at, 'SIGTERM')));
     await this.#startAll();
   }
 
-  /** Ends one and starts it again; answers the milliseconds until it answers a read. */
+  /** Restarts one member, and returns the milliseconds until it serves a read. */
   async restartOne(at: number, read: (port: number) => Promise<boolean>): Promise<number> {
     await this.#end(at, 'SIGTERM');
     const begunMs = performance.now();
@@ -123,14 +123,14 @@ export class Cluster {
     throw new Error(`${this.name} answers no read after a restart`);
   }
 
-  /** Ends all members in any case, and removes what they kept. */
+  /** Kills all members and deletes their data. */
   async stop(): Promise<void> {
     await Promise.all(this.#children.map((_, at) => this.#end(at, 'SIGKILL')));
     running.delete(this);
     rmSync(this.#directory, { recursive: true, force: true });
   }
 
-  /** For the last moment of a process, when nothing can be waited for. */
+  /** A synchronous `stop`, for exit handlers. */
   kill(): void {
     for (const child of this.#children) child.kill('SIGKILL');
     rmSync(this.#directory, { recursive: true, force: true });
@@ -169,17 +169,17 @@ export class Cluster {
 
 const startMsMax = 60_000;
 const stopMsMax = 20_000;
-/** Often enough to tell how soon a server answers, seldom enough not to be a load on it. */
+/** The health polling interval: short enough to time startup, long enough not to add load. */
 const healthMs = 25;
 
-/** Clusters under way: none may outlive the bench. */
+/** Running clusters, tracked so that none outlives the benchmark. */
 const running = new Set<Cluster>();
 
 export function killClusters(): void {
   for (const cluster of running) cluster.kill();
 }
 
-/** User and system time from the line that Linux keeps for a process or thread, in ticks of 10 ms. */
+/** User plus system CPU time from a Linux `stat` file, which counts in ticks of 10 ms. */
 function microsOf(file: string): number {
   const fields = readFileSync(file, 'utf8').split(') ')[1]!.split(' ');
   return (Number(fields[11]) + Number(fields[12])) * 10_000;

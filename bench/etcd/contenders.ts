@@ -1,4 +1,4 @@
-/** What is measured side by side: this checkout, others of ours, and etcd as it is today. */
+/** The servers that are compared: this checkout, other checkouts, and current etcd. */
 import { spawnSync } from 'node:child_process';
 import { basename, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -8,16 +8,16 @@ import { worker } from './load.ts';
 /** One kind of server. */
 export interface Contender {
   readonly name: string;
-  /** What runs one server, with etcd's flags behind it. */
+  /** The command that runs one server. etcd-style flags are appended to it. */
   readonly command: readonly string[];
-  /** One thread does nearly all of its work, and is where a large machine ends. */
+  /** Whether one thread does nearly all the work, which limits throughput on a large machine. */
   readonly eventLoop: boolean;
 }
 
-/** @param profiled whether the server takes profiles when it gets a SIGUSR2 */
+/** @param profiled whether the server starts and stops profiling on SIGUSR2 */
 export function quorate(directory: string | undefined, profiled: boolean): Contender {
   const folder = directory === undefined ? checkout : resolve(directory);
-  // The bundle does not tell of which folder a function is.
+  // Profile the unbundled build, because the bundle hides each function's source folder.
   const main = join(folder, profiled ? 'dist/src/cli/main.js' : 'dist/cli/main.js');
   const hook = profiled ? ['--import', pathToFileURL(worker).href] : [];
   return {

@@ -3,7 +3,7 @@ import type { Cluster } from './cluster.ts';
 import { filling, paths } from './requests.ts';
 import { Connection } from './unary.ts';
 
-/** Transactions under way while a server is being filled. */
+/** How many transactions are in flight while filling. */
 const fillersCount = 8;
 
 export async function fill(cluster: Cluster, space: string, count: number): Promise<void> {

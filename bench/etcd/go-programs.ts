@@ -1,4 +1,4 @@
-/** etcd's server and a load by its client, built from the Go module beside this file. */
+/** Builds etcd's server and a load generator that uses its client, from the Go module in go/. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,12 +7,12 @@ export const checkout = fileURLToPath(new URL('../../../', import.meta.url));
 
 const built = new Set<string>();
 
-/** Builds it, which takes minutes once and a moment where Go has it in its cache; answers its path. */
+/** Builds the program and returns its path. It takes minutes unless Go has it cached. */
 export function goProgram(name: 'server' | 'client'): string {
   const program = join(checkout, '.cache/etcd', name);
   if (built.has(name)) return program;
   const { status, error, stderr } = spawnSync('go', ['build', '-o', program, `./${name}`], {
-    // Only TypeScript is copied to dist: the Go module stays where it is.
+    // dist/ contains only compiled TypeScript, so build from the source tree.
     cwd: join(checkout, 'bench/etcd/go'),
     encoding: 'utf8',
   });

@@ -1,6 +1,6 @@
 /**
- * A real kube-apiserver on a server that has just started: how soon it is ready, and how long it takes
- * to create 5,000 objects. Each is a transaction, and comes back to it as an event of a watch.
+ * Runs a real kube-apiserver against a freshly started server, and measures its time to readiness
+ * and the time to create 5,000 objects. Each object costs one transaction and one watch event.
  */
 import { spawnSync } from 'node:child_process';
 import { ApiServer, apiServerProgram } from './api-server.ts';

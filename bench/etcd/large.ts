@@ -1,4 +1,4 @@
-/** Many keys: what a member holds in memory, and how soon it answers after a restart. */
+/** With many keys, measures a member's memory use and its time to serve reads after a restart. */
 import { Cluster } from './cluster.ts';
 import type { Contender } from './contenders.ts';
 import { fill } from './fill.ts';
@@ -52,12 +52,12 @@ export async function measureLarge(
   await Promise.all(all.map(({ cluster }) => cluster.stop()));
 }
 
-/** Of the member that holds the most. */
+/** The memory use of the member that uses the most. */
 function mostMemory(cluster: Cluster): { readonly all: number; readonly own: number } {
   return cluster.memoryMiB().reduce((most, each) => (each.all > most.all ? each : most));
 }
 
-/** Whether a server answers a linearizable read of the last key. */
+/** Whether a server can serve a linearizable read of the last key. */
 async function readsLast(port: number, count: number): Promise<boolean> {
   const connection = new Connection(port);
   try {

@@ -1,4 +1,4 @@
-/** Puts a load on a server, by h2load or by one of the clients beside this file. */
+/** Generates load on a server, with h2load or one of the clients in this folder. */
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { goProgram } from './go-programs.ts';
 import { percentile } from './unary.ts';
 
-/** What the client with many keys is asked for. */
+/** The parameters of the many-keys client. */
 export interface LoadAsked {
   readonly port: number;
   readonly kind: 'put' | 'txn' | 'range' | 'serializable';
@@ -16,7 +16,9 @@ export interface LoadAsked {
   readonly seconds: number;
 }
 
-/** What the watchers are asked for; `streams` on each connection, the watchers shared among them. */
+/**
+ * The parameters of the watch client. Watchers are spread over `streams` streams per connection.
+ */
 export interface WatchAsked extends Omit<LoadAsked, 'kind'> {
   readonly watchers: number;
 }
@@ -29,10 +31,10 @@ export interface LoadFound {
   readonly failed: number;
 }
 
-/** Beyond the time of the load itself: it is then ended, and the bench with it. */
+/** How long a client may overrun its duration before it is killed and the benchmark fails. */
 const patienceMs = 60_000;
 
-/** Clients under way: none may outlive the bench. */
+/** Running clients, tracked so that none outlives the benchmark. */
 const clients = new Set<ChildProcess>();
 
 export function endClients(): void {
@@ -48,7 +50,7 @@ export function startClient(
   return child.once('close', () => clients.delete(child));
 }
 
-/** Runs a program; `line` hears what it says. Answers all that it said. */
+/** Runs a program, calls `line` for each line it prints, and returns its complete output. */
 async function run(
   command: readonly [string, ...string[]],
   seconds: number,
@@ -71,10 +73,10 @@ async function run(
   return output;
 }
 
-/** Runs the clients, each in a process of its own; loaded into a server it takes profiles. */
+/** The script that runs a client in its own process or, preloaded into a server, profiles it. */
 export const worker = fileURLToPath(new URL('./worker.js', import.meta.url));
 
-/** Runs one of the clients; `begun` when it has warmed up, `done` when it has measured. */
+/** Runs a client. Calls `begun` after its warm-up and `done` after its measurement. */
 export async function clientLoad(
   client: 'many-keys' | 'watchers' | 'go',
   asked: LoadAsked | WatchAsked,
@@ -93,7 +95,7 @@ export async function clientLoad(
   return found;
 }
 
-/** What h2load repeats, and for how long or how often. */
+/** The request that h2load repeats, with a duration or a count. */
 export interface Repeated {
   readonly port: number;
   readonly path: string;
@@ -101,11 +103,11 @@ export interface Repeated {
   readonly connections: number;
   readonly streams: number;
   readonly until: { readonly seconds: number } | { readonly count: number };
-  /** Where it keeps what it needs. */
+  /** The folder for its request body and log files. */
   readonly folder: string;
 }
 
-/** One request, repeated by h2load, which does not look at gRPC's status: it was tried before. */
+/** Repeats one request with h2load. It ignores gRPC status, so check the request beforehand. */
 export async function h2load(asked: Repeated): Promise<LoadFound> {
   const [file, log] = [join(asked.folder, 'body'), join(asked.folder, 'requests.log')];
   writeFileSync(file, asked.body);

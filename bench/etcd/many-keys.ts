@@ -1,7 +1,7 @@
 /**
- * A client with many keys, in a process of its own: `connections` × `streams` callers, each with the
- * next request as soon as it has an answer. It looks at every status, and measures its own latencies.
- * It says when it has warmed up, and then what it found.
+ * A closed-loop client over many keys, run in its own process. Each of `connections` × `streams`
+ * callers sends its next request as soon as it has a response. It checks every status and measures
+ * latency itself. It signals the end of its warm-up, then reports its results.
  */
 import type { LoadAsked, LoadFound } from './load.ts';
 import { keyOf, manyKeys, paths, putOf, rangeOf, txnOf } from './requests.ts';
@@ -21,7 +21,7 @@ export async function manyKeysLoad(asked: LoadAsked, begun: () => void): Promise
   let failed = 0;
   let counting = false;
   let over = false;
-  // A step that shares no factor with the count of keys meets them all, far from each other.
+  // A stride that is coprime with the key count visits every key, in scattered order.
   let turn = 0;
 
   function caller(connection: Connection): Promise<void> {

@@ -1,11 +1,11 @@
 /**
- * Within a server that is measured: at each SIGUSR2 it begins a CPU profile, or ends it and writes it
- * to a file.
+ * Preloaded into a benchmarked server. Each SIGUSR2 either starts a CPU profile, or stops it and
+ * writes it to a file.
  */
 import { writeFileSync } from 'node:fs';
 import { Session } from 'node:inspector';
 
-/** @param path of the files, which end in the number of the process */
+/** @param path the prefix of the profile's file name, to which the PID is appended */
 export function profileOnSignal(path: string): void {
   const session = new Session();
   let running = false;

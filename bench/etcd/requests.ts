@@ -5,12 +5,12 @@ import { body } from './unary.ts';
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const value = new Uint8Array(256).fill(0x76);
 
-/** Keys that a client with many of them reads and writes. */
+/** How many keys the many-keys client reads and writes. */
 export const manyKeys = 10_000;
-/** Puts in one transaction while a server is being filled. */
+/** Puts per transaction while filling a server. */
 const filledAtOnce = 100;
 
-/** The `at`th key of 8 bytes in the space that a letter stands for. */
+/** The 8-byte key number `at` under the one-letter prefix `space`. */
 export function keyOf(space: string, at: number): string {
   return space + String(at).padStart(7, '0');
 }
@@ -27,20 +27,20 @@ export const putOf = (key: string): Buffer => body(pb.PutRequestSchema, { key: b
 export const rangeOf = (key: string, serializable = false): Buffer =>
   body(pb.RangeRequestSchema, { key: bytes(key), serializable });
 
-/** The thousand keys of a space of their own. */
+/** A range request for the 1,000 keys under the prefix `m`. */
 export const thousandKeys = body(pb.RangeRequestSchema, {
   key: bytes(keyOf('m', 0)),
   rangeEnd: bytes('n'),
 });
 
-/** Puts a key if another is not there. */
+/** A transaction that puts a key if another key does not exist. */
 export const txnOf = (key: string): Buffer =>
   body(pb.TxnRequestSchema, {
     compare: [{ key: bytes('none'), target: 0, targetUnion: { case: 'version', value: 0n } }],
     success: [{ request: { case: 'requestPut', value: { key: bytes(key), value } } }],
   });
 
-/** Transactions that put `count` keys of a space. */
+/** Transactions that put `count` keys under the prefix `space`. */
 export function* filling(space: string, count: number): Iterable<Buffer> {
   for (let from = 0; from < count; from += filledAtOnce) {
     const success = Array.from({ length: Math.min(filledAtOnce, count - from) }, (_, at) => ({

@@ -1,6 +1,6 @@
 /**
- * What is measured, and what is aimed at. A row is named after the request and how many of it are
- * under way at a time.
+ * The measured workloads and their targets. A row is named after its request and the number of
+ * requests in flight.
  */
 import type { LoadAsked } from './load.ts';
 import { keyOf, paths, putOf, rangeOf, thousandKeys } from './requests.ts';
@@ -8,9 +8,9 @@ import { keyOf, paths, putOf, rangeOf, thousandKeys } from './requests.ts';
 /** One line of a table. */
 export interface Row {
   readonly what: string;
-  /** CPU-µs of all members for a request, at most; without it, what etcd takes. */
+  /** The target: maximum CPU µs per request, summed over all members. Defaults to etcd's result. */
   readonly aim?: number;
-  /** CPU-µs of the leader's event loop for a request, at most. */
+  /** The target for the leader's event loop: maximum CPU µs per request. */
   readonly eventLoopAim?: number;
   readonly connections: number;
   readonly streams: number;
@@ -22,13 +22,13 @@ export interface Row {
 
 export interface Table {
   readonly title: string;
-  /** All are started anew before the first table that only reads. */
+  /** Whether the table is read-only. All servers are restarted before the first such table. */
   readonly reads: boolean;
   readonly rows: readonly Row[];
 }
 
 const oneKey = keyOf('o', 0);
-/** The key that the rows of h2load put and read. */
+/** The h2load rows put and read a single key. */
 export const put = { by: 'h2load', path: paths.put, body: putOf(oneKey) } as const;
 export const range = { by: 'h2load', path: paths.range, body: rangeOf(oneKey) } as const;
 const local = { by: 'h2load', path: paths.range, body: rangeOf(oneKey, true) } as const;
@@ -44,7 +44,7 @@ const of1 = { connections: 1, streams: 1 };
 const of4 = { connections: 4, streams: 1 };
 const of16 = { connections: 16, streams: 1 };
 
-/** Many clients come before few: they warm a server up. */
+/** High-concurrency rows come first, because they warm up the server. */
 const ofThree: readonly Table[] = [
   {
     title: 'Writes of many clients',

@@ -1,4 +1,4 @@
-/** The tables of requests to clusters that have been running for a while, row by row. */
+/** Measures the request tables against warmed-up clusters, row by row. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -15,20 +15,20 @@ import { Connection } from './unary.ts';
 export interface Settings {
   readonly members: number;
   readonly rounds: number;
-  /** Of each row in each round. */
+  /** The duration of each row in each round. */
   readonly seconds: number;
   readonly folder: string;
   readonly profile: boolean;
 }
 
-/** Before the first row that writes or reads, until V8 has compiled what that needs. */
+/** Warm-up before the first write row and the first read row, so that V8 compiles the hot paths. */
 const warmUpSeconds = 3;
-/** Before each row, of its own requests. */
+/** Warm-up before each row, with that row's requests. */
 const settleSeconds = 1;
 const profiledFunctions = 20;
 const timesMax = 3;
 
-/** What a row found in a contender, and in the others of the same row. */
+/** One row's median results, for each contender. */
 interface Found {
   readonly row: Row;
   readonly middles: readonly table.Measured[];
@@ -54,7 +54,7 @@ export async function measureTables(
     const chosen = tables.filter((each) => each.reads === reads);
     if (chosen.length === 0) continue;
     for (const cluster of clusters) {
-      // After a burst of puts etcd's reads cost twice as much until it is started again.
+      // After a burst of puts, etcd's reads cost twice as much until it is restarted.
       if (reads) await cluster.restart();
       await warmUp(cluster, reads, settings.folder);
     }
@@ -67,7 +67,7 @@ export async function measureTables(
   await Promise.all(clusters.map((cluster) => cluster.stop()));
 }
 
-/** The second table of the same rounds: where one event loop ends. */
+/** Prints the leader's event loop time from the same rounds, which bounds maximum throughput. */
 function printEventLoops(names: readonly string[], all: readonly Found[]): void {
   const title = 'Event loop of the leader, CPU µs';
   console.log(table.heading(title, names, table.oneColumn));
@@ -78,7 +78,7 @@ function printEventLoops(names: readonly string[], all: readonly Found[]): void 
   }
 }
 
-/** The keys that are read, and every request once, for h2load would not say that it is refused. */
+/** Writes the keys to be read, and tries each request once, since h2load ignores gRPC errors. */
 async function prepare(cluster: Cluster, rows: readonly Row[]): Promise<void> {
   await fill(cluster, 'k', manyKeys);
   await fill(cluster, 'm', 1000);
@@ -114,7 +114,7 @@ async function measureRow(
   return { row, middles };
 }
 
-/** Measures a row once; again where the leader changed, since requests then fail or are passed on. */
+/** Measures a row. Retries if the leader changed, because requests then fail or are forwarded. */
 async function measure(cluster: Cluster, row: Row, settings: Settings): Promise<table.Measured> {
   for (let time = 1; ; time++) {
     const leader = await cluster.leader();
@@ -146,7 +146,7 @@ async function measureAt(
   return table.measuredOf(found, after[0] - before[0], after[1] - before[1]);
 }
 
-/** Around the part of a load that counts. */
+/** Callbacks at the start and end of the measured interval. */
 interface Marks {
   readonly begun: () => void;
   readonly done: () => void;
@@ -177,7 +177,7 @@ async function load(
   }
 }
 
-/** Where the time of a leader goes under the load of a row. */
+/** Prints the leader's CPU profile under a row's load. */
 async function showProfile(cluster: Cluster, row: Row, settings: Settings): Promise<void> {
   const leader = await cluster.leader();
   let pid = 0;
@@ -196,7 +196,7 @@ async function showProfile(cluster: Cluster, row: Row, settings: Settings): Prom
       rmSync(file);
       return;
     } catch {
-      // Not written yet, or not wholly.
+      // The file is still missing or incomplete.
     }
   }
   console.log('no profile was written');

@@ -1,14 +1,14 @@
-/** The figures as lines for people: a group of columns for each contender, then the aim. */
+/** Formats results as text tables: a group of columns for each contender, then the target. */
 import type { LoadFound } from './load.ts';
 
-/** What one load found, with the processor time that a request took. */
+/** The results of one load, with the CPU time per request. */
 export interface Measured {
   readonly perSecond: number;
   readonly medianMs: number;
   readonly p99Ms: number;
-  /** Of all members. */
+  /** Summed over all members. */
   readonly cpuMicros: number;
-  /** Of the leader's event loop; of its whole process where there is none. */
+  /** The leader's event loop only, or its entire process if it has no event loop. */
   readonly busiestMicros: number;
 }
 
@@ -30,7 +30,7 @@ export function median(values: readonly number[]): number {
   return [...values].sort((a, b) => a - b)[values.length >> 1] ?? Number.NaN;
 }
 
-/** The middle of several rounds, each figure by itself. */
+/** The median of each metric over several rounds. */
 function middle<Figures extends object>(
   rounds: readonly Figures[],
 ): { [Name in keyof Figures]: number } {
@@ -39,7 +39,9 @@ function middle<Figures extends object>(
   return Object.fromEntries(middles) as { [Name in keyof Figures]: number };
 }
 
-/** Measures each of several once a round, in an order that turns; answers the middle of each. */
+/**
+ * Measures each item once per round, reversing the order each time. Returns each item's medians.
+ */
 export async function inTurns<Each, Figures extends object>(
   all: readonly Each[],
   rounds: number,
@@ -56,7 +58,7 @@ export async function inTurns<Each, Figures extends object>(
 const firstWidth = 34;
 const digits = (value: number): string => value.toFixed(value < 100 ? 1 : 0);
 
-/** A title with the contenders' names, each over as many columns as it has. */
+/** A table heading, in which each contender's name spans its columns. */
 export function heading(
   title: string,
   names: readonly string[],
@@ -81,7 +83,7 @@ export const oneCell = (value: number): readonly string[] => [
   digits(value).padStart(oneColumn[0].length),
 ];
 
-/** A figure that is to stay below a limit, which is etcd's own where none is given. */
+/** A result and its upper limit: an explicit target, or else etcd's result. */
 export interface Aim {
   readonly ours: number;
   readonly most: number | undefined;

@@ -1,4 +1,4 @@
-/** A small gRPC client on `node:http2` alone, so that nothing of ours measures itself. */
+/** A minimal gRPC client on `node:http2`, so that our own client code does not affect results. */
 import http2 from 'node:http2';
 import { create, type DescMessage, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 
@@ -8,7 +8,7 @@ const headers = {
   te: 'trailers',
 } as const;
 
-/** A message with gRPC's prefix. */
+/** Encodes a message with gRPC's length prefix. */
 export function body<Schema extends DescMessage>(
   schema: Schema,
   init: MessageInitShape<Schema>,
@@ -20,10 +20,10 @@ export function body<Schema extends DescMessage>(
   return framed;
 }
 
-/** What hears of a stream: whole messages without their prefix, and gRPC's status at its end. */
+/** Stream callbacks: each complete message without its length prefix, then the gRPC status. */
 export interface StreamEvents {
   message?(bytes: Buffer): void;
-  /** −1 where the stream broke. */
+  /** The status is -1 if the stream ended without one. */
   ended(status: number): void;
 }
 
@@ -38,7 +38,7 @@ export class Connection {
     this.#session.on('error', () => {});
   }
 
-  /** Begins a call; its messages are written to what is returned. */
+  /** Starts a call. Write its request messages to the returned stream. */
   open(path: string, events: StreamEvents): http2.ClientHttp2Stream {
     const stream = this.#session.request({ ...headers, ':path': path });
     let status = -1;
@@ -61,7 +61,7 @@ export class Connection {
     return stream;
   }
 
-  /** One request, one answer. */
+  /** A unary call. */
   call(path: string, request: Buffer): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       let answer: Buffer | undefined;
@@ -83,7 +83,7 @@ export class Connection {
   }
 }
 
-/** The value below which a part of the sorted numbers lies. */
+/** The quantile `part` (0 to 1) of sorted numbers. */
 export function percentile(sorted: ArrayLike<number>, part: number): number {
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * part))] ?? Number.NaN;
 }

@@ -1,7 +1,7 @@
 /**
- * Watchers of one key, in a process of their own: a put, and when all of them have its event, the
- * next. The delay runs from the put being sent to each event's arrival. It says when it has warmed up,
- * and then what it found.
+ * Many watchers of one key, run in their own process. The next put is sent once all watchers have
+ * the previous event. Latency runs from sending a put to each event's arrival. It signals the end
+ * of its warm-up, then reports its results.
  */
 import type { LoadFound, WatchAsked } from './load.ts';
 import { keyOf, paths, putOf, watchOf } from './requests.ts';
@@ -38,7 +38,7 @@ export async function watchersLoad(asked: WatchAsked, begun: () => void): Promis
     }
   }
 
-  /** What is sent makes every watcher hear of something once. */
+  /** Calls `send` and waits until every watcher has received one message. */
   function everybody(send: () => void): Promise<void> {
     arrived = 0;
     return new Promise((resolve) => {
@@ -47,7 +47,7 @@ export async function watchersLoad(asked: WatchAsked, begun: () => void): Promis
     });
   }
 
-  // First each hears that its watch was created.
+  // First wait for every watch's creation response.
   if (arrived < asked.watchers) {
     await new Promise<void>((resolve) => {
       allArrived = resolve;

@@ -1,7 +1,7 @@
 /**
- * What runs in processes of its own: one of the clients, which says `begin` when it has warmed up and
- * then, as JSON, what it found; or, loaded into a server before it starts (`node --import`), what takes
- * profiles of it.
+ * The entry point for child processes. As a load client, it prints `begin` after its warm-up and
+ * then its results as JSON. Preloaded into a server (`node --import`), it installs the profiling
+ * hook.
  */
 import type { LoadAsked, WatchAsked } from './load.ts';
 import { manyKeysLoad } from './many-keys.ts';

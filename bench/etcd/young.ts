@@ -1,7 +1,7 @@
 /**
- * A server that has just started: what the start takes, then one client's first ten puts, then the
- * puts of 64 clients until there were 5,000. V8 has compiled next to nothing by then, so this is what
- * tests, restarts and small clusters feel.
+ * Cold-start performance: startup, then one client's first ten puts, then puts from 64 clients up
+ * to a total of 5,000. V8 has optimized almost nothing by then, so this is what tests, restarts and
+ * small clusters experience.
  */
 import { Cluster } from './cluster.ts';
 import type { Contender } from './contenders.ts';
@@ -20,7 +20,7 @@ interface Young {
   readonly allCpuMs: number;
 }
 
-/** Node 24 and later compile sooner than those before. */
+/** Node 24 and later optimize code sooner, so their target is lower. */
 const nodeMajor = Number(process.versions.node.split('.')[0]);
 const allCpuMsAim = nodeMajor < 24 ? 1200 : 900;
 
@@ -58,7 +58,7 @@ async function measure(contender: Contender, members: number, folder: string): P
     const beforeMs = cluster.cpuMicros() / 1000;
     const one = { connections: 1, streams: 1, until: { count: firstCount } };
     const many = { connections: 16, streams: 4, until: { count: putsCount - firstCount } };
-    // Of ten, the 99th percentile is the slowest.
+    // With ten samples, p99 is the maximum.
     const { p99Ms: slowestMs } = await h2load({ ...asked, ...one });
     await h2load({ ...asked, ...many });
     const putsCpuMs = cluster.cpuMicros() / 1000 - beforeMs;

@@ -1,9 +1,9 @@
 /**
- * How failure detection fares when some members are slow: whole members of the shipping code in the
- * world in memory. What a slow member sends and is sent is held up for a while, then flows for a
- * while, again and again, as in the "interval" experiment of the Lifeguard paper (section V-D); both
- * durations are drawn anew each time, over the ranges of the paper. Its timers go on meanwhile: it
- * misses acks, accuses, and does not hear the refutations.
+ * Failure detection when some members are slow, using the production code on an in-memory network.
+ * A slow member's traffic is alternately blocked and released in both directions, as in the
+ * "interval" experiment of the Lifeguard paper (section V-D). Both durations are redrawn each time
+ * from the paper's ranges. Its timers keep running, so it misses acks, suspects others, and misses
+ * their refutations.
  */
 import { lanSettings } from '../../src/swim/presets.ts';
 import type { LifeguardSettings } from '../../src/swim/settings.ts';
@@ -13,7 +13,7 @@ const membersCount = 100;
 const settleMs = 20_000;
 const crashes = 3;
 const crashWatchMs = 30_000;
-/** Drawn so that each doubling is as likely as any other. */
+/** Ranges that are sampled log-uniformly. */
 const cloggedMs = [128, 32_768] as const;
 const flowingMs = [1, 16_384] as const;
 
@@ -42,13 +42,13 @@ export const detectionVariants: readonly { name: string; lifeguard: LifeguardSet
 ];
 
 export interface Detection {
-  /** Declarations of death of members that were well, at any member. */
+  /** How often any member declared a healthy member dead. */
   readonly falsePositives: number;
-  /** The same, at members that were well. */
+  /** How often a healthy member declared a healthy member dead. */
   readonly falsePositivesAtWell: number;
-  /** Declarations of death of slow members, at members that were well. */
+  /** How often a healthy member declared a slow member dead. */
   readonly slowDeclaredDead: number;
-  /** From a crash until the first, and until each that was well, knew; sorted. */
+  /** Sorted crash detection times: by the first member, and by each healthy member. */
   readonly firstMs: number[];
   readonly allMs: number[];
   readonly packetsPerMemberSecond: number;

@@ -1,4 +1,4 @@
-/** The laboratory's network of gossip members, with the patterns that members really have. */
+/** The laboratory's gossip network, with the RE2 pattern matcher that real members use. */
 import { GossipWorld as World, type WorldOptions } from '../../src/lab/gossip-world.ts';
 import { re2Patterns } from '../../src/platform/re2-patterns.ts';
 

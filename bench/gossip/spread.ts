@@ -1,7 +1,7 @@
 /**
- * How fast an event reaches everybody: the shipping broadcast queues and disseminators, one of each
- * for every member, over one shared table of members, so that 10,000 of them fit into memory; beside
- * Serf's own (analytical) model, and a direct model of memberlist's algorithm.
+ * How fast an event reaches all members. Each member has its own production broadcast queue and
+ * disseminator, but all share one member table, so that 10,000 fit in memory. The results are
+ * compared with Serf's analytical model and a direct model of memberlist's algorithm.
  */
 import { SeededRandom } from '../../src/base/seeded-random.ts';
 import { BroadcastQueue, retransmitLimit } from '../../src/swim/broadcast-queue.ts';
@@ -16,7 +16,7 @@ import { encodeUser } from '../../src/swim/wire/messages.ts';
 import { PacketCodec } from '../../src/swim/wire/packet.ts';
 import { encodeUserEvent } from '../../src/swim/wire/serf-messages.ts';
 
-/** What counts as everybody, as in Serf's model. */
+/** The fraction of members that counts as full coverage, as in Serf's model. */
 const shareOfAll = 0.9999;
 const delayMs = [0.2, 1] as const;
 
@@ -27,9 +27,9 @@ export interface SpreadCase {
 }
 
 export interface SpreadResult {
-  /** Times to reach `shareOfAll`, of the runs that did so by gossip alone; sorted. */
+  /** Sorted times to reach `shareOfAll`, for the runs that reached it by gossip alone. */
   readonly timesMs: number[];
-  /** Runs in which only a push/pull would reach the last. */
+  /** Runs in which gossip missed some members, which only a push/pull would reach. */
   readonly runsWithStragglers: number;
   readonly stragglers: number;
   readonly packetsPerMember: number;
@@ -44,7 +44,7 @@ export function serfModelMs({ members, loss }: { members: number; loss: number }
   return round * gossipIntervalMs;
 }
 
-/** Memberlist's algorithm without packets: rounds at a random phase, three targets, a limit. */
+/** Models memberlist without packets: randomly phased rounds, three targets, a retransmit limit. */
 export function directModel({ members, loss, runs }: SpreadCase, seed: number): SpreadResult {
   const random = new SeededRandom(seed);
   const { gossipNodes, gossipIntervalMs, retransmitMult } = lanSettings;
@@ -56,7 +56,7 @@ export function directModel({ members, loss, runs }: SpreadCase, seed: number): 
     sends[0] = 0;
     const result = { reachedMs: [0], packets: 0 };
     let active = 1;
-    // Each round of the interval, members act in the order of their phases.
+    // In each round, members act in the order of their phases.
     const order = Array.from({ length: members }, (_, index) => index).sort(
       (a, b) => phases[a]! - phases[b]!,
     );
@@ -70,7 +70,7 @@ export function directModel({ members, loss, runs }: SpreadCase, seed: number): 
           if (random.fraction() < loss || sends[peer]! >= 0) continue;
           sends[peer] = 0;
           active++;
-          // Measured from the moment of the event, which falls anywhere into the first interval.
+          // Measured from the event, which occurs at a random point in the first interval.
           result.reachedMs.push(round * gossipIntervalMs + phases[index]!);
         }
         if (sends[index]! >= limit) active--;
@@ -84,7 +84,7 @@ export function directModel({ members, loss, runs }: SpreadCase, seed: number): 
 }
 
 interface RunResult {
-  /** When each further member heard of it, in order. */
+  /** The time at which each member received the event, in order. */
   reachedMs: number[];
   packets: number;
 }
@@ -105,7 +105,7 @@ function summarize(results: readonly RunResult[], members: number): SpreadResult
   return { timesMs, runsWithStragglers, stragglers, packetsPerMember };
 }
 
-/** The shipping code. */
+/** Measures the production code. */
 export function measureSpread({ members, loss, runs }: SpreadCase, seed: number): SpreadResult {
   const results: RunResult[] = [];
   for (let run = 0; run < runs; run++) {
@@ -114,7 +114,7 @@ export function measureSpread({ members, loss, runs }: SpreadCase, seed: number)
   return summarize(results, members);
 }
 
-/** Members that all know each other, each with a queue and nothing else. */
+/** Members that all know each other, each with only a broadcast queue. */
 function knownMembers(members: number, context: Context, codec: PacketCodec) {
   const table = new MemberTable(context.random);
   const indexes = new Map<string, number>();
@@ -194,7 +194,7 @@ function spreadOnce(members: number, loss: number, random: SeededRandom): RunRes
   return result;
 }
 
-/** The value below which a share of sorted values lies; `NaN` if there are none. */
+/** The quantile `share` (0 to 1) of sorted values, or `NaN` if there are none. */
 export function percentile(sorted: readonly number[], share: number): number {
   if (sorted.length === 0) return Number.NaN;
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))]!;

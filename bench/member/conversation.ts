@@ -1,10 +1,10 @@
 /**
- * What a measured process is asked and what it answers: one line of JSON each way, in order. Both
- * contenders speak it, so that the same parent measures both in the same way.
+ * The protocol between the benchmark and a member process: one JSON line per request and response,
+ * in order. Both contenders implement it, so that they are measured in the same way.
  */
 
 export type Ask =
-  /** Keep writes under way for some seconds, or until so many are acknowledged. */
+  /** Keep writes in flight for `seconds`, or until `countMax` are acknowledged. */
   | {
       readonly type: 'write';
       readonly inFlight: number;
@@ -12,17 +12,17 @@ export type Ask =
       readonly seconds: number;
       readonly countMax: number;
     }
-  /** Keep linearizable reads under way. */
+  /** Keep linearizable reads in flight. */
   | { readonly type: 'read'; readonly inFlight: number; readonly seconds: number }
-  /** Try until one write is acknowledged. */
+  /** Retry until one write is acknowledged. */
   | { readonly type: 'first-write' }
-  /** What this process has used so far. */
+  /** Report this process's CPU and memory use. */
   | { readonly type: 'usage' }
   | { readonly type: 'leader' }
   | { readonly type: 'close' };
 
 export type Answer =
-  /** Requests are taken: sent once, unasked. */
+  /** Sent once, without a request, when the member is ready to serve. */
   | { readonly type: 'ready' }
   | {
       readonly type: 'done';

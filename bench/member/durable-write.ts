@@ -1,13 +1,12 @@
-/** The median of one durable write of a command's size into a preallocated file, the floor of all. */
+/** The median latency of one durable write to a preallocated file: the lower bound for a commit. */
 import { QuorateError } from '../../src/base/errors.ts';
 import { NodeDisk } from '../../src/platform/files/node-disk.ts';
 import type { DiskFile } from '../../src/ports/disk.ts';
 
 const WRITES = 500;
-/** A command of 256 bytes with what the log writes around it. */
+/** A 256-byte command plus the log's framing. */
 const WRITE_BYTES = 512;
 
-/** In milliseconds. */
 export async function medianDurableWriteMs(directory: string): Promise<number> {
   const disk = new NodeDisk(directory);
   const file = await new Promise<DiskFile>((resolve, reject) => {

@@ -1,4 +1,4 @@
-/** Builds the program that does the same with hashicorp/raft and BoltDB, from Debian's packages. */
+/** Builds the equivalent worker on hashicorp/raft and BoltDB, from Debian's packages. */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,14 +8,14 @@ import type { Contender } from './trio.ts';
 const GOPATH = '/usr/share/gocode';
 const packages = ['hashicorp/raft', 'hashicorp/raft-boltdb'];
 
-/** The contender, or why there is none. */
+/** Returns the contender, or the reason why it cannot be built. */
 export function buildHashicorp(directory: string): Contender | string {
   for (const name of packages) {
     if (existsSync(join(GOPATH, 'src/github.com', name))) continue;
     return `Debian's golang-github-${name.replace('/', '-')}-dev is not installed`;
   }
   const program = join(directory, 'hashicorp-raft');
-  // The sources stay where they are: only TypeScript is copied to dist.
+  // dist/ contains only compiled TypeScript, so build from the source tree.
   const source = fileURLToPath(new URL('../../../bench/member/hashicorp/main.go', import.meta.url));
   const env = { ...process.env, GOPATH, GO111MODULE: 'off', GOFLAGS: '' };
   const { status, error, stderr } = spawnSync('go', ['build', '-o', program, source], {

@@ -1,4 +1,4 @@
-/** Where the time goes: the folders and functions that took the most of it, from V8's CPU profiles. */
+/** Summarizes V8 CPU profiles by the folders and functions that took the most time. */
 import fs from 'node:fs';
 import { SourceMap } from 'node:module';
 import { join } from 'node:path';
@@ -15,25 +15,25 @@ interface Share {
   readonly share: number;
 }
 
-/** What of a `.cpuprofile` is needed. */
+/** The fields of a `.cpuprofile` file that are used here. */
 export interface CpuProfile {
   readonly nodes: readonly { readonly id: number; readonly callFrame: Frame }[];
   readonly samples: readonly number[];
   readonly timeDeltas: readonly number[];
 }
 
-/** A process that starts compiles and loads: that is not what is looked for. */
+/** The start of a profile is skipped, because it shows module loading and compilation. */
 const SKIPPED_MS = 3000;
 
-/** One process's time. */
+/** The summary of one process's profile. */
 export interface Profile {
   readonly busyMs: number;
-  /** By self time, the most first. */
+  /** Sorted by self time, descending. */
   readonly functions: readonly Share[];
   readonly folders: readonly Share[];
 }
 
-/** All profiles of a folder, the busiest first: that is the leader's. */
+/** All profiles in a folder, busiest first. The busiest is the leader's. */
 export function readProfiles(folder: string): readonly Profile[] {
   const profiles = fs
     .readdirSync(folder)
@@ -41,7 +41,7 @@ export function readProfiles(folder: string): readonly Profile[] {
   return profiles.sort((a, b) => b.busyMs - a.busyMs);
 }
 
-/** @param skippedMs of the beginning, which do not count */
+/** @param skippedMs how much of the start of the profile to ignore */
 export function profileOf(
   { nodes, samples, timeDeltas }: CpuProfile,
   skippedMs = SKIPPED_MS,
@@ -104,7 +104,7 @@ function folderOf({ functionName, url }: Frame): string {
   return /\/(?:node_modules|dist\/src)\/([^/]+)/.exec(url)?.[1] ?? '(other)';
 }
 
-/** A profile for people: the folders that take a hundredth or more, and its first `count` functions. */
+/** Formats a profile: the folders with at least 1 % of the time, and the top `count` functions. */
 export function profileLines(
   { busyMs, folders, functions }: Profile,
   count: number,

@@ -1,4 +1,4 @@
-/** Prints what was measured with what is aimed at beside it. */
+/** Formats results next to their targets. */
 
 export interface Row {
   readonly what: string;
@@ -6,16 +6,16 @@ export interface Row {
   readonly theirs?: number | undefined;
   readonly aim?: string;
   readonly met?: boolean | undefined;
-  /** How many times better. */
+  /** The factor by which ours is better. */
   readonly ratio?: number | undefined;
 }
 
-/** How many times `a` is `b`, where both are known. */
+/** `a / b`, or undefined if either is missing. */
 export function ratio(a: number | undefined, b: number | undefined): number | undefined {
   return a === undefined || b === undefined ? undefined : a / b;
 }
 
-/** One line a row, below a heading. */
+/** A heading, then one line per row. */
 export function table(rows: readonly Row[]): readonly string[] {
   const columns = ['quorate', 'hashicorp/raft', 'ratio', 'aim'];
   return [

@@ -1,7 +1,4 @@
-/**
- * Three processes that make one cluster on the loopback interface, of either contender: starting,
- * asking, killing and starting again.
- */
+/** Starts, queries, kills and restarts a three-process cluster of either contender on loopback. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -9,7 +6,9 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Answer, Ask } from './conversation.ts';
 
-/** A program that takes a member's name, its directory and all peers, and speaks `conversation`. */
+/**
+ * A program that takes a member name, a directory and the peers, and implements conversation.ts.
+ */
 export interface Contender {
   readonly name: string;
   readonly command: readonly string[];
@@ -31,7 +30,7 @@ class MemberProcess {
     this.ready = new Promise((resolve) => this.#answers.push(() => resolve()));
     const lines = createInterface({ input: this.#child.stdout! });
     lines.on('line', (line) => this.#answers.shift()?.(JSON.parse(line) as Answer));
-    // A process that was killed takes no more questions.
+    // Writing to a killed process fails, which is expected.
     this.#child.stdin!.on('error', () => {});
   }
 
@@ -58,7 +57,7 @@ export interface Usage {
   readonly rssBytes: number;
 }
 
-/** What one load came to. */
+/** The results of one load. */
 export interface Measured {
   readonly operations: number;
   readonly perSecond: number;
@@ -77,7 +76,7 @@ export class Trio {
     this.#members = commands.map((command) => new MemberProcess(command));
   }
 
-  /** Founds a cluster below `directory`; settles when all three take requests. */
+  /** Bootstraps a cluster in `directory`, and resolves when all three members are ready. */
   static async start({ name, command }: Contender, directory: string): Promise<Trio> {
     const ports = await freePorts(3);
     const peers = ports.map((port, at) => `${names[at]}=127.0.0.1:${port}`).join(',');
@@ -93,7 +92,7 @@ export class Trio {
     return trio;
   }
 
-  /** Where the leader is; waits until there is one. */
+  /** Waits for a leader and returns its index. */
   async leader(): Promise<number> {
     for (;;) {
       const asked = this.#members.map((member) => member.ask<'leader'>({ type: 'leader' }));
@@ -113,7 +112,7 @@ export class Trio {
     return { cpuUs: sum('cpuUs'), rssBytes: sum('rssBytes') };
   }
 
-  /** Puts a load on one member and measures all. */
+  /** Runs a load on one member, and measures the CPU time of all three. */
   async load(at: number, ask: Extract<Ask, { type: 'write' | 'read' }>): Promise<Measured> {
     const before = await this.usage();
     const { operations, seconds, medianMs } = await this.#members[at]!.ask<'done'>(ask);
@@ -122,7 +121,7 @@ export class Trio {
     return { operations, perSecond: operations / seconds, cpuUsEach, medianMs };
   }
 
-  /** Milliseconds from the leader's end by SIGKILL to the next write that a survivor is promised. */
+  /** Milliseconds from killing the leader until a survivor has a write acknowledged. */
   async failOver(): Promise<number> {
     const at = await this.leader();
     const startMs = performance.now();
@@ -136,7 +135,7 @@ export class Trio {
     return tookMs;
   }
 
-  /** Milliseconds from the start of a member that was killed until it answers a linearizable read. */
+  /** Kills and restarts a member. Returns the milliseconds until it serves a linearizable read. */
   async restart(at: number): Promise<number> {
     await this.#members[at]!.kill();
     const startMs = performance.now();
@@ -148,7 +147,7 @@ export class Trio {
     await Promise.all(this.#members.map((member) => member.close()));
   }
 
-  /** Ends the processes at once, where something has failed. */
+  /** Kills all processes, for cleanup after a failure. */
   async kill(): Promise<void> {
     await Promise.all(this.#members.map((member) => member.kill()));
   }

@@ -1,6 +1,6 @@
 /**
- * One member of the measured cluster, told what to do by its parent process. It is a program of
- * its own: CPU is what this process used.
+ * One member of the benchmarked cluster, controlled by its parent. It runs in its own process, so
+ * that its CPU time can be measured.
  *
  * `node worker.js NAME DIRECTORY NAME=HOST:PORT,…`
  */
@@ -15,7 +15,7 @@ import {
 } from '../../src/index.ts';
 import type { Answer, Ask } from './conversation.ts';
 
-/** Counts, and keeps nothing. */
+/** A state machine that only counts commands. */
 class Counter implements Machine {
   #applied = 0;
 
@@ -46,7 +46,7 @@ interface Load {
   readonly countMax: number;
 }
 
-/** Keeps `inFlight` operations under way until the time is over or enough are done. */
+/** Keeps `inFlight` operations running for `seconds`, or until `countMax` are done. */
 async function drive(operation: () => Promise<unknown>, load: Load): Promise<Answer> {
   const { inFlight, seconds, countMax } = load;
   const latenciesMs: number[] = [];
@@ -78,7 +78,7 @@ async function firstWrite(group: Group): Promise<Answer> {
       await group.propose(new Uint8Array(8), { timeoutMs: 30_000 });
       break;
     } catch {
-      // The leader that it was passed to is gone: another will come.
+      // The proposal was forwarded to a dead leader. Retry until a new one is elected.
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
   }
@@ -129,7 +129,7 @@ const member = await openMember({
     const [peerName, address] = peer.split('=') as [string, string];
     return { name: peerName, address };
   }),
-  // Members that come and go are part of what is measured.
+  // The benchmark kills and restarts members on purpose, so their warnings are expected.
   logger,
 });
 const group = await member.group('bench', new Counter(), { timeoutMs: 60_000 });

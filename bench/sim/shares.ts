@@ -1,7 +1,7 @@
-/** Where the time of a simulation goes, by what it is spent on, from V8's CPU profile of this process. */
+/** Breaks down a simulation's CPU time by component, using V8's profiler in this process. */
 import { type Profiler, Session } from 'node:inspector';
 
-/** Parts of the program by where they lie in the tree; the first that fits counts. */
+/** Components by source path. The first match wins. */
 const parts: readonly (readonly [part: string, at: RegExp])[] = [
   ['engine and Raft', /^src\/(engine|raft)\//],
   ['member layer', /^src\/member\//],
@@ -14,17 +14,17 @@ const parts: readonly (readonly [part: string, at: RegExp])[] = [
   ['world: time, events', /^src\/sim\//],
 ];
 
-/** What serves all parts alike counts for whoever called it. */
+/** Time in shared utilities is attributed to the caller. */
 const shared = /^src\/base\//;
 
-/** A share of the time. */
+/** One component's share of the time. */
 export interface Share {
   readonly part: string;
-  /** 0 … 1 of the time that was spent at work. */
+  /** A fraction of the non-idle time, from 0 to 1. */
   readonly share: number;
 }
 
-/** Runs something, and tells where its time went; the largest share first. */
+/** Profiles `work` and returns each component's share, largest first. */
 export async function sharesOf(work: () => Promise<unknown>): Promise<readonly Share[]> {
   const session = new Session();
   session.connect();
@@ -44,7 +44,7 @@ export async function sharesOf(work: () => Promise<unknown>): Promise<readonly S
 
 function sharesIn({ nodes, samples = [], timeDeltas = [] }: Profiler.Profile): Share[] {
   const partOf = new Map<number, string>();
-  // Nodes come after the nodes that called them.
+  // The profile lists callers before their callees.
   const callers = new Map<number, number>();
   for (const { id, children = [] } of nodes) for (const child of children) callers.set(child, id);
   for (const { id, callFrame } of nodes) {
@@ -65,7 +65,7 @@ function sharesIn({ nodes, samples = [], timeDeltas = [] }: Profiler.Profile): S
     .sort((a, b) => b.share - a.share);
 }
 
-/** The part that a function is of by its place; undefined if it is its caller's. */
+/** A function's component by its source path, or undefined if it is attributed to its caller. */
 function ownPart({ functionName, url }: { functionName: string; url: string }): string | undefined {
   if (functionName === '(garbage collector)') return 'garbage collection';
   if (functionName === '(idle)') return 'idle';

@@ -1,16 +1,16 @@
 /**
- * The run of `quorate sim` at the load that the aim is stated for: five members, 500 operations of
- * clients a virtual second, faults and machines as they are drawn for each seed, all checkers on.
+ * Runs `quorate sim` at the load that its speed target assumes: five members, 500 client operations
+ * per virtual second, faults and hardware drawn from each seed, and all checkers enabled.
  */
 import { registerRun } from '../../src/sim/registers/register-run.ts';
 import { drawPlan, type Plan, quickHardware } from '../../src/sim/run/plan.ts';
 import { type RunResult, run } from '../../src/sim/run/run.ts';
 import { type Share, sharesOf } from './shares.ts';
 
-/** Virtual seconds in a second of one core. */
+/** The target, in virtual seconds per CPU second. */
 const AIM = 200;
 
-/** Ten clients in each member, who think for a tenth of a second, less what an answer takes. */
+/** Ten clients per member. Think time plus response time is about 100 ms. */
 const load = { members: 5, clientsPerMember: 10, thinkMs: 95, faultyMs: 15_000 } as const;
 
 interface Measured {
@@ -26,12 +26,12 @@ async function measured(plan: Plan): Promise<Measured> {
   return { result, cpuUs: user + system };
 }
 
-/** Runs so many seeds from the first on, prints what they came to, and where the time goes. */
+/** Runs `seeds` seeds starting at `from`, and prints the results and a CPU breakdown. */
 export async function wholeMembers(options: { seeds: number; from: number }): Promise<void> {
   const { seeds, from } = options;
   const { members } = load;
   console.log(`\n${members} members at 500 operations a virtual second, all faults, all checkers:`);
-  // What is compiled on the way shall not count: `quorate sim` runs many seeds in one process.
+  // Warm up to exclude JIT compilation, since `quorate sim` runs many seeds in one process.
   for (let time = 0; time < 2; time++) await run(drawPlan(from, load), registerRun(from).subject);
   const drawn: Measured[] = [];
   const quick: Measured[] = [];

@@ -1,16 +1,18 @@
-/** The command line of the store benchmark. */
+/** The command line of the store and service benchmarks. */
 import { parseArgs } from 'node:util';
 
 const { values } = parseArgs({
   options: {
     only: { type: 'string', default: '' },
-    ms: { type: 'string', default: '3000' },
+    ms: { type: 'string' },
+    stored: { type: 'string', default: '0' },
     scale: { type: 'string', default: '1' },
     profile: { type: 'boolean', default: false },
   },
 });
 
+export const flags = values;
 export const only = new RegExp(values.only);
-export const durationMs = Number(values.ms);
+export const durationMs = Number(values.ms ?? 3_000);
 export const scale = Number(values.scale);
 export const profiling = values.profile;

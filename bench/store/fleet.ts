@@ -1,7 +1,7 @@
 /** Three application processes and their servers, on fresh data. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { freePorts } from '../../test/processes/ports.ts';
@@ -10,9 +10,16 @@ import { profiling } from './flags.ts';
 import type { Reply, Setup } from './protocol.ts';
 import { serversReady, startServers } from './servers.ts';
 
-/** Sends each process its order. `row` names a measurement, which may be profiled. */
+/** Sends each process its command. `row` names a measurement, which may be profiled. */
 export type Run<Order> = (orderOf: (at: number) => Order, row?: string) => Promise<Reply[]>;
 export type Subject = Pick<Setup, 'contender' | 'build'>;
+
+export interface Processes {
+  /** The CPU time that the contender's servers have used so far. */
+  serverCpuMs(): number;
+  /** Excludes an application from later commands, so that the caller can kill or pause it. */
+  detach(at: number): ChildProcess;
+}
 
 export const libraries = resolve('.cache/bench-store');
 /** The summaries that `--profile` has collected. */
@@ -30,7 +37,7 @@ export function rateOf(replies: readonly Reply[], field: 'count' | 'cpuMs' = 'co
 export async function withFleet<Order, Result>(
   worker: URL,
   { contender, build }: Subject,
-  use: (run: Run<Order>) => Promise<Result>,
+  use: (run: Run<Order>, processes: Processes) => Promise<Result>,
 ): Promise<Result> {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'));
   const setup = { contender, build, directory, libraries, ports: await freePorts(3) };
@@ -38,6 +45,16 @@ export async function withFleet<Order, Result>(
   const servers = startServers(setup);
   const exits = servers.map((server) => once(server, 'exit'));
   const apps: ChildProcess[] = [];
+  const detached: ChildProcess[] = [];
+  const processes: Processes = {
+    serverCpuMs: () => servers.reduce((sum, { pid }) => sum + cpuMsOf(pid!), 0),
+    detach(at) {
+      // Its exit no longer fails the run.
+      void exits.splice(servers.length + at, 1);
+      detached.push(...apps.splice(at, 1));
+      return detached.at(-1)!;
+    },
+  };
   const replyOf = (app: ChildProcess): Promise<Reply> =>
     Promise.race([
       once(app, 'message').then(([reply]) => reply),
@@ -57,12 +74,18 @@ export async function withFleet<Order, Result>(
       const { profile } = replies.reduce((a, b) => (a.cpuMs > b.cpuMs ? a : b));
       if (profile !== undefined) profiles.push(`${row}: ${profileLines(profile, 15).join('\n')}`);
       return replies;
-    });
+    }, processes);
   } finally {
-    for (const app of apps) app.kill('SIGKILL');
+    for (const app of [...apps, ...detached]) app.kill('SIGKILL');
     // Postgres has to stop its own children.
     for (const server of servers) server.kill(contender === 'dbos' ? 'SIGQUIT' : 'SIGKILL');
     await Promise.allSettled(exits);
-    rmSync(directory, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   }
+}
+
+/** User and system time, which Linux reports in hundredths of a second. */
+function cpuMsOf(pid: number): number {
+  const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ');
+  return 10 * (Number(fields[11]) + Number(fields[12]));
 }

@@ -18,15 +18,18 @@ export interface Measured {
   readonly count: number;
   readonly elapsedMs: number;
   readonly medianMs?: number;
+  readonly latenciesMs?: readonly number[];
+  /** The longest block of the event loop. */
+  readonly blockMs?: number;
 }
 
 export interface Reply extends Measured {
-  /** Of all threads of the process. */
+  /** Summed over all threads of the process. */
   readonly cpuMs: number;
   readonly profile?: Profile;
 }
 
-/** Answers the parent's orders. A failed one ends the process, and with it the run. */
+/** Executes the parent's commands. A failure ends the process, and with it the run. */
 export function serve<Order>(execute: (order: Order) => Promise<Measured>): void {
   const measure = async (order: Order): Promise<Reply> => {
     const before = process.cpuUsage();

@@ -122,13 +122,14 @@ const actions = {
 };
 
 function quorateSteps(): () => Promise<unknown> {
-  void queue!.work(
+  const workflow = store!.workflow('w');
+  void workflow.work(
     async (_, run) => {
       for (const name of stepNames) await run.step(name, async () => name);
     },
     { concurrency },
   );
-  return async () => queue!.result(await queue!.push({ value }));
+  return async () => workflow.result(await workflow.push({ value }));
 }
 
 /** Calls the workflow directly, which saves DBOS the polling of its queues. */

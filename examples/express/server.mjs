@@ -1,4 +1,4 @@
-/** Express: whoever logs in at one instance is known at all of them, and each request counts once. */
+/** Express: sessions and rate limits that are shared by all instances. */
 import express from 'express';
 import { rateLimit } from 'express-rate-limit';
 import session from 'express-session';

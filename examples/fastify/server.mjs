@@ -1,4 +1,4 @@
-/** Fastify: an order is charged once, however often it is sent, and to whichever instance. */
+/** Fastify: an order gets one receipt, no matter how often or to which instance it is sent. */
 import Fastify from 'fastify';
 import { openStore } from 'quorate/store';
 
@@ -20,7 +20,7 @@ app.addHook('onClose', () => store.close());
 
 app.post('/orders/:id/charge', ({ params: { id } }) =>
   store.once(`charge/${id}`, async () => {
-    // Here the payment is made.
+    // A crash here runs this again, so pass `charge/${id}` to the bank as its idempotency key.
     const receipt = await store.counter('receipts').add();
     return { order: id, receipt };
   }),

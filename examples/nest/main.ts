@@ -1,6 +1,7 @@
 /** Nest: the store as a provider, which is closed with the application. */
 import 'reflect-metadata';
 import {
+  type BeforeApplicationShutdown,
   Controller,
   Get,
   Inject,
@@ -9,7 +10,8 @@ import {
   type OnApplicationShutdown,
   type OnModuleInit,
 } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
+import { HttpAdapterHost, NestFactory } from '@nestjs/core';
+import { type ConsoleListener, consoleListener } from 'quorate/console';
 import { openStore, type Store } from 'quorate/store';
 
 const STORE = 'store';
@@ -19,7 +21,7 @@ class Reports implements OnModuleInit, OnApplicationShutdown {
   @Inject(STORE) private readonly store!: Store;
 
   onModuleInit(): void {
-    // Each time on one instance, which @nestjs/schedule alone would do on all of them.
+    // Each run happens on one instance. @nestjs/schedule would run it on all of them.
     this.store.schedule('report', '0 3 * * *', ({ time }) => this.write(time));
   }
 
@@ -30,6 +32,25 @@ class Reports implements OnModuleInit, OnApplicationShutdown {
 
   async onApplicationShutdown(): Promise<void> {
     await this.store.close();
+  }
+}
+
+@Injectable()
+class StoreConsole implements OnModuleInit, BeforeApplicationShutdown {
+  @Inject(STORE) private readonly store!: Store;
+  @Inject(HttpAdapterHost) private readonly host!: HttpAdapterHost;
+  private listener: ConsoleListener | undefined;
+
+  onModuleInit(): void {
+    // Check the user's session here.
+    const authorize = () => (process.env.CONSOLE === 'read' ? 'read' : 'none');
+    this.listener = consoleListener({ store: this.store, authorize });
+    this.host.httpAdapter.use('/console', this.listener);
+  }
+
+  // An open console page holds a stream, and the HTTP server would wait for it forever.
+  beforeApplicationShutdown(): void {
+    this.listener?.close();
   }
 }
 
@@ -47,6 +68,7 @@ class ReportsController {
   controllers: [ReportsController],
   providers: [
     Reports,
+    StoreConsole,
     {
       provide: STORE,
       useFactory: () =>

@@ -1,2 +1,2 @@
-/** The store brings a native library, which no bundle can hold. */
+/** The store depends on a native library, which cannot be bundled. */
 export default { serverExternalPackages: ['quorate'] };

@@ -42,7 +42,7 @@ async function charge(payment, { key, signal }) {
     body: JSON.stringify(payment),
     signal,
   });
-  // An ordinary error makes the queue retry the order with backoff.
+  // An ordinary error makes the workflow retry this step with backoff.
   if (!response.ok) throw new Error(`the bank responded with status ${response.status}`);
   return response.json();
 }

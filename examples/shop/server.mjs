@@ -15,13 +15,14 @@ const prices = new Map([
 const instance = process.env.INSTANCE;
 const store = await openStore({
   name: instance,
+  // Every instance starts with an empty directory, and loses it when it exits.
   dataDir: process.env.DATA_DIR,
-  peers: JSON.parse(process.env.PEERS),
-  secret: process.env.CLUSTER_SECRET,
+  // A shared directory. Across machines, use 's3://my-bucket/shop' and add a `secret`.
+  cluster: { bucket: process.env.BUCKET },
   // How long the cluster waits before it reassigns the orders of a dead instance.
   sessionTtlMs: 4000,
 });
-const orders = store.queue('orders');
+const orders = store.workflow('orders');
 const updates = store.topic('order-updates');
 const dashboard = consoleListener({
   store,
@@ -52,7 +53,7 @@ app.post('/orders', express.json(), async (request, response) => {
 
 const server = app.listen(Number(process.env.PORT), '127.0.0.1', (error) => {
   if (error) throw error;
-  process.send?.('ready');
+  process.send?.(server.address().port);
 });
 
 store.schedule('sales-report', '* * * * *', async ({ writes }) => {
@@ -61,6 +62,7 @@ store.schedule('sales-report', '* * * * *', async ({ writes }) => {
 });
 
 // Closing the store hands unfinished orders to the other instances and ends the worker.
+// It also hands over this instance's vote. The last instance saves everything in the bucket.
 for (const event of ['SIGINT', 'SIGTERM', 'disconnect']) process.on(event, () => store.close());
 await orders.work((order, run) => fulfilOrder(order, run, { instance, updates }), {
   concurrency: 5,
@@ -69,4 +71,5 @@ await orders.work((order, run) => fulfilOrder(order, run, { instance, updates })
 dashboard.close();
 server.close();
 server.closeAllConnections();
+await store.close();
 if (process.connected) process.disconnect();

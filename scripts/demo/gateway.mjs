@@ -1,14 +1,17 @@
-/** Everything around the demo shop: a load balancer, a fake bank and the kill switch. */
+/** Everything around the demo shop: a load balancer, a fake bank and the platform's controls. */
 import { request as httpRequest } from 'node:http';
 import { pipeline } from 'node:stream';
+import { setTimeout as delay } from 'node:timers/promises';
 import express from 'express';
 
-/** @typedef {readonly import('./instance.mjs').Instance[]} Instances */
+/** @typedef {import('./platform.mjs').Platform} Platform */
 
 const cardLimitCents = 100_000;
+const operations = /** @type {const} */ (['deploy', 'scale-up', 'scale-down', 'restart']);
+const kill = /** @type {const} */ ('kill');
 
-/** @param {Instances} instances */
-export function gateway(instances) {
+/** @param {Platform} platform */
+export function gateway(platform) {
   /** @type {Map<string | undefined, { order: string, receipt: string }>} by idempotency key */
   const charges = new Map();
   const app = express();
@@ -24,37 +27,54 @@ export function gateway(instances) {
   });
 
   app.get('/demo/status', (_request, response) => {
-    response.json({ instances, charges: [...charges.values()] });
+    const { instances, activity, failure } = platform;
+    response.json({
+      instances: instances.map(({ name, state, port }) => ({ name, state, port })),
+      activity,
+      failure,
+      possible: [...operations, kill].filter((each) => platform.obstacle(each) === undefined),
+      charges: [...charges.values()],
+    });
   });
 
   app.post('/demo/kill', (request, response) => {
-    const instance = instances.find(({ name }) => name === request.body?.instance);
+    const instance = platform.instances.find(({ name }) => name === request.body?.instance);
     if (instance === undefined) return response.status(404).json({ error: 'No such instance.' });
-    if (instances.some(({ state }) => state !== 'up')) {
-      return response
-        .status(409)
-        .json({ error: 'Two instances must stay up. Wait for the restart.' });
-    }
+    const error = platform.obstacle(kill);
+    if (error !== undefined) return response.status(409).json({ error });
     instance.kill();
     return response.json({});
   });
 
-  return app.use(roundRobin(instances));
+  // The operation is in the JSON body, which another site's page cannot send here.
+  app.post('/demo/operations', (request, response) => {
+    const operation = operations.find((each) => each === request.body?.operation);
+    if (operation === undefined) return response.status(404).json({ error: 'No such operation.' });
+    const error = platform.obstacle(operation);
+    if (error !== undefined) return response.status(409).json({ error });
+    platform.begin(operation);
+    return response.status(202).json({});
+  });
+
+  return app.use(loadBalancer(platform));
 }
 
 /**
- * @param {Instances} instances
+ * @param {Platform} platform
  * @returns {import('node:http').RequestListener}
  */
-function roundRobin(instances) {
+function loadBalancer(platform) {
   let turn = 0;
-  return (request, response) => {
+  const live = () => platform.instances.filter(({ state }) => state === 'up');
+  return async (request, response) => {
+    // Requests wait during a restart, as on platforms that scale to zero.
+    while (live().length === 0 && !request.socket.destroyed) await delay(100);
     // EventSource reconnects after a dropped connection, but not after an error status.
     const drop = () => void response.destroy();
-    const live = instances.filter(({ state }) => state === 'up');
-    const port = live[turn++ % live.length]?.port;
-    if (port === undefined) return drop();
     const { method, url: path, headers } = request;
+    // Pin the console to the oldest instance: on a client it shows less than on a member.
+    const port = live()[path?.startsWith('/console') ? 0 : turn++ % live().length]?.port;
+    if (port === undefined || request.socket.destroyed) return drop();
     const upstream = httpRequest({ host: '127.0.0.1', port, method, path, headers }, (reply) => {
       response.writeHead(reply.statusCode ?? 502, reply.headers);
       pipeline(reply, response, (error) => error && drop());

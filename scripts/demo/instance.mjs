@@ -1,88 +1,76 @@
-/** One shop process, restarted after it dies. */
+/** One shop process. Like a container, it starts with an empty directory, which is deleted when it exits. */
 import { fork } from 'node:child_process';
-import { once } from 'node:events';
-import { closeSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../set-up/root.mjs';
 
-/** Longer than a failover, so that another instance takes over the orders. */
-const restartMs = 10_000;
-const stopMsMax = 10_000;
+/** Longer than the store's `cluster.leaveTimeoutMs`. */
+const stopMsMax = 30_000;
 
 export class Instance {
-  /** @type {'starting' | 'up' | 'down'} */
-  state = 'down';
-  /** @type {import('node:child_process').ChildProcess | undefined} */
+  /** @type {'starting' | 'up' | 'stopping' | 'down'} */
+  state = 'starting';
+  /** The HTTP port, once it is up. */
+  port = 0;
+  /** Whether it was asked to stop, in which case its exit is not a crash. */
+  wasStopped = false;
   #child;
-  /** @type {NodeJS.Timeout | undefined} */
-  #restart;
-  #stopping = false;
-  #env;
-  #logPath;
 
-  /** @param {{ name: string, port: number, data: string, env: Record<string, string> }} options */
-  constructor({ name, port, data, env }) {
+  /** @param {{ name: string, data: string, env: Record<string, string> }} options */
+  constructor({ name, data, env }) {
     this.name = name;
-    this.port = port;
-    this.#logPath = join(data, `${name}.log`);
-    this.#env = {
-      ...process.env,
-      ...env,
-      INSTANCE: name,
-      PORT: String(port),
-      DATA_DIR: join(data, name),
-    };
-  }
-
-  /** @returns {Promise<void>} resolves once it serves requests, and rejects if it exits first */
-  start() {
-    const log = openSync(this.#logPath, 'a');
+    const dataDir = join(data, name);
+    const logPath = join(data, `${name}.log`);
+    const log = openSync(logPath, 'a');
     const child = fork(join(root, 'examples/shop/server.mjs'), {
-      env: this.#env,
+      env: { ...process.env, ...env, INSTANCE: name, PORT: '0', DATA_DIR: dataDir },
       stdio: ['ignore', log, log, 'ipc'],
     });
     closeSync(log);
     this.#child = child;
-    this.state = 'starting';
-    return new Promise((resolve, reject) => {
-      child.on('error', reject);
-      child.once('message', () => {
-        this.state = 'up';
+    /** @type {Promise<string>} resolves to the signal or exit code */
+    this.exited = new Promise((resolve) => {
+      child.on('error', (error) => resolve(error.message));
+      child.once('exit', (code, signal) => resolve(String(signal ?? code)));
+    }).then((reason) => {
+      this.state = 'down';
+      rmSync(dataDir, { recursive: true, force: true, maxRetries: 3 });
+      return reason;
+    });
+    /** @type {Promise<void>} resolves once it serves requests, and rejects if it exits first */
+    this.ready = new Promise((resolve, reject) => {
+      child.once('message', (port) => {
+        this.port = Number(port);
+        if (this.state === 'starting') this.state = 'up';
         resolve();
       });
-      child.once('exit', (code, signal) => {
-        const wasStarting = this.state === 'starting';
-        this.state = 'down';
-        this.#child = undefined;
-        if (this.#stopping) return;
-        if (wasStarting)
-          reject(
-            new Error(`Instance ${this.name} failed to start:\n${readFileSync(this.#logPath)}`),
+      this.exited
+        .then((reason) => {
+          throw new Error(
+            `Instance ${name} failed to start (${reason}):\n${readFileSync(logPath)}`,
           );
-        else
-          console.log(
-            `Instance ${this.name} exited (${signal ?? code}); restarting in ${restartMs / 1000} s.`,
-          );
-        this.#restart = setTimeout(() => this.start().catch(console.error), restartMs);
-      });
+        })
+        .catch(reject);
     });
   }
 
   kill() {
     this.state = 'down';
-    this.#child?.kill('SIGKILL');
+    this.#child.kill('SIGKILL');
   }
 
   async stop() {
-    this.#stopping = true;
-    clearTimeout(this.#restart);
-    if (this.#child === undefined) return;
+    this.wasStopped = true;
+    if (this.state !== 'down') this.state = 'stopping';
     const timer = setTimeout(() => {
       console.error(`Instance ${this.name} did not stop in time; killing it.`);
       this.kill();
     }, stopMsMax);
-    this.#child.kill('SIGTERM');
-    await once(this.#child, 'exit');
+    // Unlike SIGTERM, this also shuts down gracefully on Windows.
+    if (this.#child.connected) this.#child.disconnect();
+    // It has no handlers before its store is open.
+    if (this.port === 0) this.#child.kill('SIGTERM');
+    await this.exited;
     clearTimeout(timer);
   }
 }

@@ -1,43 +1,32 @@
-/** Runs three shop instances behind the gateway until Ctrl-C, then deletes their data. */
-import { randomUUID } from 'node:crypto';
+/** Runs the shop behind the gateway until Ctrl-C, then deletes their data. */
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { choosePorts } from '../start/ports.mjs';
 import { gateway } from './gateway.mjs';
-import { Instance } from './instance.mjs';
+import { Platform } from './platform.mjs';
 
 /** @param {number | undefined} port by default 3000, or a free one if that is taken */
 export async function runDemo(port) {
   const interrupted = new Promise((resolve) => {
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, resolve);
   });
-  /** @type {Instance[]} */
-  const instances = [];
-  const server = createServer(gateway(instances));
+  const server = createServer();
   const url = await listen(server, port);
   const data = mkdtempSync(join(tmpdir(), 'quorate-demo-'));
+  const env = { BUCKET: join(data, 'bucket'), BANK_URL: `${url}/demo/bank` };
+  const platform = new Platform({ data, env });
+  server.on('request', gateway(platform));
   try {
-    const members = (await choosePorts(data, 'demo')).map((ports, at) => ({
-      ...ports,
-      name: 'abc'.charAt(at),
-    }));
-    const peers = members.map(({ name, raft }) => ({ name, address: `127.0.0.1:${raft}` }));
-    const env = {
-      PEERS: JSON.stringify(peers),
-      CLUSTER_SECRET: randomUUID(),
-      BANK_URL: `${url}/demo/bank`,
-    };
-    instances.push(...members.map(({ name, api }) => new Instance({ name, port: api, data, env })));
+    mkdirSync(env.BUCKET);
     console.log('Starting three instances…');
-    const started = Promise.all(instances.map((instance) => instance.start()));
+    const started = platform.start(3);
     await Promise.race([interrupted, started.then(() => console.log(instructions(url, data)))]);
     await interrupted;
   } finally {
     console.log('Stopping…');
-    await Promise.all(instances.map((instance) => instance.stop()));
+    await platform.close();
     server.close();
     server.closeAllConnections();
     rmSync(data, { recursive: true, force: true, maxRetries: 3 });
@@ -71,6 +60,6 @@ function instructions(url, data) {
   Source:   examples/shop
   Logs:     ${data}
 
-Place an order, then kill the instance that is packing it.
+Place an order, then kill the instance that is packing it, deploy, scale, or restart everything.
 Ctrl-C stops the demo and deletes its data.`;
 }

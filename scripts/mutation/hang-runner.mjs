@@ -7,7 +7,8 @@ import { TestRunner } from 'vitest';
 const checkEveryMs = 100;
 /** A test on virtual time never leaves the event loop idle. */
 const idleChecksMax = 10;
-const cpuMicrosecondsMax = 5_000_000;
+/** Several times what the slowest test needs, because sharing a core also raises CPU time. */
+const cpuMicrosecondsMax = 15_000_000;
 
 export default class HangRunner extends TestRunner {
   /** @param {import('vitest').RunnerTestCase} test */

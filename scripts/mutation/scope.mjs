@@ -16,18 +16,29 @@ const isTest = (/** @type {string} */ file) => file.endsWith('.test.ts');
 export const mutatedFiles = () =>
   sources().filter((file) => !isTest(file) && !transports.test(file));
 
+const slowest = [
+  'test/store/clustered-world.ci.test.ts',
+  'test/store/time.test.ts',
+  'test/store/memory-world.test.ts',
+  'test/store/downtime-world.test.ts',
+  'test/store/turns.test.ts',
+  'test/store/virtual/limit-windows.test.ts',
+];
+
 /** The slowest come last, because a run stops at the first failure. */
 export const testFiles = () => [
-  ...filesIn('test/store/virtual').filter(isTest),
   ...[
-    'queue-features',
-    'changes',
-    'misspelt-options',
-    'tracing',
-    'request-costs',
-    'schedules',
-    'guarantees',
-    'time',
-  ].map((name) => `test/store/${name}.test.ts`),
-  ...sources().filter((file) => isTest(file) && !transports.test(file)),
+    ...sources().filter((file) => isTest(file) && !transports.test(file)),
+    ...filesIn('test/store/virtual').filter(isTest),
+    ...[
+      'queue-features',
+      'changes',
+      'misspelt-options',
+      'tracing',
+      'request-costs',
+      'schedules',
+      'guarantees',
+    ].map((name) => `test/store/${name}.test.ts`),
+  ].filter((file) => !slowest.includes(file)),
+  ...slowest,
 ];

@@ -16,12 +16,12 @@ import {
 import { join, relative, sep } from 'node:path';
 import { buildPages } from './page.mjs';
 
-/** Folders with what tsconfig.build.json compiles, and files that change how it does so. */
+/** The folders that tsconfig.build.json compiles, and the files that affect the build. */
 const sourceFolders = ['src', 'bench', 'systems', 'test', 'web'];
-/** The pages' folders, and what each is made of beside `package-lock.json`. */
+/** Each web page's folder, and the sources it depends on besides `package-lock.json`. */
 const pages = [
   { folder: 'web', sources: ['web', join('src', 'console')] },
-  // Whole members run in it.
+  // The laboratory runs complete members in the browser.
   { folder: join('web', 'lab'), sources: ['web', 'src'] },
 ];
 const bundlers = ['bundle.mjs', 'licences.mjs'].map((name) => join('scripts', 'set-up', name));
@@ -40,16 +40,16 @@ export function buildIsCurrent(root) {
 }
 
 /**
- * Compiles what has changed and removes what has lost its source.
+ * Compiles changed sources and removes output whose source was deleted.
  * @param {string} root
- * @returns {Promise<string | undefined>} what went wrong, if something did
+ * @returns {Promise<string | undefined>} an error message, or undefined on success
  */
 export async function runBuild(root) {
   const dist = join(root, 'dist');
-  // Without a stamp the last build did not end, and what lies in dist/ cannot be relied on.
+  // Without a stamp, the last build did not finish, so dist/ cannot be trusted.
   if (!existsSync(stampPath(root))) rmSync(dist, { recursive: true, force: true });
   mkdirSync(dist, { recursive: true });
-  // Taken first: a source that changes while tsc runs is built again next time.
+  // Fingerprint first, so that a source that changes while tsc runs is rebuilt next time.
   const before = fingerprint(root);
   rmSync(stampPath(root), { force: true });
   const building = buildPages(
@@ -66,7 +66,7 @@ export async function runBuild(root) {
   const arePagesBuilt = await building;
   if (result.status !== 0 || !arePagesBuilt) return 'The build failed; see above.';
   for (const orphan of orphans(root)) rmSync(orphan);
-  // Not before: it needs a package that a fresh clone does not have when this file is loaded.
+  // Imported late: it needs a package that a fresh clone lacks when this file is loaded.
   const { bundleCommonJs, bundleLibrary, bundleProgram } = await import('./bundle.mjs');
   await bundleProgram(root, join('src', 'cli', 'main.ts'), bundlePath(root));
   await bundleLibrary(root);
@@ -99,7 +99,7 @@ function fingerprint(root, folders = sourceFolders, files = settingsFiles) {
 }
 
 /**
- * Files in dist/ whose source is gone. tsc leaves them, and a program could go on importing them.
+ * Files in dist/ whose source was deleted. tsc leaves them, and a program could still import them.
  * @param {string} root
  */
 function orphans(root) {
@@ -116,7 +116,7 @@ function orphans(root) {
 
 /**
  * @param {string} folder
- * @returns {string[]} absolute paths; none if the folder is not there
+ * @returns {string[]} absolute paths; empty if the folder does not exist
  */
 function filesBelow(folder) {
   if (!existsSync(folder)) return [];

@@ -1,13 +1,13 @@
-/** Bundles the CLI and the library: loading hundreds of modules one by one is most of what a start costs. */
+/** Bundles the CLI and the library, because loading hundreds of modules dominates startup time. */
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, isAbsolute, join } from 'node:path';
 import { rolldown } from 'rolldown';
 import { licencesOf } from './licences.mjs';
 
-/** Packages that hold native code, or that are found by their place: they stay where npm puts them. */
+/** Not bundled: packages that contain native code or are located by their path. */
 const leftOut = /^(?:node:|lmdb$|koffi$|bcryptjs$)/;
 
-/** Descriptions of messages are kept as base64, which Node decodes without V8 compiling a loop for it. */
+/** Decodes base64 protobuf descriptors with `Buffer`, so V8 need not compile a decoding loop. */
 const quickDescriptors = {
   name: 'quick-descriptors',
   /** @param {string} code @param {string} id */
@@ -17,11 +17,22 @@ const quickDescriptors = {
   },
 };
 
+/** Rolldown lists a module's exports with `for…in`, which throws if the host extends `Object.prototype`. */
+const ownExports = {
+  name: 'own-exports',
+  /** @param {string} code */
+  renderChunk(code) {
+    const loop = 'for (var name in all)';
+    if (!code.includes(loop)) return null;
+    return { code: code.replace(loop, 'for (var name of Object.keys(all))'), map: null };
+  },
+};
+
 /**
- * Bundles a program with what it imports of this package.
+ * Bundles a program together with its imports from this package.
  * @param {string} root
  * @param {string} program relative to the root
- * @param {string} into a folder below the root, from where packages are found; it is emptied first
+ * @param {string} into emptied first; must be below the root, so that packages resolve
  */
 export async function bundleProgram(root, program, into) {
   const bundle = await rolldown({
@@ -29,15 +40,15 @@ export async function bundleProgram(root, program, into) {
     platform: 'node',
     resolve: { alias: { quorate: join(root, 'dist', 'src', 'index.js') } },
     external: leftOut,
-    plugins: [quickDescriptors],
+    plugins: [quickDescriptors, ownExports],
   });
-  // Chunks take their names from what they hold: those of the last build may have had others.
+  // Chunk names depend on their content, so the last build may have left other files.
   rmSync(into, { recursive: true, force: true });
   const { output } = await bundle.write({
     dir: into,
     entryFileNames: '[name].js',
     chunkFileNames: '[name].js',
-    // They would be read at each start.
+    // Comments would be parsed on every start.
     comments: { jsdoc: false, annotation: false },
   });
   await bundle.close();
@@ -62,7 +73,7 @@ export async function bundleLibrary(root) {
     // The protobuf runtime alone is some seventy modules.
     external: (id) => isPackage(id) && !id.startsWith('@bufbuild/protobuf'),
     preserveEntrySignatures: 'strict',
-    plugins: [quickDescriptors],
+    plugins: [quickDescriptors, ownExports],
   });
   const chunks = join(root, 'dist', 'lib');
   rmSync(chunks, { recursive: true, force: true });
@@ -92,6 +103,7 @@ export async function bundleCommonJs(root, into) {
     input: entries.map((name) => join(root, 'src', `${name}.ts`)),
     platform: 'node',
     external: isPackage,
+    plugins: [ownExports],
   });
   rmSync(into, { recursive: true, force: true });
   await bundle.write({

@@ -7,14 +7,13 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
- * One package in a lockfile; `optional` ones are left out on platforms that they do not fit.
+ * One package in a lockfile. `optional` ones are not installed on unsupported platforms.
  * @typedef {{ version?: string, integrity?: string, link?: boolean, optional?: boolean, devOptional?: boolean, optionalDependencies?: Record<string, string> }} LockedPackage
  * @typedef {Record<string, LockedPackage>} LockedPackages by path, such as `node_modules/vite`
  */
 
 /**
- * True if every package that the lockfile asks for is installed in its version, and nothing that
- * the lockfile does not name.
+ * Whether the installed packages and their versions match the lockfile exactly.
  * @param {string} root
  */
 export function installIsCurrent(root) {
@@ -24,7 +23,7 @@ export function installIsCurrent(root) {
   const installed = readPackages(installedPath);
   return (
     installDifferences(wanted, installed).length === 0 &&
-    // The account outlives a folder that was deleted by hand.
+    // npm's record still lists a package whose folder was deleted manually.
     Object.keys(installed).every((path) => existsSync(join(root, path)))
   );
 }
@@ -37,7 +36,7 @@ export function installIsCurrent(root) {
  */
 export function installDifferences(wanted, installed) {
   const different = [];
-  // Those that we name ourselves are there for users who may lack them; the build needs their types.
+  // Our own optional dependencies are optional only for users. The build needs their types.
   const ours = Object.keys(wanted['']?.optionalDependencies ?? {}).map(
     (name) => `node_modules/${name}`,
   );
@@ -58,20 +57,20 @@ export function installDifferences(wanted, installed) {
   return different;
 }
 
-/** Set for npm where it installs for our set-up, which builds by itself afterwards. */
+/** Set when the setup script runs npm, so that the `prepare` hook skips its build. */
 export const installingVariable = 'QUORATE_SET_UP_INSTALLS';
 
 /**
  * Runs `npm ci`.
  * @param {string} root
- * @returns {string | undefined} what went wrong, if something did
+ * @returns {string | undefined} an error message, or undefined on success
  */
 export function runInstall(root) {
   const { command, args, shell } = npmCommand(process.env, process.platform);
   const result = spawnSync(command, [...args, 'ci', '--no-audit', '--no-fund'], {
     cwd: root,
     env: { ...process.env, [installingVariable]: '1' },
-    // stdout belongs to the script that asked; npm's account of its work is beside the point.
+    // stdout belongs to the calling script, so npm's progress output is dropped.
     stdio: ['ignore', 'ignore', 'inherit'],
     shell,
   });
@@ -87,8 +86,8 @@ export function runInstall(root) {
 }
 
 /**
- * How to start npm. A script that npm runs learns from `npm_execpath` which npm that is; started
- * otherwise, the one on the path serves. On Windows that is a command file, which needs a shell.
+ * The command that runs npm: the one in `npm_execpath` if npm started this script, otherwise the
+ * one on the PATH. On Windows the latter is a `.cmd` file, which needs a shell.
  * @param {NodeJS.ProcessEnv} environment
  * @param {NodeJS.Platform} platform
  */

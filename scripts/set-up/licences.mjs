@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
- * The licences of all packages that some modules come from, one after the other.
+ * The concatenated licences of the packages that contain the given modules.
  * @param {readonly string[]} modules absolute paths
  */
 export function licencesOf(modules) {

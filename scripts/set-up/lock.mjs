@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 
 const pollMs = 100;
-/** Longer than any install and build together; whoever waits longer than this had better look. */
+/** Longer than any install plus build. A longer wait means that something is stuck. */
 const waitMsMax = 15 * 60_000;
 
 /**
@@ -42,7 +42,7 @@ export async function withLock(root, work) {
  * @returns {boolean} whether the lock is now ours
  */
 function take(path) {
-  // Written aside and linked into place, so that nobody ever sees a lock without its owner.
+  // Write a temporary file and link it into place, so that the lock never exists without a PID.
   const own = `${path}.${process.pid}`;
   writeFileSync(own, String(process.pid));
   try {
@@ -60,7 +60,7 @@ function take(path) {
 
 /**
  * @param {string} path
- * @returns {number | undefined} nobody, if the lock was released in the meantime
+ * @returns {number | undefined} the owner's PID, or undefined if the lock was just released
  */
 function ownerOf(path) {
   try {
@@ -76,7 +76,7 @@ function isAlive(pid) {
     process.kill(pid, 0);
     return true;
   } catch (error) {
-    // EPERM: it lives, and belongs to someone else.
+    // EPERM: the process exists but belongs to another user.
     return /** @type {NodeJS.ErrnoException} */ (error).code === 'EPERM';
   }
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 /**
  * @param {string} root
  * @param {string} version of the running Node, such as `20.19.0`
- * @returns {string | undefined} what is wrong, if something is
+ * @returns {string | undefined} an error message, or undefined if the version is supported
  */
 export function nodeVersionProblem(root, version) {
   /** @type {{ engines: { node: string } }} */

@@ -8,25 +8,25 @@ import { join } from 'node:path';
 
 /**
  * @typedef {object} Page
- * @property {string} folder where its configuration lies
- * @property {string} fingerprint of what it is made of
+ * @property {string} folder contains its Vite configuration
+ * @property {string} fingerprint of its sources
  */
 
-/** Builds each configuration that it is given. In a process of its own, for the compiler stops this one. */
+/** Builds each given configuration. Runs in a child process, because tsc blocks this one. */
 const program = `
   import { build } from 'vite';
   for (const configFile of process.argv.slice(1)) await build({ configFile });`;
 
 /**
- * Begins to build pages, unless that is done.
+ * Starts building the pages that are out of date.
  * @param {string} root
  * @param {readonly Page[]} pages
- * @returns {Promise<boolean>} whether it went well
+ * @returns {Promise<boolean>} whether the build succeeded
  */
 export function buildPages(root, pages) {
   const first = pages.findIndex((page) => !isCurrent(root, page));
   if (first < 0) return Promise.resolve(true);
-  // The first one's build empties the folder: what comes after a page is built anew with it.
+  // Building the first page empties the output folder, so later pages are rebuilt with it.
   const stale = pages.slice(first);
   const configurations = stale.map(({ folder }) => join(root, folder, 'vite.config.ts'));
   const child = spawn(

@@ -1,5 +1,5 @@
 /** The checkout's root directory, independent of the working directory. */
 import { fileURLToPath } from 'node:url';
 
-/** Absolute path of the repository's root, without a slash at its end. */
+/** The absolute path of the repository root, without a trailing slash. */
 export const root = fileURLToPath(new URL('../..', import.meta.url)).replace(/[\\/]$/, '');

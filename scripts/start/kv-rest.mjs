@@ -9,11 +9,11 @@ import { choosePorts } from './ports.mjs';
 import { shell } from './shell.mjs';
 
 const lookEveryMs = 250;
-/** A first member alone is a cluster at once; the others need not wait for it longer than this. */
+/** How long the other members wait for the first one to bootstrap the cluster. */
 const firstAloneMs = 5000;
 
 /**
- * Runs until Ctrl-C. What was written is found again by the next run in the same folder.
+ * Runs until Ctrl-C. Data persists across runs in the same folder.
  * @param {{ folder?: string }} options
  */
 export async function runKvRest({ folder = join(root, '.cache', 'kv-rest') }) {
@@ -44,7 +44,7 @@ export async function runKvRest({ folder = join(root, '.cache', 'kv-rest') }) {
   }
   const [founder, ...others] = members;
   founder?.start();
-  // A cluster that was there before needs a majority; a new one needs its founder first.
+  // An existing cluster needs a quorum to start. A new one needs its initial member first.
   const alone = existsSync(join(data, '2')) ? 0 : firstAloneMs;
   const untilMs = performance.now() + alone;
   while (!founder?.serves && performance.now() < untilMs && !stopped.signal.aborted)
@@ -56,7 +56,7 @@ export async function runKvRest({ folder = join(root, '.cache', 'kv-rest') }) {
 }
 
 /**
- * Says when all are ready, and whenever another one leads.
+ * Prints a message when all members are ready, and on every leader change.
  * @param {{ members: LocalMember[], urls: string[], data: string, stopped: AbortSignal,
  *   say: (line: string) => void }} cluster
  */
@@ -80,7 +80,7 @@ async function watch({ members, urls, data, stopped, say }) {
 }
 
 /**
- * What a member knows of the members; undefined where it does not answer.
+ * The member list according to one member, or undefined if it does not respond.
  * @param {string} url
  * @returns {Promise<{ ID: string, Role: string, Leader: boolean }[] | undefined>}
  */

@@ -2,10 +2,10 @@
 import { spawn } from 'node:child_process';
 import { appendFileSync } from 'node:fs';
 
-/** A member that dies at once, again and again, is started less and less often. */
+/** Exponential backoff for a member that keeps crashing on startup. */
 const restartMsMin = 500;
 const restartMsMax = 10_000;
-/** Who has lived this long may be started at once again. */
+/** Running for this long resets the backoff. */
 const healthyMs = 10_000;
 const outputKept = 2000;
 
@@ -23,7 +23,7 @@ export class LocalMember {
   /**
    * @param {{ name: string, args: string[], logPath: string, say: (line: string) => void,
    *   readyText?: string }} init
-   *   `args` for Node; what the process writes goes to the file at `logPath`
+   *   `args` are passed to Node; the process's output is appended to `logPath`
    */
   constructor({ name, args, logPath, say, readyText = ' serves ' }) {
     this.name = name;
@@ -32,7 +32,7 @@ export class LocalMember {
     this.logPath = logPath;
     this.say = say;
     this.removed = false;
-    /** Settles when it has ended for good: stopped, or removed from the cluster. */
+    /** Resolves when the member is stopped or removed from the cluster, and will not restart. */
     this.ended = /** @type {Promise<void>} */ (
       new Promise((resolve) => {
         this.#settleEnded = resolve;
@@ -44,7 +44,7 @@ export class LocalMember {
     return this.#process?.pid;
   }
 
-  /** Whether the process that runs now has said that it serves. */
+  /** Whether the current process has printed `readyText`. */
   get serves() {
     return this.#output.includes(this.readyText);
   }
@@ -60,7 +60,7 @@ export class LocalMember {
     };
     child.stdout.on('data', note);
     child.stderr.on('data', note);
-    // 'close' comes once all that was written has been read.
+    // Unlike 'exit', 'close' fires only after all output has been read.
     child.once('close', (code, signal) => {
       this.#process = undefined;
       if (performance.now() - bornMs > healthyMs) this.#restartMs = restartMsMin;
@@ -68,7 +68,7 @@ export class LocalMember {
     });
   }
 
-  /** Asks it to end, and makes it end where that takes too long. */
+  /** Sends SIGTERM, then SIGKILL after `limitMs`. */
   async stop(limitMs = 8000) {
     this.#stopping = true;
     clearTimeout(this.#timer);

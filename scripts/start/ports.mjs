@@ -8,7 +8,7 @@ import { join } from 'node:path';
  */
 
 /**
- * The usual ones of each program.
+ * The default ports of each program.
  * @type {Record<string, MemberPorts[]>}
  */
 const usualPorts = {
@@ -20,8 +20,8 @@ const usualPorts = {
 };
 
 /**
- * The ports of three members whose data is in `folder`. Members find each other where they were, so
- * the choice is kept with the data.
+ * The ports of the three members whose data is in `folder`. Members remember each other's
+ * addresses, so the ports are saved with the data.
  * @param {string} folder
  * @param {string} program
  * @returns {Promise<MemberPorts[]>}
@@ -53,8 +53,8 @@ async function firstBusy(ports) {
 }
 
 /**
- * Free ones, in steps from the usual ones; two that start at once hardly try the same. They stay below
- * those that the system gives to whoever connects to anything, and takes while a cluster is away.
+ * Finds free ports at a random offset from the defaults, so concurrent starts rarely collide. They
+ * stay below the ephemeral range, which the OS could hand out while the cluster is stopped.
  * @param {MemberPorts[]} usual
  * @returns {Promise<MemberPorts[]>}
  */

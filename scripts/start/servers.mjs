@@ -11,7 +11,7 @@ import { shell } from './shell.mjs';
 const lookEveryMs = 250;
 
 /**
- * Runs until Ctrl-C. What was written is found again by the next run in the same folder.
+ * Runs until Ctrl-C. Data persists across runs in the same folder.
  * @param {{ folder?: string }} options
  */
 export async function runServers({ folder = join(root, '.cache', 'server') }) {
@@ -57,7 +57,7 @@ export async function runServers({ folder = join(root, '.cache', 'server') }) {
 }
 
 /**
- * Says when all are ready, and whenever another one leads.
+ * Prints a message when all members are ready, and on every leader change.
  * @param {{ members: LocalMember[], urls: string[], data: string, stopped: AbortSignal,
  *   say: (line: string) => void }} cluster
  */
@@ -81,7 +81,7 @@ async function watch({ members, urls, data, stopped, say }) {
 }
 
 /**
- * Whether a member leads; undefined where it does not answer, or knows no leader.
+ * Whether a member is the leader, or undefined if it does not respond or knows no leader.
  * @param {string} url
  * @returns {Promise<{ leads: boolean } | undefined>}
  */

@@ -14,18 +14,18 @@ const lookEveryMs = 250;
  * @property {string} name
  * @property {string} readyText what a member prints once it serves
  * @property {(place: Place) => string[]} args for Node
- * @property {(ports: import('./ports.mjs').MemberPorts[]) => string} explain what can be tried
+ * @property {(ports: import('./ports.mjs').MemberPorts[]) => string} explain returns the usage hints
  */
 
 /**
  * @typedef {object} Place
  * @property {number} index
- * @property {string} data this member's own folder, which is there
+ * @property {string} data this member's data directory, which already exists
  * @property {import('./ports.mjs').MemberPorts[]} ports of all members
  */
 
 /**
- * Runs until Ctrl-C. What was written is found again by the next run in the same folder.
+ * Runs until Ctrl-C. Data persists across runs in the same folder.
  * @param {System} system
  * @param {string} [folder]
  */

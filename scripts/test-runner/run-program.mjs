@@ -2,14 +2,14 @@
 import { spawn } from 'node:child_process';
 import { root } from '../set-up/root.mjs';
 
-/** Enough to hold a program's last line; everything before is shown and forgotten. */
+/** Enough to capture a program's last line. Earlier output is printed but not retained. */
 const outputCharactersMax = 64 * 1024;
 
 /**
- * @param {string[]} args of Node: a script and what it is given
+ * @param {string[]} args Node's arguments: a script and its arguments
  * @param {{ timeLimitMs: number, environment?: Record<string, string> }} options
  * @returns {Promise<{ output: string, exitCode: number | undefined, ending: string }>} `output` is
- *   the end of what it printed, and `ending` says in words how it ended
+ *   the tail of its stdout, and `ending` describes how it exited
  */
 export function runProgram(args, { timeLimitMs, environment = {} }) {
   return new Promise((resolve) => {
@@ -17,7 +17,7 @@ export function runProgram(args, { timeLimitMs, environment = {} }) {
       cwd: root,
       env: { ...process.env, ...environment },
       stdio: ['ignore', 'pipe', 'inherit'],
-      // A group of its own, so that the limit also ends what the program has started.
+      // Use a separate process group, so that the timeout also kills the program's children.
       detached: process.platform !== 'win32',
     });
     let output = '';
@@ -56,6 +56,6 @@ function endGroup(child) {
     if (process.platform === 'win32') child.kill('SIGKILL');
     else process.kill(-child.pid, 'SIGKILL');
   } catch {
-    // It has ended already.
+    // It has already exited.
   }
 }

@@ -11,7 +11,7 @@ import { resultOfProgram } from './sum-line.mjs';
  * @typedef {'test' | 'ci' | 'soak'} Tier
  * @typedef {object} RunOptions
  * @property {Tier} tier
- * @property {string[]} patterns parts of the paths of the tests asked for; none means all
+ * @property {string[]} patterns path substrings that select tests; empty selects all
  * @property {boolean} coverage
  * @property {number} minutes how long each soak test may take
  * @property {boolean} format whether format and lint are checked too
@@ -23,13 +23,13 @@ import { resultOfProgram } from './sum-line.mjs';
 const minuteMs = 60_000;
 
 /**
- * Ends what hangs, and nothing else: a machine a third as fast gets to the end. A soak is told how
- * long it takes.
+ * Only meant to catch hangs: a machine three times slower still finishes. The limit for soak tests
+ * depends on their configured duration.
  */
 const timeLimitMs = { test: 20 * minuteMs, ci: 75 * minuteMs };
 
 /**
- * Long enough for a score of soak tests one after another. Each has its own limit besides.
+ * Long enough for twenty soak tests in sequence. Each also has its own timeout.
  * @param {number} minutes
  */
 const soakLimitMs = (minutes) => Math.min((20 * minutes + 10) * minuteMs, 2 ** 31 - 1);
@@ -39,7 +39,7 @@ const reporterPath = fileURLToPath(new URL('./vitest-reporter.mjs', import.meta.
 const raftScripts = join('..', 'shared', 'raft-suite');
 
 /**
- * The suites that `options` asks for, in the order in which they are run: the quick ones first.
+ * The suites that `options` selects, in run order, fastest first.
  * @param {RunOptions} options
  * @returns {Suite[]}
  */
@@ -50,12 +50,12 @@ export function suites(options) {
   const checks = [
     ...(options.format ? [{ name: 'format', run: runFormatCheck }] : []),
     { name: 'types', run: runTypeCheck },
-    // The folder decides, not the program: where that was not built, the suite shall fail.
+    // Check for the source folder, not the built program: a missing build must fail the suite.
     ...(existsSync(join(root, 'test', 'raft-suite'))
       ? [{ name: 'raft-suite', run: runRaftSuite }]
       : []),
   ];
-  // A pattern that names a suite asks for that suite; any other is for test files.
+  // A pattern that names a suite selects that suite. Any other pattern filters test files.
   const names = [...checks.map(({ name }) => name), 'tests'];
   const paths = options.patterns.filter((pattern) => !names.includes(pattern));
   const wanted = (/** @type {string} */ name) =>
@@ -71,7 +71,7 @@ export function suites(options) {
 /**
  * @param {string} suite
  * @param {RunOptions} options
- * @param {string[]} paths parts of the paths of the test files to run; none means all of the tier
+ * @param {string[]} paths path substrings that select test files; empty selects the entire tier
  * @returns {Promise<SuiteResult>}
  */
 async function runVitest(suite, { tier, coverage, minutes }, paths) {
@@ -107,7 +107,7 @@ async function runVitest(suite, { tier, coverage, minutes }, paths) {
 /**
  * @param {string} suite
  * @param {string} resultsPath
- * @param {string} ending how vitest ended, in words
+ * @param {string} ending a description of how vitest exited
  * @returns {SuiteResult}
  */
 export function resultOfVitest(suite, resultsPath, ending) {
@@ -119,7 +119,7 @@ export function resultOfVitest(suite, resultsPath, ending) {
   /** @type {SuiteResult} */
   const result = { suite, passed, failures, skips };
   const ran = passed + failures.length + skips.length > 0;
-  // Vitest fails by itself where it found no file; the verdict has its own rule for that.
+  // Vitest exits with an error if it finds no test file. The verdict handles that case itself.
   const agrees = ending.endsWith(' code 0') === (failures.length === 0) || !ran;
   if (interrupted || !agrees) return { ...result, crash: `vitest ${ending}` };
   return result;
@@ -143,7 +143,7 @@ async function runRaftSuite() {
 async function runTypeCheck() {
   const tsc = join('node_modules', 'typescript', 'bin', 'tsc');
   const all = await runCheck('types', [tsc, '-p', 'tsconfig.json'], 'every file has sound types');
-  // The page runs in a browser, which has other globals.
+  // The web pages are checked separately, because browsers have different globals.
   const page = [tsc, '--noEmit', '-p', join('web', 'tsconfig.json')];
   return all.passed === 0 ? all : runCheck('types', page, 'every file has sound types');
 }
@@ -155,7 +155,7 @@ function runFormatCheck() {
 }
 
 /**
- * A suite of one test: a tool that is content or not.
+ * Runs a tool as a suite with a single test, which passes if the tool exits with 0.
  * @param {string} suite
  * @param {string[]} args
  * @param {string} test

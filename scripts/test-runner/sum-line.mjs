@@ -14,11 +14,11 @@ export function readSumLine(output) {
 }
 
 /**
- * What a program that ends in a sum line has to say for itself. Its exit code must agree with
- * its count: a program that fails after counting, or counts failures and exits with 0, is broken.
+ * The result of a program that prints a summary line. The exit code must agree with the counts:
+ * failing with no failures counted, or exiting with 0 despite failures, is reported as a crash.
  * @param {string} suite
  * @param {{ output: string, exitCode: number | undefined, ending: string }} run `exitCode` is
- *   undefined if a signal or the time limit ended it; `ending` says how, in words
+ *   undefined if a signal or the time limit ended it; `ending` describes how it exited
  * @returns {import('./verdict.mjs').SuiteResult}
  */
 export function resultOfProgram(suite, run) {

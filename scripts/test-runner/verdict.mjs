@@ -18,7 +18,7 @@
  * @property {number} passed
  * @property {Failure[]} failures
  * @property {Skip[]} skips
- * @property {string} [crash] why the suite did not come to its end
+ * @property {string} [crash] why the suite did not finish
  *
  * @typedef {object} ExpectedSkip
  * @property {string} [test] a part of the test's name
@@ -28,14 +28,14 @@
  *
  * @typedef {object} VerdictRules
  * @property {boolean} strictSkips
- * @property {boolean} selection whether only some tests were asked for
+ * @property {boolean} selection whether a filter selected only some tests
  * @property {readonly ExpectedSkip[]} expectedSkips
  */
 
 /**
  * @param {readonly SuiteResult[]} results
  * @param {VerdictRules} rules
- * @returns {{ lines: string[], exitCode: 0 | 1 }} what to print, the sum last
+ * @returns {{ lines: string[], exitCode: 0 | 1 }} the lines to print, ending with the summary
  */
 export function verdict(results, rules) {
   const failures = results.flatMap((result) => [

@@ -16,7 +16,7 @@ import { root } from '../set-up/root.mjs';
  */
 
 export default class ResultsReporter {
-  /** Test files that have begun and not ended. */
+  /** Test files that are still running. */
   #underWay = new Set();
   /** @type {VitestOutcome} */
   #soFar = emptyOutcome(true);
@@ -66,7 +66,7 @@ function emptyOutcome(interrupted) {
 function write(outcome) {
   const path = process.env.QUORATE_TEST_RESULTS;
   if (path === undefined) return;
-  // Whole at any time, also where the run ends while it is written.
+  // Write and rename, so that the file is complete even if the run is killed mid-write.
   writeFileSync(`${path}.new`, JSON.stringify(outcome));
   renameSync(`${path}.new`, path);
 }
@@ -84,7 +84,7 @@ function collect(module, outcome) {
   const file = pathOf(module);
   for (const error of module.errors()) outcome.failures.push({ test: file, text: error.message });
   for (const suite of module.children.allSuites()) {
-    // What goes wrong in beforeAll and afterAll belongs to no test.
+    // Errors in beforeAll and afterAll belong to the suite, not to a test.
     for (const error of suite.errors()) {
       outcome.failures.push({ test: `${file} > ${suite.fullName}`, text: error.message });
     }

@@ -8,16 +8,17 @@ export class AssertionError extends Error {
 }
 
 /**
- * Throws an {@link AssertionError} saying `message` unless `condition` holds.
+ * Throws an {@link AssertionError} with `message` unless `condition` holds.
  *
- * @param message a function where it names numbers: to make such a text costs more than anything
- *   that is asserted, and it is made only when it is needed
+ *
+ * @param message pass a function if it includes values: formatting costs more than the check, so it
+ * is deferred until the assertion fails
  */
 export function assert(condition: boolean, message: string | (() => string)): asserts condition {
   if (!condition) throw new AssertionError(typeof message === 'string' ? message : message());
 }
 
-/** Marks a place that the type checker proves cannot be reached, and guards it at run time. */
+/** Marks code that the type checker proves unreachable, and throws if it runs anyway. */
 export function unreachable(value: never, what: string): never {
   throw new AssertionError(`unexpected ${what}: ${JSON.stringify(value)}`);
 }

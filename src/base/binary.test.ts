@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ByteReader, ByteWriter, numberBytes } from './binary.ts';
 
-it('reads whole numbers back, each in its shortest form', () => {
+it('round-trips integers in their shortest encoding', () => {
   const number = fc.oneof(fc.nat(), fc.maxSafeNat(), fc.constantFrom(127, 128, 2 ** 53 - 1));
   fc.assert(
     fc.property(number, (value) => {
@@ -16,19 +16,19 @@ it('reads whole numbers back, each in its shortest form', () => {
   );
 });
 
-it('reads flags as no and yes alone', () => {
+it('accepts only 0 and 1 as flags', () => {
   const reader = new ByteReader(new ByteWriter().flag(true).flag(false).byte(2).finish());
   expect([reader.flag(), reader.flag()]).toEqual([true, false]);
   expect(() => reader.flag()).toThrow('invalid boolean byte 2');
 });
 
-it('takes no number of 2^53 and above, and none longer than need be', () => {
+it('rejects integers of 2^53 or more, and overlong encodings', () => {
   expect(() => new ByteReader(Uint8Array.of(...Array(7).fill(128), 16)).number()).toThrow(/large/);
   expect(() => new ByteReader(Uint8Array.of(...Array(9).fill(255), 1)).number()).toThrow(/large/);
   expect(() => new ByteReader(Uint8Array.of(128, 0)).number()).toThrow(/overlong/);
 });
 
-it('gives views, never more than there is', () => {
+it('returns views and never reads past the input', () => {
   const input = new ByteWriter().bytes(Uint8Array.of(1, 2, 3)).finish();
   expect(new ByteReader(input).bytes().buffer).toBe(input.buffer);
   expect(() => new ByteReader(Uint8Array.of(4, 1, 2, 3)).bytes()).toThrow(

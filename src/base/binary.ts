@@ -8,7 +8,9 @@ import { QuorateError } from './errors.ts';
 const textEncoder = new TextEncoder();
 const textDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** V8 keeps so few bytes among its objects; a view on them moves them out, which costs more than a copy. */
+/**
+ * V8 stores arrays this small on its heap. A view moves them off it, which costs more than a copy.
+ */
 const inHeapBytesMax = 64;
 
 /** The bytes that {@link ByteWriter.number} takes for `value` in 0 … 2^53 − 1. */
@@ -48,7 +50,7 @@ export class ByteWriter {
     this.#reserve(8);
     let rest = value;
     while (rest >= 128) {
-      // `rest` may exceed 32 bits, where bit operations do not reach.
+      // `rest` may exceed 32 bits, so bitwise operators cannot be used.
       this.#buffer[this.#length++] = (rest % 128) | 128;
       rest = rest < 2 ** 31 ? rest >>> 7 : Math.floor(rest / 128);
     }
@@ -140,7 +142,7 @@ export class ByteReader {
     let value = 0;
     for (let scale = 1; ; scale *= 128) {
       const byte = this.byte();
-      // 2^49 is the eighth byte's place: beyond it, and above 15 in it, lies 2^53.
+      // The eighth byte has weight 2^49. A value above 15 in it, or a ninth byte, would reach 2^53.
       if (scale > 2 ** 49 || (scale === 2 ** 49 && byte > 15))
         throw this.#fault('an encoded integer is too large');
       if (byte < 128) {
@@ -160,7 +162,9 @@ export class ByteReader {
     const bytes = this.bytes();
     try {
       return textDecoder.decode(bytes);
-    } catch {
+    } catch (error) {
+      // A failed allocation says nothing about the input.
+      if ((error as Error).name !== 'TypeError') throw error;
       throw this.#fault('a string is not valid UTF-8');
     }
   }

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ByteSlab } from './byte-slab.ts';
 
-test('what was taken is zero, of the length asked for, and nobody else writes to it', () => {
+test('allocations are zeroed, have the requested length and do not overlap', () => {
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: 20_000 }), { maxLength: 60 }), (lengths) => {
       const slab = new ByteSlab();
@@ -19,7 +19,7 @@ test('what was taken is zero, of the length asked for, and nobody else writes to
   );
 });
 
-test('neighbours share a buffer, and a long string does not', () => {
+test('small strings share a buffer, and a long string gets its own', () => {
   const slab = new ByteSlab();
   const first = slab.take(100);
   expect(slab.take(100).buffer).toBe(first.buffer);

@@ -6,17 +6,17 @@
  * lifetimes.
  */
 
-/** What one slab holds. */
+/** The size of a slab. */
 const SLAB_BYTES = 64 * 2 ** 10;
 
-/** Longer strings get a buffer of their own: they would waste what is left of a slab. */
+/** Longer strings get their own buffer, because they would waste the rest of a slab. */
 const SHARED_BYTES_MAX = 8 * 2 ** 10;
 
 export class ByteSlab {
   #slab = new ArrayBuffer(0);
   #at = 0;
 
-  /** The same bytes, in room of their own. */
+  /** Copies the bytes into the slab. */
   copy(bytes: Uint8Array): Uint8Array {
     const copy = this.take(bytes.length);
     copy.set(bytes);
@@ -33,7 +33,7 @@ export class ByteSlab {
     return copy;
   }
 
-  /** Room for `length` bytes, all zero, that nobody else gets. */
+  /** Allocates `length` zeroed bytes for the caller's exclusive use. */
   take(length: number): Uint8Array {
     if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
     if (this.#at + length > this.#slab.byteLength) {

@@ -1,7 +1,8 @@
+import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
 import { CancelController, whenFired } from './cancel-signal.ts';
 
-test('listeners are called once, in order, and not those that were taken back', () => {
+test('calls listeners once, in order, and skips removed ones', () => {
   const signal = new CancelController();
   const heard: string[] = [];
   const first = () => heard.push('first');
@@ -17,7 +18,7 @@ test('listeners are called once, in order, and not those that were taken back', 
   expect([signal.aborted, signal.reason, heard]).toEqual([true, 'why', ['first']]);
 });
 
-test('a listener that throws does not keep the others from hearing', () => {
+test('a listener that throws does not prevent the others from running', () => {
   const signal = new CancelController();
   let heard = false;
   signal.addEventListener('abort', () => {
@@ -30,7 +31,7 @@ test('a listener that throws does not keep the others from hearing', () => {
   expect(heard).toBe(true);
 });
 
-test('hears the first of several signals, once, and also one that has fired before', () => {
+test('reacts once to the first of several signals, even one that already fired', () => {
   const heard: unknown[] = [];
   const [a, b] = [new CancelController(), new CancelController()];
   whenFired([undefined, a, b], (reason) => heard.push(reason));
@@ -40,14 +41,14 @@ test('hears the first of several signals, once, and also one that has fired befo
   expect(heard).toEqual(['b', 'a']);
 });
 
-test('hears nothing any more when it was told so', () => {
+test('does not call the listener after unsubscribing', () => {
   const signal = new CancelController();
   const stop = whenFired([signal], () => expect.unreachable());
   stop();
   signal.fire('late');
 });
 
-test('keeps the order of all listeners, whichever are removed, also while it fires', () => {
+test('preserves listener order when some are removed, even while firing', () => {
   const signal = new CancelController();
   const heard: unknown[] = [];
   const stops = [0, 1, 2, 3].map((at) =>
@@ -65,11 +66,27 @@ test('keeps the order of all listeners, whichever are removed, also while it fir
   expect(heard).toEqual([0, 3, 5]);
 });
 
-test('hears an AbortSignal, and stops listening to it', () => {
+test('subscribes to and unsubscribes from an AbortSignal', () => {
   const [a, b] = [new AbortController(), new AbortController()];
   const heard: unknown[] = [];
   whenFired([a.signal, b.signal], (reason) => heard.push(reason));
   a.abort('a');
   b.abort('b');
   expect(heard).toEqual(['a']);
+});
+
+test('adds one listener to an AbortSignal that many calls share, and leaves none behind', () => {
+  const controller = new AbortController();
+  const listeners = () => getEventListeners(controller.signal, 'abort').length;
+  const heard: number[] = [];
+  const listen = () =>
+    [0, 1, 2].map((at) => whenFired([controller.signal], () => void heard.push(at)));
+  const stops = listen();
+  expect(listeners()).toBe(1);
+  for (const stop of [...stops, ...stops]) stop();
+  expect(listeners()).toBe(0);
+  listen()[1]!();
+  controller.abort();
+  expect(heard).toEqual([0, 2]);
+  expect(listeners()).toBe(0);
 });

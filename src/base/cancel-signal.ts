@@ -3,7 +3,7 @@
  * can be passed. Creating an AbortSignal costs several µs per request; this costs almost nothing.
  */
 
-/** What is listened to: an AbortSignal is one. */
+/** The listening side of a cancellation. An AbortSignal satisfies it. */
 export interface CancelSignal {
   readonly aborted: boolean;
   /** Why it fired. */
@@ -17,7 +17,7 @@ export interface CancelSignal {
 }
 
 /**
- * Calls `listener` when the first of the signals fires, and at once if one has.
+ * Calls `listener` when the first of the signals fires, or immediately if one already has.
  * @returns a function that stops listening
  */
 export function whenFired(
@@ -52,10 +52,35 @@ export interface Subscription {
   cancel(): void;
 }
 
+/** One listener on an AbortSignal, for all of its subscriptions. */
+interface Relay {
+  readonly controller: CancelController;
+  readonly fired: () => void;
+  subscriptions: number;
+}
+
+/** Node warns above ten listeners on a signal, and adding one takes time in proportion to their number. */
+const relays = new WeakMap<CancelSignal, Relay>();
+
 function listenTo(signal: CancelSignal, listener: (reason: unknown) => void): Subscription {
-  const fired = (): void => listener(signal.reason);
-  signal.addEventListener('abort', fired);
-  return { sibling: undefined, cancel: () => signal.removeEventListener('abort', fired) };
+  const relay = relays.get(signal) ?? addRelay(signal);
+  const link = relay.controller.subscribe(listener);
+  relay.subscriptions++;
+  const cancel = (): void => {
+    link.cancel();
+    if (--relay.subscriptions > 0) return;
+    relays.delete(signal);
+    signal.removeEventListener('abort', relay.fired);
+  };
+  return { sibling: undefined, cancel };
+}
+
+function addRelay(signal: CancelSignal): Relay {
+  const controller = new CancelController();
+  const relay = { controller, fired: () => controller.fire(signal.reason), subscriptions: 0 };
+  signal.addEventListener('abort', relay.fired);
+  relays.set(signal, relay);
+  return relay;
 }
 
 /** A member of a circular list. A session's signal has a listener for each of its locks and calls. */
@@ -79,19 +104,19 @@ class Link implements Subscription {
 
 const ignore = (): void => {};
 
-/** A signal that is fired by hand. Each listener is called once, in the order in which they came. */
+/** A signal that is fired explicitly. Listeners are called once each, in registration order. */
 export class CancelController implements CancelSignal {
   aborted = false;
   reason: unknown = undefined;
   /** The list's sentinel. Most signals never get a listener. */
   #head: Link | undefined;
-  /** The links of `addEventListener`, which are found by their function. */
+  /** Links added by `addEventListener`, which are looked up by function for removal. */
   #added: Link[] | undefined;
 
   addEventListener(_type: 'abort', listener: () => void): void {
     if (this.aborted || this.#indexOf(listener) >= 0) return;
     const link = this.subscribe(listener) as Link;
-    // An array that something is pushed to gets room for many, and most have one.
+    // Pushing to an empty array over-allocates, and most signals have one listener.
     if (this.#added === undefined) this.#added = [link];
     else this.#added.push(link);
   }
@@ -117,7 +142,7 @@ export class CancelController implements CancelSignal {
     return link;
   }
 
-  /** Fires, unless it has. What a listener throws goes to the caller, once all were called. */
+  /** Fires at most once. A listener's error is rethrown after all listeners have run. */
   fire(reason: unknown): void {
     if (this.aborted) return;
     this.aborted = true;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ChurnMap } from './churn-map.ts';
 
-test('keeps its entries and their order while it renews itself', () => {
+test('preserves entries and their order when it replaces its inner map', () => {
   const map = new ChurnMap<string, number>();
   map.set('old', -1);
   for (let at = 0; at < 2_000; at++) {

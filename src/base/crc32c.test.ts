@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { crc32c } from './crc32c.ts';
 
-/** One bit after the other, as the standard defines it. */
+/** A bit-by-bit reference implementation, as the standard defines it. */
 function crc32cByBits(bytes: Uint8Array): number {
   let crc = 0xffffffff;
   for (const byte of bytes) {
@@ -21,7 +21,7 @@ describe('CRC32C', () => {
     ['32 descending', Uint8Array.from({ length: 32 }, (_, i) => 31 - i), 0x113fdb5c],
     ['123456789', new TextEncoder().encode('123456789'), 0xe3069283],
     ['nothing', new Uint8Array(0), 0],
-  ])('of %s', (_, bytes, expected) => {
+  ])('matches the test vector for %s', (_, bytes, expected) => {
     expect(crc32c(bytes)).toBe(expected);
   });
 
@@ -33,7 +33,7 @@ describe('CRC32C', () => {
     );
   });
 
-  test('goes on from any place, and looks at no byte outside its range', () => {
+  test('resumes from any offset, and reads no byte outside its range', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat(), fc.nat(), (bytes, x, y) => {
         const start = x % (bytes.length + 1);

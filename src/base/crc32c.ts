@@ -11,7 +11,7 @@
 /** The polynomial 0x1EDC6F41 with its bits reversed, for the least significant bit first. */
 const polynomial = 0x82f63b78;
 
-/** Table k stands at 256 · k … 256 · k + 255. */
+/** Table k occupies indexes 256 · k … 256 · k + 255. */
 const tables = makeTables();
 
 function makeTables(): Int32Array {
@@ -33,8 +33,9 @@ function makeTables(): Int32Array {
 /**
  * The CRC32C of `bytes[start … end − 1]`: 0 … 2^32 − 1.
  *
- * @param before the checksum of what came before these bytes, to go on from; 0 at the beginning.
- *   `crc32c(b, 0, b.length, crc32c(a))` is the checksum of `a` followed by `b`.
+ *
+ * @param before the checksum of the preceding bytes, or 0 at the start.
+ * `crc32c(b, 0, b.length, crc32c(a))` is the checksum of `a` followed by `b`.
  */
 export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length, before = 0): number {
   const table = tables;

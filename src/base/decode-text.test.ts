@@ -16,7 +16,7 @@ test.each([
   expect(decodeText(bytes)).toBe(text);
 });
 
-test('what is short', () => {
+test('decodes inputs of up to two bytes', () => {
   expect([[], [65], [65, 66]].map((bytes) => decodeText(Uint8Array.from(bytes)))).toEqual([
     '',
     'A',

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { durationMs } from './duration.ts';
 
-test('durations as Go writes them', () => {
+test('parses Go durations', () => {
   expect(
     ['0', '500ms', '30s', '1m30s', '1.5h', '250us'].map((text) => durationMs(text, 't')),
   ).toEqual([0, 500, 30_000, 90_000, 5_400_000, 0.25]);

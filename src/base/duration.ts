@@ -12,8 +12,8 @@ const unitMs: Readonly<Record<string, number>> = {
 };
 
 /**
- * The milliseconds of a duration such as `1h30m` or `500ms`.
- * @param what is named in the error
+ * Parses a duration such as `1h30m` or `500ms` to milliseconds.
+ * @param what the setting's name, for the error message
  * @throws QuorateError `invalid-config`
  */
 export function durationMs(text: string, what: string): number {

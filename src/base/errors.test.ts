@@ -3,20 +3,20 @@ import { type ErrorCode, errorCodes, QuorateError } from './errors.ts';
 import { etcdErrorCodes } from './etcd-error-codes.ts';
 
 describe('QuorateError', () => {
-  it('takes from the table whether trying again can help', () => {
+  it('takes retryable from the code table', () => {
     for (const code of Object.keys(errorCodes) as ErrorCode[]) {
       expect(new QuorateError(code, 'why').retryable).toBe(errorCodes[code].retryable);
     }
   });
 
-  it('says that nothing was applied unless told otherwise', () => {
+  it('defaults maybeApplied to false', () => {
     expect(new QuorateError('entry-too-large', 'too large').maybeApplied).toBe(false);
     expect(new QuorateError('entry-too-large', 'x', { maybeApplied: true }).maybeApplied).toBe(
       true,
     );
   });
 
-  it('carries its cause and facts for machines', () => {
+  it('carries its cause and details', () => {
     const cause = new RangeError('2^53');
     const error = new QuorateError('out-of-range', 'term', { cause, details: { term: 2 ** 53 } });
     expect(error).toMatchObject({ cause, details: { term: 2 ** 53 }, name: 'QuorateError' });

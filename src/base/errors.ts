@@ -19,7 +19,11 @@ export const errorCodes = {
     retryable: false,
     meaning: 'A message comes from the wrong member, or is meant for another one.',
   },
-  'out-of-range': { retryable: false, meaning: 'A term, index or id is outside 0 … 2^53 − 1.' },
+  'out-of-range': {
+    retryable: false,
+    meaning:
+      'A number is outside its range, such as a counter, an offset, a revision or a rate limit.',
+  },
   'invalid-input': {
     retryable: false,
     meaning: 'The input of a command, or a value that is stored, does not match its schema.',
@@ -117,6 +121,10 @@ export const errorCodes = {
   },
   timeout: { retryable: true, meaning: 'There was no response before the deadline.' },
   'name-taken': { retryable: false, meaning: 'Another member has that name.' },
+  'ambiguous-member': {
+    retryable: false,
+    meaning: 'A name or id could refer to more than one member.',
+  },
   'unknown-member': {
     retryable: true,
     meaning: 'No member with that id is known.',
@@ -138,7 +146,7 @@ export const errorCodes = {
   'peer-failed': {
     retryable: false,
     meaning:
-      'Another member, which runs a newer version, reported an error that this one does not know.',
+      'A member failed with an unexpected exception, or with an error code that this version does not know.',
   },
   'wrong-cluster': { retryable: false, meaning: 'The other side belongs to another cluster.' },
   'wrong-member': {
@@ -246,6 +254,10 @@ export const errorCodes = {
     retryable: false,
     meaning: 'The next messages for this subscriber are no longer retained.',
   },
+  'store-overloaded': {
+    retryable: true,
+    meaning: 'The pending calls of this store have reached `pendingBytesMax`.',
+  },
   'step-limit': {
     retryable: false,
     meaning: 'A run has too many steps or events, or their results are too large.',
@@ -255,6 +267,7 @@ export const errorCodes = {
     meaning: 'The queue has no item with this id, or no longer retains it.',
   },
   'job-not-scheduled': { retryable: false, meaning: 'No running instance schedules this job.' },
+  'item-exists': { retryable: false, meaning: 'The queue already has an item with this id.' },
   'item-failed': { retryable: false, meaning: 'The item failed on its last attempt.' },
   'item-cancelled': { retryable: false, meaning: 'The item was cancelled.' },
   'reserved-key': {
@@ -374,6 +387,18 @@ export const errorCodes = {
     retryable: false,
     meaning: 'The laboratory link is invalid or truncated.',
   },
+  'bucket-failed': {
+    retryable: true,
+    meaning: "A request to the cluster's bucket failed or timed out.",
+  },
+  'bucket-rejected': {
+    retryable: false,
+    meaning: 'The bucket does not exist, denies access, or does not enforce conditional writes.',
+  },
+  'cluster-restored': {
+    retryable: false,
+    meaning: 'An operator has restored the store, so this process must restart to use it.',
+  },
   'socket-failed': { retryable: true, meaning: 'The system reported an error on a socket.' },
   'gossip-too-large': {
     retryable: false,
@@ -394,8 +419,8 @@ export const errorCodes = {
 } as const satisfies Record<string, { retryable: boolean; meaning: string }>;
 
 /**
- * Codes that the library gives to a `Refusal`, which is what callers get for whatever a command threw.
- * All its other codes are the application's own.
+ * The library's own codes for a `Refusal`, the error that callers get when a command throws. Any
+ * other code is defined by the application.
  */
 export const refusalCodes = {
   'command-failed': {
@@ -408,11 +433,11 @@ export const refusalCodes = {
 /** The stable code of an operational error. */
 export type ErrorCode = keyof typeof errorCodes;
 
-/** What may be said about an error beside its code and message. */
+/** Optional properties of an error, besides its code and message. */
 export interface ErrorFacts {
-  /** True where the operation may have taken effect although it failed. */
+  /** True if the operation may have taken effect despite the error. */
   readonly maybeApplied?: boolean;
-  /** Facts for machines: the leader's id, the limit that was hit, an offset. */
+  /** Machine-readable details, such as the leader's id, the exceeded limit or an offset. */
   readonly details?: Readonly<Record<string, unknown>>;
   readonly cause?: unknown;
 }
@@ -446,6 +471,6 @@ export class QuorateError extends Error {
     this.code = code;
     this.retryable = errorCodes[code].retryable;
     this.maybeApplied = facts.maybeApplied ?? false;
-    this.details = facts.details ?? {};
+    this.details = (Object.hasOwn(facts, 'details') ? facts.details : undefined) ?? {};
   }
 }

@@ -16,16 +16,16 @@ export function readUint32(bytes: Uint8Array, at: number): number {
   );
 }
 
-/** A whole number in 0 … 2^53 − 1. */
+/** Writes an integer in 0 … 2^53 − 1 as 64 bits. */
 export function writeWide(bytes: Uint8Array, at: number, value: number): void {
   writeUint32(bytes, at, value % 2 ** 32);
   writeUint32(bytes, at + 4, Math.floor(value / 2 ** 32));
 }
 
-/** May exceed 2^53 − 1 where the bytes are not what was written: check their checksum first. */
+/** The result may exceed 2^53 − 1 if the bytes are corrupt, so verify their checksum first. */
 export function readWide(bytes: Uint8Array, at: number): number {
   const low = readUint32(bytes, at);
   const high = readUint32(bytes, at + 4);
-  // V8 takes the sum for a fraction, and every object that it goes into for one that holds those.
+  // V8 represents the sum as a double, which would change the layout of objects that store it.
   return high === 0 ? low : low + high * 2 ** 32;
 }

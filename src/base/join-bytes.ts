@@ -2,7 +2,7 @@
 
 const nothing = new Uint8Array(0);
 
-/** The parts as one; the part itself where there is only one. */
+/** Concatenates the parts. A single part is returned without copying. */
 export function joinBytes(parts: readonly Uint8Array[]): Uint8Array {
   const [first = nothing] = parts;
   if (parts.length < 2) return first;

@@ -24,7 +24,7 @@ it.each([
   ['timeoutMS', 'timeoutMs'],
   ['timeout', 'timeoutMs'],
   ['nmae', 'name'],
-])('refuses %s, which means %s', (given, meant) => {
+])('rejects %s as a misspelling of %s', (given, meant) => {
   expect(() => checkOptions({ [given]: 1 }, known)).toThrow(
     `unknown option \`${given}\`: did you mean \`${meant}\`?`,
   );
@@ -35,11 +35,11 @@ it.each([
   ['what is like nothing that is known', { port: 80, historyMs: 5, to: 'x' }],
   ['what is close to an option that is given too', { name: 'a', names: ['a', 'b'] }],
   ['what is undefined', { clients: undefined }],
-])('lets pass %s', (_, given) => {
+])('accepts %s', (_, given) => {
   expect(() => checkOptions(given, known)).not.toThrow();
 });
 
-it.each([null, undefined, 'a', 5])('refuses %s, which has no options', (given) => {
+it.each([null, undefined, 'a', 5])('rejects %s, which is not an options object', (given) => {
   expect(() => checkOptions(given, known)).toThrow('options must be an object');
 });
 
@@ -96,11 +96,11 @@ it.each([
   ['list', 'a', 'list is "a": it must be a list'],
   ['facts', 5, 'facts is 5: it must be an object'],
   ['on', 'dsik', 'on is "dsik": it must be one of memory, disk'],
-])('refuses as %s what is of another kind: %s', (name, value, message) => {
+])('rejects a wrong type for %s: %s', (name, value, message) => {
   expect(() => checkOptions({ [name]: value }, kinds)).toThrow(message);
 });
 
-it('takes what is of the right kind, and null for the default', () => {
+it('accepts values of the right type, and null for the default', () => {
   const { signal } = new AbortController();
   const right = { limit: 5, run: () => {}, signal, list: [], facts: {}, on: 'disk', any: 5 };
   expect(() => checkOptions(right, kinds)).not.toThrow();

@@ -8,12 +8,13 @@
 import type { CancelSignal } from './cancel-signal.ts';
 import { QuorateError } from './errors.ts';
 import { nearest } from './nearest.ts';
+import { has } from './prototypes.ts';
 import { releasedNames } from './released-options.ts';
 import { type WarningLogger, warningsMax, warnOnce } from './warnings.ts';
 
 /**
- * The names of an interface's options; its type wants every one of them. Each has its kind, or `true`
- * where any value will do or is looked at elsewhere.
+ * A table of all options of an interface. Each maps to its expected kind, or to `true` if any value
+ * is allowed or it is validated elsewhere.
  */
 export type NamesOf<Options> = {
   readonly [Name in keyof Options]-?: true | KindOf<NonNullable<Options[Name]>>;
@@ -42,7 +43,7 @@ interface Kind {
 
 const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null;
 const isFunction = (value: unknown): boolean => typeof value === 'function';
-// Not a number is what comes of calculating with undefined.
+// Excludes NaN, which usually comes from arithmetic on undefined.
 const isNumber = (value: unknown): boolean => typeof value === 'number' && !Number.isNaN(value);
 
 const kinds: Readonly<Record<string, Kind>> = {
@@ -55,7 +56,7 @@ const kinds: Readonly<Record<string, Kind>> = {
   text: { wanted: 'text', is: (value) => typeof value === 'string' },
 };
 
-/** How many names are shown to whoever gives something else than options. */
+/** How many option names to list in the error for an argument that is not an options object. */
 const shownMax = 4;
 
 /** A {@link NamesOf} table, or an object of defaults, in which a number requires a number. */
@@ -67,10 +68,11 @@ type Given = Readonly<Record<string, unknown>>;
  * Rejects a value of the wrong type and a misspelling of a released option that is not also given
  * (see `released-options.ts`). Warns once about any other unknown option, so adding a name to a
  * table never rejects similar names. Calls that 0.1 released use `readOptions` instead.
+ * @param isStrict rejects every unknown option that has a value
  * @throws QuorateError `invalid-config`
  */
-export function checkOptions(given: unknown, known: OptionTable): void {
-  check(given, known, rejectMisspelling);
+export function checkOptions(given: unknown, known: OptionTable, isStrict = false): void {
+  check(given, known, isStrict ? rejectGiven : rejectMisspelling);
 }
 
 /**
@@ -120,7 +122,7 @@ export function notOptions(given: unknown, known: OptionTable): QuorateError {
   return new QuorateError('invalid-config', text);
 }
 
-/** What the value should have been, if it is of the wrong kind. `null` selects the default. */
+/** Describes the expected kind if the value does not match it. `null` selects the default. */
 export function mismatch(value: unknown, kind: unknown): string | undefined {
   if (kind === true || value === undefined || value === null) return undefined;
   if (Array.isArray(kind)) return kind.includes(value) ? undefined : `one of ${kind.join(', ')}`;
@@ -130,19 +132,19 @@ export function mismatch(value: unknown, kind: unknown): string | undefined {
 }
 
 /**
- * Commands and messages are bytes: a Buffer is, in whatever part of the program it was made.
+ * Checks that a command or message is a byte array. Accepts a Buffer from any realm.
  * @throws QuorateError `invalid-config`
  */
 export function checkBytes(name: string, value: unknown): void {
   if (!ArrayBuffer.isView(value)) throw wrongValue(name, value, 'a Uint8Array');
 }
 
-/** Listeners are called much later, where nobody would know whose they are. */
+/** Validates a listener when it is added, because a later failure would be hard to trace. */
 export function checkListener(value: unknown): void {
   if (!isFunction(value)) throw wrongValue('the listener', value, 'a function');
 }
 
-/** Says of an option what it is, and what it must be. */
+/** Creates the error for an option, with its actual and expected value. */
 export function wrongValue(name: string, value: unknown, wanted: string): QuorateError {
   const text = `${name} is ${shown(value)}: it must be ${wanted}`;
   return new QuorateError('invalid-config', text, { details: { setting: name } });
@@ -193,7 +195,7 @@ export function warnUnknown(name: string, options: Given, known: OptionTable): v
 
 /** The `logger` option, if the call has one. */
 export function loggerOf({ logger }: Given, known: OptionTable): WarningLogger | undefined {
-  return 'logger' in known && kinds.logger!.is(logger) ? (logger as WarningLogger) : undefined;
+  return has(known, 'logger') && kinds.logger!.is(logger) ? (logger as WarningLogger) : undefined;
 }
 
 function rejectMisspelling(name: string, options: Given, known: OptionTable): void {
@@ -205,6 +207,10 @@ function rejectMisspelling(name: string, options: Given, known: OptionTable): vo
   warnUnknown(name, options, known);
 }
 
+function rejectGiven(name: string, options: Given, known: OptionTable): void {
+  if (options[name] !== undefined) rejectUnknown(name, options, known);
+}
+
 function rejectUnknown(name: string, _: Given, known: OptionTable): never {
   throw noSuchOption(name, Object.keys(known));
 }
@@ -214,7 +220,7 @@ function noSuchOption(name: string, names: readonly string[]): QuorateError {
   return new QuorateError('invalid-config', text, { details: { setting: name } });
 }
 
-/** The name that is near, if one is. Units are left out as easily as letters: `ttl` for `ttlMs`. */
+/** Suggests the closest known name, if any. Also matches a missing unit: `ttl` for `ttlMs`. */
 export function meantBy(name: string, known: readonly string[]): string | undefined {
   const withUnit = `${name}Ms`.toLowerCase();
   return known.find((each) => each.toLowerCase() === withUnit) ?? nearest(name, known);

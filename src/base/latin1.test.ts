@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { latin1 } from './latin1.ts';
 
-test('each byte becomes the character of its number', () => {
+test('maps each byte to the character with that code', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 50 }), fc.nat(50), fc.nat(50), (bytes, a, b) => {
       const from = Math.min(a, b, bytes.length);

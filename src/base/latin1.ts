@@ -1,8 +1,8 @@
 /** Converts bytes to Latin-1 (ISO 8859-1) strings, for use as map keys. */
 
 /**
- * The characters with these bytes as their codes. Eight at a time: spreading an array into
- * arguments costs an object for each element, and letter by letter makes a string for each letter.
+ * Converts each byte to the character with that code, eight at a time. Spreading an array into
+ * arguments allocates per element, and appending single characters creates a string for each.
  */
 export function latin1(bytes: Uint8Array, from = 0, to = bytes.length): string {
   let text = '';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { MemoryBudget } from './memory-budget.ts';
 
-test('who has not got on for longest gives way, and nobody does who is alone', () => {
+test('evicts the holder that has been stalled longest, but never a sole holder', () => {
   const room = new MemoryBudget(100);
   const gone: string[] = [];
   const holder = (name: string) => ({ onEvicted: () => void gone.push(name) });

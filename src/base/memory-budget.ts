@@ -3,15 +3,15 @@
  * that has gone longest without progress is evicted, so stalled streams cannot starve the others.
  */
 
-/** Who holds some of it. */
+/** A consumer of the budget. */
 export interface RoomHolder {
-  /** There is no room for it any more; what it held is not counted any longer. */
+  /** Called on eviction. The holder's bytes are no longer counted. */
   onEvicted(): void;
 }
 
 export class MemoryBudget {
   readonly #bytesMax: number;
-  /** Who got on longest ago comes first. */
+  /** Ordered by last progress, oldest first. */
   readonly #held = new Map<RoomHolder, number>();
   #bytes = 0;
 
@@ -19,12 +19,12 @@ export class MemoryBudget {
     this.#bytesMax = bytesMax;
   }
 
-  /** What all hold together. */
+  /** The total bytes held. */
   get heldBytes(): number {
     return this.#bytes;
   }
 
-  /** Says how much this one holds by now: it has got on. One alone may hold more than there is. */
+  /** Updates a holder's usage, which counts as progress. A sole holder may exceed the budget. */
   hold(holder: RoomHolder, bytes: number): void {
     this.release(holder);
     if (bytes === 0) return;

@@ -14,6 +14,6 @@ test.each([
   ['x', undefined],
   ['pt', undefined],
   ['', undefined],
-])('%s means %s', (given, meant) => {
+])('for %s suggests %s', (given, meant) => {
   expect(nearest(given, commands)).toBe(meant);
 });

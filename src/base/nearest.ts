@@ -1,8 +1,8 @@
 /** Suggests the closest match for a misspelled word. */
 
 /**
- * The word that is nearest, if it is near: some letters missing, added, wrong or in the wrong order.
- * One or two letters are near to anything.
+ * The known word with the smallest edit distance, if that is small enough. Words of one or two
+ * letters get no suggestion, because they are close to everything.
  */
 export function nearest(given: string, known: readonly string[]): string | undefined {
   if (given.length < 3) return undefined;
@@ -15,7 +15,7 @@ export function nearest(given: string, known: readonly string[]): string | undef
   return best?.word;
 }
 
-/** How many letters have to be added, taken away, changed, or swapped with their neighbour. */
+/** The edit distance: insertions, deletions, substitutions and adjacent transpositions. */
 function stepsBetween(a: string, b: string): number {
   let before: number[] = [];
   let row = Array.from({ length: b.length + 1 }, (_, at) => at);

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { ByteReader } from './binary.ts';
 import { PackedWriter } from './packed-writer.ts';
 
-test('a string stays as it was while others are written', () => {
+test('a finished string is unaffected by later writes', () => {
   const packed = new PackedWriter();
   const texts = Array.from({ length: 300 }, (_, at) => `${at}`.repeat(at));
   const written = texts.map((text) => {
@@ -10,6 +10,6 @@ test('a string stays as it was while others are written', () => {
     return packed.finish();
   });
   expect(written.map((bytes) => new ByteReader(bytes).text())).toEqual(texts);
-  // Small ones share their room.
+  // Small strings share a buffer.
   expect(written[1]!.buffer).toBe(written[2]!.buffer);
 });

@@ -6,12 +6,12 @@ export class PackedWriter {
   readonly #scratch = new ByteWriter(4096);
   readonly #slab = new ByteSlab();
 
-  /** Where the next string is written, until {@link finish}. One at a time. */
+  /** Returns the writer for the next string, valid until {@link finish}. Not reentrant. */
   begin(): ByteWriter {
     return this.#scratch.clear();
   }
 
-  /** What was written since {@link begin}: it is the caller's. */
+  /** Returns the bytes written since {@link begin}, which the caller now owns. */
   finish(): Uint8Array {
     return this.#slab.copy(this.#scratch.finish());
   }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { RecentTable } from './recent-table.ts';
 
 describe('RecentTable', () => {
-  it('is a map from ascending numbers', () => {
+  it('behaves like a map with ascending keys', () => {
     const step = fc.oneof(
       fc.record({ type: fc.constant('add' as const), by: fc.integer({ min: 1, max: 90 }) }),
       fc.record({ type: fc.constant('take' as const), at: fc.nat() }),
@@ -38,7 +38,7 @@ describe('RecentTable', () => {
     );
   });
 
-  it('keeps one that stays while many others come and go', () => {
+  it('retains a long-lived value while many others are added and removed', () => {
     const table = new RecentTable<{ n: number }>();
     table.add(7, { n: 7 });
     for (let n = 8; n < 10_000; n++) {
@@ -49,7 +49,7 @@ describe('RecentTable', () => {
     expect(table.values()[0]).toEqual({ n: 7 });
   });
 
-  it('grows with what it holds, and finds all of it', () => {
+  it('grows as needed without losing values', () => {
     const table = new RecentTable<{ n: number }>(1024);
     for (let n = 0; n < 5000; n++) table.add(2 ** 40 + n, { n });
     expect(table.values().map(({ n }) => n)).toEqual(Array.from({ length: 5000 }, (_, n) => n));
@@ -58,7 +58,7 @@ describe('RecentTable', () => {
     expect(table.get(2 ** 40 + 4999)).toBeUndefined();
   });
 
-  it('takes no number twice, nor a lower one', () => {
+  it('rejects a repeated or lower key', () => {
     const table = new RecentTable<object>();
     table.add(2, {});
     expect(() => table.add(2, {})).toThrow('does not follow');

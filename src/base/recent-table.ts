@@ -13,11 +13,11 @@ const slotsMin = 16;
 
 export class RecentTable<Value extends object> {
   readonly #slotsMax: number;
-  /** Invariant: a value lies at its number modulo the length, which is a power of two. */
+  /** Invariant: a value's index is its key modulo the length, which is a power of two. */
   #values: (Value | undefined)[] = new Array<Value | undefined>(slotsMin).fill(undefined);
   #numbers = new Float64Array(slotsMin);
   #inSlots = 0;
-  /** Each has a lower number than whatever came to its slot after it. */
+  /** Overflow: values displaced from their slot by a higher key. */
   readonly #stayed = new Map<number, Value>();
   #last = -1;
 
@@ -34,7 +34,7 @@ export class RecentTable<Value extends object> {
     return this.#inSlots + this.#stayed.size;
   }
 
-  /** @param number above all before it, up to 2^53 − 1 */
+  /** @param number greater than all previous keys, and at most 2^53 − 1 */
   add(number: number, value: Value): void {
     assert(number > this.#last, () => `${number} does not follow ${this.#last}`);
     this.#last = number;
@@ -48,7 +48,7 @@ export class RecentTable<Value extends object> {
     return this.#stayed.size === 0 ? undefined : this.#stayed.get(number);
   }
 
-  /** Takes the value out. */
+  /** Removes and returns the value. */
   take(number: number): Value | undefined {
     const slot = this.#slot(number);
     if (this.#numbers[slot] !== number) {
@@ -64,7 +64,7 @@ export class RecentTable<Value extends object> {
     return value;
   }
 
-  /** All values by ascending number, as they are now: they may be taken meanwhile. */
+  /** A snapshot of all values by ascending key, so they may be removed during iteration. */
   values(): readonly Value[] {
     const found: { readonly number: number; readonly value: Value }[] = [];
     for (const [number, value] of this.#stayed) found.push({ number, value });
@@ -74,7 +74,7 @@ export class RecentTable<Value extends object> {
     return found.sort((a, b) => a.number - b.number).map(({ value }) => value);
   }
 
-  /** One of the values for which that holds. */
+  /** Returns any value that satisfies the predicate. */
   find(holds: (value: Value) => boolean): Value | undefined {
     for (const value of this.#values) if (value !== undefined && holds(value)) return value;
     for (const value of this.#stayed.values()) if (holds(value)) return value;
@@ -87,7 +87,7 @@ export class RecentTable<Value extends object> {
     this.#stayed.clear();
   }
 
-  /** Bit operations see the lowest 32 bits, which is enough of any number. */
+  /** Bitwise operators use only the low 32 bits, which is enough to select a slot. */
   #slot(number: number): number {
     return number & (this.#values.length - 1);
   }

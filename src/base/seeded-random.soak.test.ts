@@ -10,7 +10,7 @@ function unevenness(counts: readonly number[]): number {
   return (chiSquared - degrees) / Math.sqrt(2 * degrees);
 }
 
-it('draws evenly, alone and in pairs, from any seed and its forks', () => {
+it('is uniform for single draws and pairs, from any seed and its forks', () => {
   const end = Date.now() + soakDurationMs;
   const draws = 20_000;
   do {
@@ -26,7 +26,7 @@ it('draws evenly, alone and in pairs, from any seed and its forks', () => {
         pairs[last * 10 + next]! += 1;
         last = next;
       }
-      // Eight deviations: by chance once in more sequences than any soak will see.
+      // Eight standard deviations: too rare to occur by chance in any soak run.
       expect(unevenness(cells), `cells, seed ${seed}`).toBeLessThan(8);
       expect(unevenness(pairs), `pairs, seed ${seed}`).toBeLessThan(8);
     }

@@ -17,7 +17,7 @@ describe('SeededRandom', () => {
     );
   });
 
-  it('tells seeds apart in their low and their high half', () => {
+  it('distinguishes seeds that differ in their low or high half', () => {
     const sequences = [0, 1, 2, 2 ** 32, 2 ** 33, 2 ** 52].map((seed) =>
       draw(new SeededRandom(seed), 4).join(),
     );
@@ -48,7 +48,7 @@ describe('SeededRandom', () => {
     expect(chiSquared).toBeLessThan(27.9);
   });
 
-  it('forks a generator whose draws leave the parent alone', () => {
+  it('forks a generator whose draws do not affect the parent', () => {
     const parent = new SeededRandom(7);
     const twin = new SeededRandom(7);
     const child = parent.fork();

@@ -1,7 +1,7 @@
 /** Formats a byte count in the largest unit that fits. */
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
-/** A size in the units of 1024 that disks and quotas are set in. */
+/** Formats a size in binary units, as used for disks and quotas. */
 export function sizeText(bytes: number, numberText: (value: number) => string = rounded): string {
   const step = bytes < 1 ? 0 : Math.min(units.length - 1, Math.floor(Math.log2(bytes) / 10));
   return `${numberText(bytes / 1024 ** step)} ${units[step]}`;

@@ -1,10 +1,10 @@
 /** Sorts large inputs incrementally, to avoid blocking the event loop. */
 
-/** What is sorted, or merged, in one step. */
+/** The number of items sorted or merged per step. */
 const sortedAStep = 4_000;
 const mergedAStep = 40_000;
 
-/** Sorted as by `Array.sort`, equal ones in the order in which they came; steps end at each `yield`. */
+/** A stable sort with the same result as `Array.sort`. Yields after each step. */
 export function* sortedInSteps<Item>(
   items: readonly Item[],
   compare: (a: Item, b: Item) => number,

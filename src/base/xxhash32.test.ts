@@ -14,7 +14,7 @@ test.each([
   expect(xxhash32Of(bytes(text))).toBe(hash);
 });
 
-test('takes the bytes between start and end, wherever they lie', () => {
+test('hashes only the bytes between start and end, at any offset', () => {
   fc.assert(
     fc.property(
       fc.uint8Array({ maxLength: 80 }),
@@ -30,7 +30,7 @@ test('takes the bytes between start and end, wherever they lie', () => {
   );
 });
 
-test('a flipped bit changes it', () => {
+test('a flipped bit changes the hash', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 200 }), fc.nat(), (content, at) => {
       const damaged = Uint8Array.from(content);

@@ -55,15 +55,12 @@ export function xxhash32Of(bytes: Uint8Array): number {
   return xxhash32(viewOf(bytes), 0, bytes.length);
 }
 
-/** A view on the same bytes, from which numbers can be read. */
+/** A `DataView` of the same bytes. */
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/**
- * Takes checksums of many byte strings of which neighbours mostly lie in one buffer: a view on that
- * is made once for all of them.
- */
+/** Hashes many byte strings, reusing one `DataView` while consecutive ones share a buffer. */
 export class NeighbourHasher {
   #view: DataView = new DataView(new ArrayBuffer(0));
 
@@ -74,7 +71,7 @@ export class NeighbourHasher {
     return xxhash32(this.#view, start, start + bytes.length);
   }
 
-  /** Lets the buffer go. */
+  /** Releases the buffer. */
   forget(): void {
     this.#view = new DataView(new ArrayBuffer(0));
   }

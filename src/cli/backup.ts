@@ -33,7 +33,7 @@ const kinds = {
   json: 'switch',
 } as const;
 
-/** Runs the command. Throws `invalid-config` for wrong flags, and what a backup fails with. */
+/** Runs the command. Throws `invalid-config` for invalid flags, and any backup error. */
 export async function backupCommand(args: readonly string[]): Promise<number> {
   const { flags, words } = parseFlags(args, kinds);
   const { member, data, out, check, group, local, json } = flags;
@@ -64,7 +64,7 @@ export async function backupCommand(args: readonly string[]): Promise<number> {
   }
 }
 
-/** A member that runs says how it is backed up. */
+/** If the directory is in use, explains how to back up a running member. */
 function lockedOr(error: unknown, data: string): unknown {
   if (!(error instanceof QuorateError) || error.code !== 'directory-locked') return error;
   const text = `${data} is in use by a running member: back it up with --member HOST:PORT`;

@@ -1,4 +1,6 @@
-/** What is kept for the next start lies where Node keeps it, and nobody else can have written it. */
+/**
+ * The compile cache is in Node's default location, and is used only if no other user can write it.
+ */
 import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import module from 'node:module';
@@ -11,7 +13,7 @@ const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
 const scratch = mkdtempSync(path.join(tmpdir(), 'quorate-code-cache-'));
 afterAll(() => rmSync(scratch, { recursive: true, force: true }));
 
-/** Runs a command with a folder of its own for temporary files, and answers what it has kept there. */
+/** Runs a command with its own temporary directory, and returns the files that it cached there. */
 function keptBy(temporary: string): string[] {
   const { NODE_COMPILE_CACHE: _, NODE_DISABLE_COMPILE_CACHE: __, ...env } = process.env;
   const { status, stderr } = spawnSync(process.execPath, [program, 'explain', 'no-leader'], {
@@ -23,13 +25,13 @@ function keptBy(temporary: string): string[] {
   return existsSync(folder) ? readdirSync(folder, { recursive: true, encoding: 'utf8' }) : [];
 }
 
-test('compiled code is kept where Node can do that', () => {
+test('caches compiled code if Node supports it', () => {
   const temporary = path.join(scratch, 'own');
   mkdirSync(temporary);
   expect(keptBy(temporary).length > 1).toBe('enableCompileCache' in module);
 });
 
-test('a folder that others can write to is left alone', (context) => {
+test('does not use a folder that other users can write to', (context) => {
   skipOnWindows(context, 'permission bits');
   const folder = path.join(scratch, 'shared', 'node-compile-cache');
   mkdirSync(folder, { recursive: true });
@@ -37,6 +39,6 @@ test('a folder that others can write to is left alone', (context) => {
   expect(keptBy(path.dirname(folder))).toEqual([]);
 });
 
-test('without a place for it, commands work all the same', () => {
+test('commands still work without a cache folder', () => {
   expect(keptBy(path.join(program, 'no-folder'))).toEqual([]);
 });

@@ -4,7 +4,7 @@
  * skipped if that is not writable or if `NODE_DISABLE_COMPILE_CACHE=1`.
  */
 
-/** To be called before what is to be kept is loaded. */
+/** Call before loading the modules to cache. */
 export function useCodeCache(): void {
   const { enableCompileCache } = nodeModule();
   const { NODE_COMPILE_CACHE: chosen, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
@@ -14,7 +14,7 @@ export function useCodeCache(): void {
   if (isOurs(folder)) enableCompileCache(folder);
 }
 
-/** Writes it down now: a program that stays may be killed before it ends in order. */
+/** Flushes the cache now, because a long-running process may be killed before a clean exit. */
 export function writeCodeCache(): void {
   const { flushCompileCache } = nodeModule();
   flushCompileCache?.();
@@ -25,22 +25,22 @@ function nodeModule(): Partial<NewerModule> {
   return (process.getBuiltinModule?.('node:module') ?? {}) as Partial<NewerModule>;
 }
 
-/** What the types of the oldest Node that is supported do not know yet. */
+/** APIs missing from the type definitions of the oldest supported Node. */
 interface NewerModule {
   enableCompileCache(folder: string): unknown;
   flushCompileCache(): void;
 }
 
 /**
- * Whether a folder is there, or can be made, that nobody but this user can write to. Whoever could put
- * code of their own there would have it run.
+ * Whether the folder exists or can be created, and only this user can write to it. Anyone else with
+ * write access could inject code.
  */
 function isOurs(folder: string): boolean {
   const { lstatSync, mkdirSync } = process.getBuiltinModule('node:fs');
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     const found = lstatSync(folder);
-    // Windows has no such numbers, and a folder for temporary files for each user.
+    // Windows has no user ids, but each user has a separate temporary folder.
     const user = process.getuid?.();
     return (
       found.isDirectory() &&

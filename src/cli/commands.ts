@@ -1,6 +1,6 @@
 /** The command table. Commands load lazily, because loading all would double the startup time. */
 
-/** A command: what it says of itself, and what it does with its words. */
+/** A command's usage text and entry point. */
 export interface Command {
   /** Lines that begin with `quorate ` are shown in the overview. */
   readonly usage: string;
@@ -15,6 +15,10 @@ export const commands: Readonly<Record<string, () => Promise<Command>>> = {
   },
   async init() {
     const { initUsage: usage, initCommand: run } = await import('./init.ts');
+    return { usage, run };
+  },
+  async bootstrap() {
+    const { bootstrapUsage: usage, bootstrapCommand: run } = await import('./bootstrap.ts');
     return { usage, run };
   },
   async status() {

@@ -15,7 +15,7 @@ quorate members add ADDRESS    announce a member
 );
 const shells = completedOf('completion', 'quorate completion bash|zsh   for shells');
 
-test('what can be completed is what a command says of itself', () => {
+test("derives completions from a command's usage text", () => {
   expect(members).toEqual({
     name: 'members',
     about: 'who belongs to a cluster',
@@ -41,7 +41,7 @@ echo "\${COMPREPLY[@]}"`;
   expect([stdout.trim(), stderr]).toEqual([completed, '']);
 });
 
-test('other shells have theirs, and no more', () => {
+test('supports zsh and fish, but not unknown shells', () => {
   expect(completionFor('zsh', [members])).toMatch(/^#compdef quorate\n/);
   expect(completionFor('fish', [members])).toContain('complete -c quorate');
   expect(completionFor('cmd', [members])).toBeUndefined();

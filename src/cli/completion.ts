@@ -6,7 +6,7 @@ export const completionUsage = `quorate completion bash|zsh|fish   print a shell
             quorate completion zsh > "\${fpath[1]}/_quorate"
             quorate completion fish > ~/.config/fish/completions/quorate.fish`;
 
-/** Runs the command, for all of these. */
+/** Runs the command, generating completions for the given commands. */
 export async function completionCommand(
   [shell, ...rest]: readonly string[],
   commands: Readonly<Record<string, () => Promise<{ readonly usage: string }>>>,
@@ -23,15 +23,15 @@ export async function completionCommand(
   return 0;
 }
 
-/** A command as a shell completes it. */
+/** The completion data of a command. */
 export interface Completed {
   readonly name: string;
   readonly about: string;
-  /** Flags with their dashes, and words that come behind the name. */
+  /** Flags, including dashes, and subcommand names. */
   readonly words: readonly string[];
 }
 
-/** Reads out of a usage what can be completed. */
+/** Extracts completions from a usage text. */
 export function completedOf(name: string, usage: string): Completed {
   const [head = ''] = usage.split('\n');
   const about = /\s{2,}(\S.*)$/.exec(head)?.[1] ?? '';
@@ -43,7 +43,7 @@ export function completedOf(name: string, usage: string): Completed {
   return { name, about, words: [...words] };
 }
 
-/** The script for a shell; undefined for one that is not known. */
+/** The completion script for a shell, or undefined if the shell is not supported. */
 export function completionFor(
   shell: string | undefined,
   commands: readonly Completed[],
@@ -95,7 +95,7 @@ function fish(commands: readonly Completed[]): string {
   return ['# completes quorate in fish', ...lines].join('\n');
 }
 
-/** For all three shells. */
+/** Quoting that works in all three shells. */
 function quoted(text: string): string {
   return `'${text.replaceAll("'", '’')}'`;
 }

@@ -6,10 +6,10 @@
 const stopSignals = ['SIGINT', 'SIGTERM'] as const;
 
 /**
- * Loads a program that stays. Until it handles signals itself they end it at once, as nothing has been
- * opened yet. A closing terminal counts as SIGTERM, but not for a program started with `nohup`: Node does
- * not preserve the ignored signal, so such a program is recognized by its three standard streams, none
- * of which is a terminal.
+ * Loads a long-running command. Until it installs its own handlers, a signal exits immediately, as
+ * nothing has been opened yet. A closing terminal counts as SIGTERM, except under `nohup`. Node
+ * does not preserve the ignored signal, so `nohup` is detected by none of the three standard
+ * streams being a terminal.
  */
 export async function loadDaemon<Program>(load: () => Promise<Program>): Promise<Program> {
   const end = (): void => process.exit(0);
@@ -24,7 +24,7 @@ export async function loadDaemon<Program>(load: () => Promise<Program>): Promise
   }
 }
 
-/** Calls `stop` when this process is asked to end; asked a second time, it ends immediately. */
+/** Calls `stop` on the first termination signal. A second signal exits immediately. */
 export function onStopSignal(stop: () => void): void {
   let isStopping = false;
   const stopOrEnd = (signal: NodeJS.Signals): void => {

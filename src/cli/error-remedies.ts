@@ -21,6 +21,11 @@ export const errorRemedies: Readonly<
 > = {
   'command-failed':
     'Check the message, and `cause` on the member that received the request. Throw a `Refusal` with your own code for errors that callers need to distinguish.',
+  'bucket-failed':
+    "Retry after a delay. If the error persists, check the bucket's endpoint and the network.",
+  'bucket-rejected':
+    "Check the bucket's name, region and credentials. It needs get, put, list and delete permissions, and conditional writes.",
+  'cluster-restored': 'Restart the process. It then joins the restored store.',
   'key-not-provided': correct,
   'key-not-found': 'Read again: the key was deleted, or never written.',
   'value-provided': correct,
@@ -30,7 +35,8 @@ export const errorRemedies: Readonly<
   'invalid-sort-option': correct,
   'invalid-client-api-version': 'Use an etcd v3 client.',
   'invalid-peer-urls': 'Use URLs such as http://10.0.0.1:2380.',
-  'request-too-large': 'Send smaller requests, or raise `--max-request-bytes`.',
+  'request-too-large':
+    'Send smaller requests. An embedded store takes 6 MiB; on a server, raise `--max-request-bytes`.',
   'user-name-empty': correct,
   'role-name-empty': correct,
   'authentication-failed': 'Check the name and the password.',
@@ -43,7 +49,7 @@ export const errorRemedies: Readonly<
   'future-revision': 'Request a revision no higher than the current one.',
   'lease-ttl-too-large': 'Request a TTL of at most 9,000,000,000 seconds.',
   'no-space':
-    'Delete keys, compact, free disk space or raise `--quota-backend-bytes`; then run `alarm disarm`.',
+    'Delete data or free disk space. An embedded store then recovers by itself, or with a higher `quotaBytes`. On a server, compact or raise `--quota-backend-bytes`, and run `alarm disarm`.',
   'too-many-requests': slower,
   'lease-not-found': 'The lease expired or was revoked: grant a new one, and write its keys again.',
   'lease-exists': 'Let the server choose the id.',
@@ -119,17 +125,20 @@ export const errorRemedies: Readonly<
   'no-leader': noMajority,
   transferring: again,
   'over-quota': slower,
-  'unsafe-change': 'Wait until the previous membership change has finished and all members are up.',
+  'unsafe-change':
+    'Wait for the previous membership change, and restart or remove unreachable members first.',
   'forwarding-disabled': 'Send the request to the leader, or enable request forwarding.',
   'leadership-lost': again,
   timeout: noMajority,
   'name-taken': 'Choose another name, or remove the old member of that name first.',
+  'ambiguous-member': 'Use a unique name, or the id that the message shows.',
   'unknown-member': 'List the members, and check the id or name.',
   'connection-lost': again,
   unreachable: 'Check that the other member runs, and that its address can be reached from here.',
   'too-many-calls': slower,
   'message-too-large': 'Send smaller messages.',
-  'peer-failed': 'Read the message, and upgrade this member.',
+  'peer-failed':
+    "Read the message and that member's log. If the message names an unknown code, upgrade this process.",
   'wrong-cluster': `${looseConfiguration} Its directory, or an address, belongs to another cluster.`,
   'wrong-member': `${looseConfiguration} An address or a certificate belongs to another member.`,
   'removed-member':
@@ -172,9 +181,11 @@ export const errorRemedies: Readonly<
   'native-store-required': 'Use Quorate members, upgrade all of them and run `quorate finalize`.',
   'subscriber-behind':
     'Subscribe again from `details.oldestOffset - 1`, or raise the retention of the topic.',
+  'store-overloaded': 'Await earlier calls before making more, or raise `pendingBytesMax`.',
   'step-limit': 'Store large data under a key, and continue long processes in a new item.',
   'item-not-found': 'Check the id, or raise `keepCompleted`.',
   'job-not-scheduled': 'Check the name, and start an instance that calls `schedule()` for it.',
+  'item-exists': "Use another id, `discard(id)` a finished item, or pass `ifExists: 'replace'`.",
   'item-failed': 'Fix the cause and call `retry(id)`.',
   'item-cancelled': 'Stop working on it, or push a new item.',
   'reserved-key': 'Choose another key.',

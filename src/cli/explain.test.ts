@@ -1,21 +1,21 @@
-/** Every error has its explanation, and the reference page is what the code says. */
+/** Every error has an explanation, and the reference page matches the code. */
 import { readFileSync } from 'node:fs';
 import { expect, it, vi } from 'vitest';
 import { errorCodes, refusalCodes } from '../base/errors.ts';
 import { errorRemedies } from './error-remedies.ts';
 import { errorTable, explainCommand } from './explain.ts';
 
-it('says of every error what to do', () => {
+it('gives a remedy for every error', () => {
   const codes = Object.keys({ ...errorCodes, ...refusalCodes });
   expect(codes.filter((code) => !Object.hasOwn(errorRemedies, code))).toEqual([]);
 });
 
-it('stands in docs/errors.md as the code has it (npm run generate writes it anew)', () => {
+it('matches docs/errors.md (npm run generate updates it)', () => {
   const page = readFileSync(new URL('../../docs/errors.md', import.meta.url), 'utf8');
   expect(page.replaceAll('\r\n', '\n')).toContain(errorTable());
 });
 
-it('knows what callers get for a command that threw', async () => {
+it('explains the codes that callers get when a command throws', async () => {
   const said = vi.spyOn(console, 'log').mockImplementation(() => {});
   try {
     expect(await explainCommand(['command-failed'])).toBe(0);

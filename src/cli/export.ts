@@ -25,7 +25,7 @@ const kinds = {
   out: 'text',
 } as const;
 
-/** Runs the command. Throws `invalid-config` for wrong flags, and what the export fails with. */
+/** Runs the command. Throws `invalid-config` for invalid flags, and any export error. */
 export async function exportCommand(args: readonly string[]): Promise<number> {
   const { flags, words } = parseFlags(args, kinds);
   const { member, in: file, group, at, local, out } = flags;

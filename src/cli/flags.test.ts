@@ -3,7 +3,7 @@ import { parseFlags } from './flags.ts';
 
 const kinds = { name: 'text', join: 'list', port: 'number', replay: 'switch' } as const;
 
-test('one dash or two, = or a space, repeats, and words', () => {
+test('parses one or two dashes, = or a space, repeated flags and positional arguments', () => {
   const args = [
     '-name=a',
     '--join',
@@ -36,10 +36,10 @@ test.each([
   [['-port=x'], '-port needs a number'],
   [['-port='], '-port needs a number'],
   [['-replay=maybe'], '-replay must be true or false'],
-])('%j is refused', (args, message) => {
+])('rejects %j', (args, message) => {
   try {
     const { words } = parseFlags(args, kinds);
-    // What is no flag at all stays a word.
+    // Anything that is not a flag stays a positional argument.
     expect(words).toEqual(args);
   } catch (error) {
     expect(error).toMatchObject({ code: 'invalid-config' });

@@ -5,7 +5,7 @@
 import { QuorateError } from '../base/errors.ts';
 import { nearest } from '../base/nearest.ts';
 
-/** What kinds of flags there are: `switch` needs no value, `list` may be repeated. */
+/** The flag types. `switch` takes no value, and `list` may be repeated. */
 export type FlagKind = 'text' | 'number' | 'switch' | 'list';
 
 /** The flags of a command, by name without dashes. */
@@ -18,16 +18,16 @@ interface KindValues {
   readonly list: readonly string[];
 }
 
-/** What was given. */
+/** The parsed command line. */
 export interface ParsedFlags<K extends FlagKinds> {
   readonly flags: { readonly [Name in keyof K]: KindValues[K[Name]] };
-  /** The words that are neither flags nor their values. */
+  /** The positional arguments. */
   readonly words: readonly string[];
 }
 
 /**
- * Reads flags. Throws `invalid-config` for an unknown flag, a missing value, a text where a number
- * belongs, or one given twice. `--` ends the flags.
+ * Parses flags, up to `--`. Throws `invalid-config` for an unknown or repeated flag, a missing
+ * value, or an invalid number.
  */
 export function parseFlags<K extends FlagKinds>(args: readonly string[], kinds: K): ParsedFlags<K> {
   const texts = new Map<string, string[]>();

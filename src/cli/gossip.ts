@@ -85,7 +85,7 @@ export async function gossipCommand(args: readonly string[]): Promise<number> {
     leaves = flags['leave-on-terminate'];
     ending.abort();
   };
-  // A second signal of a kind finds no handler, and ends the process at once.
+  // A repeated signal has no handler, so it terminates the process immediately.
   process.once('SIGINT', interrupted);
   process.once('SIGTERM', terminated);
   try {

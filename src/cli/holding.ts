@@ -45,14 +45,14 @@ export function electCommand(args: readonly string[]): Promise<number> {
   });
 }
 
-/** Fires when somebody wants this process to end. */
+/** Fires when the process receives a termination signal. */
 function untilEnded(): AbortSignal {
   const ending = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => ending.abort());
   return ending.signal;
 }
 
-/** To be ended while waiting, or holding, is no failure. */
+/** Being terminated while waiting or holding is not a failure. */
 async function unlessEnded(signal: AbortSignal, held: Promise<number>): Promise<number> {
   try {
     return await held;

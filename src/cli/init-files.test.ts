@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import { afterEach, expect, test, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { connectStore } from '../store.ts';
-import { composeFile, kubernetesFile, systemdUnit } from './init-files.ts';
+import { composeFile, dockerfile, kubernetesFile, systemdUnit } from './init-files.ts';
 import { findInstallation } from './installation.ts';
 
 const deployed = {
@@ -27,6 +27,22 @@ test.each([composeFile, kubernetesFile])(
     expect(() => connectStore({ endpoints: calls.at(-1).endpoints })).toThrow(/allowInsecure/);
   },
 );
+
+test.each(['123', '1e3', 'true', 'no', 'null'])('the name %s stays text in YAML', (name) => {
+  for (const file of [composeFile, kubernetesFile]) {
+    const read = (name: string): string =>
+      JSON.stringify(
+        parseAllDocuments(file({ ...deployed, name }), { version: '1.1' }).map((each) =>
+          each.toJS(),
+        ),
+      );
+    expect(read(name)).toBe(read('placeholder').replaceAll('placeholder', name));
+  }
+});
+
+test('the image gets a tarball dependency before it installs', () => {
+  expect(dockerfile(deployed)).toMatch(/^COPY .*\*\.tgz.*\nRUN npm ci/m);
+});
 
 test('Kubernetes uses a locally built image', () => {
   const { spec } = parseAllDocuments(kubernetesFile(deployed)).at(-1)!.toJS();

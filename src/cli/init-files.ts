@@ -1,19 +1,19 @@
 /** The files that `quorate init` writes. They pass settings in etcd's environment variables. */
 import type { Installation } from './installation.ts';
 
-/** What is to be started. */
+/** Describes the deployment to generate. */
 export interface Deployed extends Installation {
   readonly name: string | undefined;
   readonly members: number;
   readonly image: string | undefined;
-  /** The members of a unit's cluster; undefined: it is alone. */
+  /** The cluster's members, for a systemd unit. Undefined for a single member. */
   readonly urls: readonly { readonly name: string; readonly url: string }[] | undefined;
 }
 
 const clientPort = 2379;
 const peerPort = 2380;
 
-/** For docker compose: what npm has installed beside the file is run as it is. */
+/** A Docker Compose file that runs the package installed next to it. */
 export function composeFile({
   name = 'quorate',
   members,
@@ -26,7 +26,7 @@ export function composeFile({
     <<: *member
     environment:
       <<: *settings
-      ETCD_NAME: ${each}
+      ETCD_NAME: "${each}"
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://${each}:${peerPort}
       ETCD_ADVERTISE_CLIENT_URLS: http://${each}:${clientPort}
     ports: ["127.0.0.1:${clientPort + at * 10_000}:${clientPort}"]
@@ -52,7 +52,7 @@ x-member: &member
 x-settings: &settings
   ETCD_DATA_DIR: /data/member
   ETCD_INITIAL_CLUSTER: ${cluster}
-  ETCD_INITIAL_CLUSTER_TOKEN: ${name}
+  ETCD_INITIAL_CLUSTER_TOKEN: "${name}"
   ETCD_LISTEN_PEER_URLS: http://0.0.0.0:${peerPort}
   ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:${clientPort}
 
@@ -63,7 +63,7 @@ volumes:
 ${names.map((each) => `  ${each}: {}`).join('\n')}`;
 }
 
-/** A StatefulSet and what belongs to it. */
+/** A StatefulSet and its related resources. */
 export function kubernetesFile({ name = 'quorate', members, image = 'quorate' }: Deployed): string {
   return `# ${members} members. Build the image with quorate init dockerfile, then load it into the nodes or push it.
 # Clients use http://${name}-client:${clientPort}
@@ -72,13 +72,13 @@ export function kubernetesFile({ name = 'quorate', members, image = 'quorate' }:
 apiVersion: v1
 kind: Service
 metadata:
-  name: ${name}
-  labels: { app: ${name} }
+  name: "${name}"
+  labels: { app: "${name}" }
 spec:
   clusterIP: None
   # Members find each other before they are ready.
   publishNotReadyAddresses: true
-  selector: { app: ${name} }
+  selector: { app: "${name}" }
   ports:
     - { name: client, port: ${clientPort} }
     - { name: peer, port: ${peerPort} }
@@ -87,20 +87,20 @@ apiVersion: v1
 kind: Service
 metadata:
   name: ${name}-client
-  labels: { app: ${name} }
+  labels: { app: "${name}" }
 spec:
-  selector: { app: ${name} }
+  selector: { app: "${name}" }
   ports:
     - { name: client, port: ${clientPort} }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: ${name}
+  name: "${name}"
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: { app: ${name} }
+    matchLabels: { app: "${name}" }
 ---
 ${statefulSet({ name, members, image })}`;
 }
@@ -112,17 +112,17 @@ function statefulSet(deployed: { name: string; members: number; image: string })
   return `apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: ${name}
+  name: "${name}"
 spec:
-  serviceName: ${name}
+  serviceName: "${name}"
   replicas: ${members}
   # Pods must start in parallel, because each waits for a quorum.
   podManagementPolicy: Parallel
   selector:
-    matchLabels: { app: ${name} }
+    matchLabels: { app: "${name}" }
   template:
     metadata:
-      labels: { app: ${name} }
+      labels: { app: "${name}" }
     spec:
       terminationGracePeriodSeconds: 30
       # Service environment variables would be mistaken for settings.
@@ -133,7 +133,7 @@ spec:
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels: { app: ${name} }
+            matchLabels: { app: "${name}" }
       containers:
         - name: quorate
           image: ${image}
@@ -145,7 +145,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - { name: ETCD_DATA_DIR, value: /data/member }
             - { name: ETCD_INITIAL_CLUSTER, value: "${cluster}" }
-            - { name: ETCD_INITIAL_CLUSTER_TOKEN, value: ${name} }
+            - { name: ETCD_INITIAL_CLUSTER_TOKEN, value: "${name}" }
             - { name: ETCD_LISTEN_PEER_URLS, value: "http://0.0.0.0:${peerPort}" }
             - { name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "http://$(ETCD_NAME).${name}:${peerPort}" }
             - { name: ETCD_LISTEN_CLIENT_URLS, value: "http://0.0.0.0:${clientPort}" }
@@ -179,16 +179,17 @@ spec:
 /** The image for the StatefulSet. */
 export function dockerfile({ image = 'node:22-slim' }: Deployed): string {
   return `# Installs the Quorate version in package.json. Run npm install, then docker build -t quorate .
+# If you install it from a tarball, keep that file beside package.json.
 FROM ${image}
 WORKDIR /app
-COPY package.json package-lock.json ./
+COPY package.json package-lock.json *.tgz ./
 RUN npm ci --omit=dev
 ENV PATH=/app/node_modules/.bin:$PATH
 USER 1000
 CMD ["quorate", "serve"]`;
 }
 
-/** The unit of one member, on the machine where it is written. */
+/** A systemd unit for one member, to run on this machine. */
 export function systemdUnit({ name = 'default', urls, program, hiddenPaths }: Deployed): string {
   const own = urls?.find((each) => each.name === name)?.url ?? `http://localhost:${peerPort}`;
   const { protocol, hostname } = new URL(own);
@@ -243,13 +244,13 @@ ProtectHome=tmpfs
 ${lines.join('')}`;
 }
 
-/** A word as systemd reads it: `%` means something everywhere, `$` in commands. */
+/** Escapes a word for systemd, where `%` is special everywhere and `$` in commands. */
 function word(text: string): string {
   const escaped = text.replaceAll('%', '%%');
   return /[\s"'\\]/.test(escaped) ? `"${escaped.replace(/["\\]/g, '\\$&')}"` : escaped;
 }
 
-/** Servers listen at addresses, not at names, which may stand for several. */
+/** Servers listen on IP addresses, not on host names, which may resolve to several. */
 function listenUrl(url: string): string {
   const { protocol, hostname, port } = new URL(url);
   const isAddress = /^[\d.]+$|^\[|^localhost$/.test(hostname);

@@ -1,9 +1,10 @@
-/** `quorate init`: generates deployment files for a cluster of servers. */
+/** `quorate init`: generates deployment files for a cluster of servers, or for an application. */
 
 import { printable } from '../base/printable.ts';
 import { backupFile, QuorateError } from '../index.ts';
 import { readServerSettings } from '../server.ts';
 import { parseFlags } from './flags.ts';
+import { appFile, appFlagKinds } from './init-app.ts';
 import {
   composeFile,
   type Deployed,
@@ -11,7 +12,7 @@ import {
   kubernetesFile,
   systemdUnit,
 } from './init-files.ts';
-import { findInstallation } from './installation.ts';
+import { findInstallation, type Installation } from './installation.ts';
 
 export const initUsage = `quorate init compose|kubernetes|systemd|dockerfile   generate deployment files for a cluster
 
@@ -26,7 +27,16 @@ export const initUsage = `quorate init compose|kubernetes|systemd|dockerfile   g
   --out FILE             write to a new file instead of stdout
   --json                 print JSON that contains the generated text
 
-  Examples: quorate init compose --out compose.yaml
+  --app                  deploy your application, which opens its store with the cluster option, instead of
+                         servers: compose, kubernetes (a Deployment) or dockerfile. The name defaults to app.
+  --bucket s3://BUCKET/PREFIX    with --app: required for kubernetes (compose: a shared volume)
+  --replicas 3           with --app: number of replicas
+  --port 3000            with --app: its HTTP port
+  --script server.js     with --app: its main file
+
+  Examples: quorate init kubernetes --app --name shop --image registry.example/shop:1 --bucket s3://my-bucket/shop
+            quorate init compose --app --out compose.yaml
+            quorate init compose --out compose.yaml
             quorate init kubernetes --image registry.example/quorate:1 | kubectl apply -f -
             quorate init systemd --name a --initial-cluster a=http://10.0.0.1:2380,b=http://10.0.0.2:2380`;
 
@@ -35,6 +45,8 @@ const kinds = {
   members: 'number',
   image: 'text',
   'initial-cluster': 'text',
+  app: 'switch',
+  ...appFlagKinds,
   out: 'text',
   json: 'switch',
 } as const;
@@ -47,7 +59,7 @@ const writers = {
 } as const;
 const membersMax = 7;
 
-/** Runs the command. Throws `invalid-config` for wrong flags. */
+/** Runs the command. Throws `invalid-config` for invalid flags. */
 export async function initCommand(args: readonly string[]): Promise<number> {
   const { flags, words } = parseFlags(args, kinds);
   const [kind = '', ...rest] = words;
@@ -62,7 +74,7 @@ export async function initCommand(args: readonly string[]): Promise<number> {
       `--members must be an integer from 1 to ${membersMax}`,
     );
   }
-  // Names become parts of host names, of paths and of lines.
+  // The name is used in host names, paths and configuration lines.
   if (name !== undefined && !/^[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?$/.test(name)) {
     const text = `invalid name "${printable(name)}": use lowercase letters, digits and hyphens`;
     throw new QuorateError('invalid-config', text);
@@ -70,17 +82,30 @@ export async function initCommand(args: readonly string[]): Promise<number> {
   if (image !== undefined && !/^[\w./:@-]+$/.test(image)) {
     throw new QuorateError('invalid-config', `invalid image name "${printable(image)}"`);
   }
+  checkCombination(flags);
   const urls = cluster === undefined ? undefined : await urlsIn(cluster, name ?? 'default');
-  const installation = findInstallation({ node: process.execPath, script: process.argv[1]! });
-  const deployed: Deployed = { name, members, image, urls, ...installation };
-  const text = writers[kind as keyof typeof writers](deployed);
+  const text = flags.app
+    ? appFile(kind, flags)
+    : writers[kind as keyof typeof writers]({ name, members, image, urls, ...installation() });
   if (flags.out !== undefined) await backupFile(flags.out).write(bytesOf(`${text}\n`));
   if (flags.json) console.log(JSON.stringify({ kind, file: flags.out ?? null, text }));
   else if (flags.out === undefined) console.log(text);
   return 0;
 }
 
-/** As the server will read them, which refuses what would not start. */
+function installation(): Installation {
+  return findInstallation({ node: process.execPath, script: process.argv[1]! });
+}
+
+function checkCombination(flags: Readonly<Record<string, unknown>>): void {
+  const foreign = flags.app ? ['members', 'initial-cluster'] : Object.keys(appFlagKinds);
+  const given = foreign.find((flag) => flags[flag] !== undefined);
+  if (given === undefined) return;
+  const text = flags.app ? 'is for servers; with --app, use --replicas' : 'needs --app';
+  throw new QuorateError('invalid-config', `--${given} ${text}`);
+}
+
+/** Uses the server's own parser, which rejects settings that would not start. */
 async function urlsIn(cluster: string, name: string): Promise<Deployed['urls']> {
   const flags = [`--name=${name}`, `--initial-cluster=${cluster}`];
   const own = cluster.split(',').find((each) => each.startsWith(`${name}=`));

@@ -1,4 +1,4 @@
-/** `quorate get`, `put`, `delete` and `watch`: the keys of a store. */
+/** `quorate get`, `put`, `delete` and `watch`: read and write the keys of a store. */
 import { durationMs } from '../base/duration.ts';
 import { bytes, type Change, type Entry, type Keyspace } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
@@ -109,7 +109,7 @@ async function sayChange(change: Change<Uint8Array>, json: boolean): Promise<voi
   return type === 'put' ? say(`put\t${key}\t`, change.value) : say(`delete\t${key}`);
 }
 
-/** The key that is meant; undefined, once that was said, if it is none or more than one. */
+/** Returns the single key argument. Otherwise prints the usage and returns undefined. */
 function onlyKey(words: readonly string[], usage: string, orNone = false): string | undefined {
   const [key = orNone ? '' : undefined, ...rest] = words;
   if (key !== undefined && rest.length === 0) return key;
@@ -145,7 +145,7 @@ function inOrder(
   });
 }
 
-/** As JSON can have it: a value that is no text is in base64. */
+/** Converts an entry for JSON output. A value that is not text is encoded as base64. */
 function shown({ key, value, revision, createRevision }: Entry<Uint8Array>, isBare = false) {
   const facts = { key, revision, createRevision };
   if (isBare) return facts;
@@ -159,7 +159,7 @@ function shown({ key, value, revision, createRevision }: Entry<Uint8Array>, isBa
   }
 }
 
-/** One line, no faster than it is taken. */
+/** Prints a line, with backpressure. */
 async function say(head: string, value: Uint8Array = new Uint8Array()): Promise<void> {
   const line = Buffer.concat([Buffer.from(head), value, Buffer.from('\n')]);
   await new Promise<void>((resolve) => process.stdout.write(line, () => resolve()));

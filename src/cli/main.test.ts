@@ -1,4 +1,4 @@
-/** The command as people call it: what it says of itself, and how it ends. */
+/** Runs the executable as a user would, and checks its help output and exit codes. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -16,7 +16,7 @@ function quorate(...args: string[]) {
   return { status, stdout, stderr };
 }
 
-test('says its version, which is that of the package', () => {
+test('prints the package version', () => {
   const manifest = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'));
   expect(version).toBe(manifest.version);
   expect(quorate('--version')).toEqual({ status: 0, stdout: `${version}\n`, stderr: '' });
@@ -27,7 +27,7 @@ test('says its version, which is that of the package', () => {
   });
 });
 
-test('says what commands there are, and of each what it takes', () => {
+test('lists the commands and prints the usage of each', () => {
   const { status, stdout } = quorate('help');
   expect(status).toBe(0);
   const verbs = [...stdout.matchAll(/^quorate (\w+)/gm)].map(([, verb]) => verb);
@@ -45,12 +45,12 @@ test('says what commands there are, and of each what it takes', () => {
   }
 });
 
-test('programs get JSON', () => {
+test('prints JSON on request', () => {
   const [error] = JSON.parse(quorate('explain', 'no-leader', '--json').stdout);
   expect(error).toMatchObject({ code: 'no-leader', retryable: true });
 });
 
-test('who reads only the beginning is no failure', (context) => {
+test('exits cleanly if the reader closes the pipe early', (context) => {
   skipOnWindows(context, 'POSIX shell');
   const program = path.join(root, 'dist/cli/main.js');
   const args = [
@@ -63,7 +63,7 @@ test('who reads only the beginning is no failure', (context) => {
   expect([stdout, stderr]).toEqual(['0\n', '']);
 });
 
-test('a command that is none ends with 2, and says which there are', () => {
+test('an unknown command exits with 2 and lists the commands', () => {
   const { status, stdout, stderr } = quorate('srve');
   expect([status, stdout]).toEqual([2, '']);
   expect(stderr).toContain('Unknown command "srve". Did you mean serve?');

@@ -49,8 +49,8 @@ function meant(name: string): string {
 }
 
 /**
- * Whoever reads only the beginning has had enough; a full disk is told. Programs that stay have more to
- * do than to print.
+ * Exits quietly on a closed pipe (as with `head`), and reports other errors, such as a full disk.
+ * Long-running commands keep running, because printing is not their main job.
  */
 function outputFailed(error: Error & { readonly code?: string }): void {
   if (staying.has(process.argv[2] ?? '')) return;
@@ -59,7 +59,7 @@ function outputFailed(error: Error & { readonly code?: string }): void {
   process.exit(1);
 }
 
-/** What each command is for, in a line. */
+/** A one-line summary of each command. */
 async function overview(): Promise<string> {
   const loaded = await Promise.all(Object.values(commands).map((load) => load()));
   const lines = loaded.flatMap(({ usage }) => usage.split('\n'));

@@ -1,14 +1,15 @@
 /** `quorate members`: lists and changes the members of a cluster. */
-import { type OperatedMember, type Operator, QuorateError } from '../store.ts';
+import { type OperatedMember, QuorateError } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 import { memberTable } from './status.ts';
 
 export const membersUsage = `quorate members [list]                     list the cluster's members
 quorate members add ADDRESS [--learner]    add a member by peer URL, or host:port if it is embedded
-quorate members remove NAME|ID             remove a member, which then shuts down
+quorate members remove NAME|ID [--force]   remove a member, which then shuts down
 quorate members promote NAME|ID            promote a learner to voter
 
   --learner              add it as a non-voting learner
+  --force                remove it even if the other voters would have no live majority
 ${operatorUsage}
 
   A server must be added before it can join. Embedded members join with "join" and the secret.
@@ -16,37 +17,38 @@ ${operatorUsage}
   Examples: quorate members add http://10.0.0.4:2380
             quorate members remove c --member 10.0.0.1:7001 --secret-file secret`;
 
-/** Runs the command. Throws `invalid-config` for wrong flags, and what the cluster refuses. */
+/** Runs the command. Throws `invalid-config` for invalid flags, and the cluster's errors. */
 export function membersCommand(args: readonly string[]): Promise<number> {
-  return asOperator(args, { learner: 'switch' }, async (operator, { flags, words }) => {
-    const [verb = 'list', whom, ...rest] = words;
-    const isComplete = rest.length === 0 && (verb === 'list') === (whom === undefined);
-    if (!isComplete || !['list', 'add', 'remove', 'promote'].includes(verb)) {
-      console.error(
-        `Specify list, or add, remove or promote followed by one member.\n\n${membersUsage}`,
-      );
-      return 2;
-    }
-    if (verb === 'add') await operator.add(whom!, { learner: flags.learner });
-    if (verb === 'remove') await operator.remove(await idOf(operator, whom!));
-    if (verb === 'promote') await operator.promote(await idOf(operator, whom!));
-    const members = await operator.members();
-    if (flags.json) console.log(JSON.stringify(members));
-    else console.log(memberTable(members));
-    if (verb === 'add' && !flags.json && whom!.includes('://'))
-      console.log(howToStart(members, whom!));
-    return 0;
-  });
+  return asOperator(
+    args,
+    { learner: 'switch', force: 'switch' },
+    async (operator, { flags, words }) => {
+      const [verb = 'list', whom, ...rest] = words;
+      const isComplete = rest.length === 0 && (verb === 'list') === (whom === undefined);
+      if (!isComplete || !['list', 'add', 'remove', 'promote'].includes(verb)) {
+        console.error(
+          `Specify list, or add, remove or promote followed by one member.\n\n${membersUsage}`,
+        );
+        return 2;
+      }
+      if (verb === 'add') await operator.add(whom!, { learner: flags.learner });
+      if (verb === 'remove') await operator.remove(whom!, { force: flags.force }).catch(rethrow);
+      if (verb === 'promote') await operator.promote(whom!).catch(rethrow);
+      const members = await operator.members();
+      if (flags.json) console.log(JSON.stringify(members));
+      else console.log(memberTable(members));
+      if (verb === 'add' && !flags.json && whom!.includes('://'))
+        console.log(howToStart(members, whom!));
+      return 0;
+    },
+  );
 }
 
-/** @throws QuorateError `member-not-found`, also where two have the name */
-async function idOf(operator: Operator, whom: string): Promise<string> {
-  const members = await operator.members();
-  const meant = members.filter(({ id, name }) => id === whom || name === whom);
-  if (meant.length === 1) return meant[0]!.id;
-  const text =
-    meant.length === 0 ? `member ${whom} not found` : `several members are named ${whom}`;
-  throw new QuorateError('member-not-found', `${text}: run quorate members to list them`);
+/** Reports an unknown member with the same code for servers and embedded members. */
+function rethrow(error: unknown): never {
+  const codes = ['unknown-member', 'member-not-found'];
+  if (!(error instanceof QuorateError) || !codes.includes(error.code)) throw error;
+  throw new QuorateError('member-not-found', `${error.message}: run quorate members to list them`);
 }
 
 function howToStart(members: readonly OperatedMember[], url: string): string {

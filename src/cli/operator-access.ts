@@ -2,7 +2,7 @@
 import { durationMs } from '../base/duration.ts';
 import { connect, readAccess } from '../client.ts';
 import { connectOperator, type Operator, QuorateError } from '../store.ts';
-import { accessKinds } from './access-flags.ts';
+import { accessKinds, secretsIn } from './access-flags.ts';
 import { type FlagKinds, type ParsedFlags, parseFlags } from './flags.ts';
 import { textLogger } from './text-logger.ts';
 
@@ -10,16 +10,18 @@ import { textLogger } from './text-logger.ts';
 const operatorKinds = {
   ...accessKinds,
   endpoints: 'text',
+  bucket: 'text',
   user: 'text',
   password: 'text',
   timeout: 'text',
   json: 'switch',
 } as const;
 
-/** What is said of them. */
+/** The flags' help text. */
 export const operatorUsage = `  --endpoints URL,…      Quorate or etcd servers (http://127.0.0.1:2379, or ETCDCTL_ENDPOINTS)
   --member HOST:PORT,…   embedded members to connect to instead (or QUORATE_MEMBER)
-  --secret-file FILE     file with the embedded members' secret, if one is set
+  --bucket URL           find the embedded members through their cluster.bucket
+  --secret-file FILE     file with the embedded members' secret, if one is set; may be repeated
   --user NAME:PASSWORD   credentials (or ETCDCTL_USER); --password may be given separately
   --ca-file, --cert-file, --key-file FILE   PEM files for TLS
   --timeout 5s           request timeout
@@ -27,14 +29,14 @@ export const operatorUsage = `  --endpoints URL,…      Quorate or etcd servers
 
 const timeoutDefault = '5s';
 const endpointsDefault = '127.0.0.1:2379';
-/** What waits for a lock, or watches, may not keep a dead process's lock for long. */
+/** Short, so that a dead process's lock is released soon. */
 const sessionTtlMs = 10_000;
 
 type Flags<Own extends FlagKinds> = ParsedFlags<Own & typeof operatorKinds>['flags'];
 
 /**
- * Reads the flags, connects, and closes again when `work` has ended.
- * @param own the command's flags beside those above
+ * Parses the flags, connects, runs `work`, and closes the connection.
+ * @param own the command's own flags, in addition to those above
  */
 export async function asOperator<Own extends FlagKinds>(
   args: readonly string[],
@@ -59,18 +61,32 @@ export async function asOperator<Own extends FlagKinds>(
 async function connectWith(flags: Flags<Record<never, never>>): Promise<Operator> {
   const { 'ca-file': caFile, 'cert-file': certFile, 'key-file': keyFile } = flags;
   const files = {
-    ...given('secretFile', flags['secret-file']),
     ...given('caFile', caFile ?? variable('CACERT')),
     ...given('certFile', certFile ?? variable('CERT')),
     ...given('keyFile', keyFile ?? variable('KEY')),
   };
-  const access = await readAccess(files);
+  const access = { ...(await secretsIn(flags['secret-file'])), ...(await readAccess(files)) };
   const timeoutMs = durationMs(flags.timeout ?? timeoutDefault, '-timeout');
   const shared = {
     timeoutMs,
     sessionTtlMs,
     logger: textLogger('error', (line) => console.error(line)),
   };
+  if (flags.bucket !== undefined) {
+    if (flags.endpoints !== undefined || flags.member !== undefined)
+      throw new QuorateError(
+        'invalid-config',
+        '--bucket cannot be used with --endpoints or --member',
+      );
+    const { findCluster } = await import('../cluster.ts');
+    const found = await findCluster({ bucket: flags.bucket, ...access });
+    if (found.endpoints.length === 0)
+      throw new QuorateError(
+        'no-leader',
+        'the cluster is stopped and its backup is sealed: start a replica',
+      );
+    return connectOperator({ client: connect({ ...found, logger: shared.logger }), ...shared });
+  }
   const members = flags.member ?? (flags.endpoints ? undefined : process.env.QUORATE_MEMBER);
   if (members !== undefined) {
     if (flags.endpoints !== undefined) {
@@ -91,7 +107,7 @@ async function connectWith(flags: Flags<Record<never, never>>): Promise<Operator
   });
 }
 
-/** Whoever uses etcdctl has said it there already. */
+/** Also reads etcdctl's environment variables, which users may have set already. */
 function variable(name: string): string | undefined {
   return process.env[`QUORATE_${name}`] ?? process.env[`ETCDCTL_${name}`];
 }
@@ -107,7 +123,7 @@ function listed(text: string): string[] {
     .filter((each) => each !== '');
 }
 
-/** `NAME:PASSWORD`, or the name alone with the password beside it. */
+/** Parses `NAME:PASSWORD`, or a name with a separately supplied password. */
 export function userOf(
   user: string,
   password: string | undefined,
@@ -121,11 +137,16 @@ export function userOf(
   );
 }
 
-/** Who has named no cluster may have an embedded one, and nothing listens where servers do. */
-function withHint(error: unknown, { endpoints, member }: Flags<Record<never, never>>): unknown {
-  const isNamed = [endpoints, member, process.env.QUORATE_MEMBER, variable('ENDPOINTS')].some(
-    (each) => each !== undefined,
-  );
+/** Adds a hint if the default address fails: the user may have an embedded cluster instead. */
+function withHint(error: unknown, flags: Flags<Record<never, never>>): unknown {
+  const { endpoints, member, bucket } = flags;
+  const isNamed = [
+    endpoints,
+    member,
+    bucket,
+    process.env.QUORATE_MEMBER,
+    variable('ENDPOINTS'),
+  ].some((each) => each !== undefined);
   const isAbsent = error instanceof QuorateError && error.code === 'connection-refused';
   if (isNamed || !isAbsent) return error;
   const text =
@@ -134,7 +155,7 @@ function withHint(error: unknown, { endpoints, member }: Flags<Record<never, nev
   return new QuorateError(error.code, text, { cause: error });
 }
 
-/** That time is up says little without what stood in the way. */
+/** Adds the underlying cause to a timeout error, which says little by itself. */
 function withCause(error: unknown): unknown {
   if (!(error instanceof QuorateError) || error.code !== 'timeout') return error;
   const { cause, message, maybeApplied } = error;

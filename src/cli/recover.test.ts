@@ -14,7 +14,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-/** Runs the command; what it printed, on either output, and its exit code. */
+/** Runs the command, and returns its exit code and its combined stdout and stderr. */
 async function run(...args: string[]): Promise<{ code: number; text: string }> {
   const lines: string[] = [];
   const note = (line: string): void => void lines.push(line);
@@ -25,13 +25,13 @@ async function run(...args: string[]): Promise<{ code: number; text: string }> {
 }
 
 describe('quorate recover', () => {
-  it('does nothing without being told --data and --yes, and says so', async () => {
+  it('does nothing without --data and --yes, and explains why', async () => {
     expect((await run()).code).toBe(2);
     const careful = await run('--data', dataDir);
     expect(careful).toMatchObject({ code: 2, text: expect.stringMatching(/^Nothing was changed/) });
   });
 
-  it('refuses a directory without a member, and one whose member runs', async () => {
+  it('rejects a directory that has no member or is in use', async () => {
     await expect(run('--data', root, '--yes')).rejects.toMatchObject({ code: 'not-a-member' });
     const member = await openMember({ name: 'a', dataDir, settings });
     await member.group('journal', new Journal());
@@ -41,7 +41,7 @@ describe('quorate recover', () => {
     await member.close();
   });
 
-  it('makes the member the only one, and says what counts', async () => {
+  it('makes the member the only one, and prints the result', async () => {
     const { code, text } = await run('--data', dataDir, '--yes', '--json');
     expect(code).toBe(0);
     expect(JSON.parse(text)).toMatchObject({

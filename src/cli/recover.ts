@@ -26,7 +26,7 @@ const kinds = {
   json: 'switch',
 } as const;
 
-/** Runs the command. Throws `invalid-config` for wrong flags, and what the directory is refused with. */
+/** Runs the command. Throws `invalid-config` for invalid flags, and data directory errors. */
 export async function recoverCommand(args: readonly string[]): Promise<number> {
   const { flags, words } = parseFlags(args, kinds);
   if (flags.data === undefined || words.length > 0) {

@@ -1,6 +1,7 @@
 /** `quorate restore`: creates a data directory for a new cluster from a backup. */
 import { backupFile, type RestoredMember, restoreMember } from '../index.ts';
 import { parseFlags } from './flags.ts';
+import { restoreBucketCommand, restoreBucketUsage } from './restore-bucket.ts';
 
 export const restoreUsage = `quorate restore FILE --data DIR --name NAME   restore a backup into a new cluster
 
@@ -18,7 +19,9 @@ export const restoreUsage = `quorate restore FILE --data DIR --name NAME   resto
   members of the old one. Then start each member as usual, with the same name and directory.
 
   Examples: quorate restore app.backup --data /var/lib/app/a --name a --bump-revision 1000000000 --mark-compacted
-            quorate restore app.backup --data ./b --name b --peer a=10.0.0.1:7001 --peer b=10.0.0.2:7001`;
+            quorate restore app.backup --data ./b --name b --peer a=10.0.0.1:7001 --peer b=10.0.0.2:7001
+
+${restoreBucketUsage}`;
 
 const kinds = {
   data: 'text',
@@ -32,8 +35,9 @@ const kinds = {
   json: 'switch',
 } as const;
 
-/** Runs the command. Throws `invalid-config` for wrong flags, and what the file is refused with. */
+/** Runs the command. Throws `invalid-config` for invalid flags, and backup file errors. */
 export async function restoreCommand(args: readonly string[]): Promise<number> {
+  if (args.some((arg) => /^--?bucket(=|$)/.test(arg))) return restoreBucketCommand(args);
   const { flags, words } = parseFlags(args, kinds);
   const [file] = words;
   const { data, name, token } = flags;
@@ -73,7 +77,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
   return 0;
 }
 
-/** What is before and behind the first `=`. */
+/** Splits at the first `=`. */
 function cut(text: string): readonly string[] {
   const at = text.indexOf('=');
   return at === -1 ? [text] : [text.slice(0, at), text.slice(at + 1)];

@@ -32,7 +32,7 @@ export const serveUsage = `quorate serve [flags]       run a server that accepts
 
 /** Runs the command; resolves with the exit code once the server has ended. */
 export async function serveCommand(args: readonly string[]): Promise<number> {
-  // Tools that start an etcd ask it for its version first, and read that line.
+  // Tools that start etcd first run it with `--version` and parse this line.
   if (['-version', '--version'].includes(args[0] ?? '')) {
     console.log(`etcd Version: ${etcdVersion}\nQuorate Version: ${version}`);
     return 0;
@@ -60,14 +60,14 @@ export async function serveCommand(args: readonly string[]): Promise<number> {
   return error === null ? 0 : ended(error);
 }
 
-/** Says why; answers the exit code. */
+/** Prints the error and returns the exit code. */
 function ended(error: QuorateError): number {
   console.error(`${error.message} (${error.code})`);
-  // A member that was removed has nothing to come back for.
+  // A removed member exits with 0, because restarting it would be pointless.
   return error.code === 'removed-member' ? 0 : 1;
 }
 
-/** A server that cannot tell is still one: whoever waits for the news finds the reason here. */
+/** Notifies the service manager. A failure is reported, but does not stop the server. */
 async function tell(text: string): Promise<void> {
   try {
     await tellServiceManager(text);

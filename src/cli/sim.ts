@@ -39,29 +39,29 @@ const kinds = {
   worker: 'text',
 } as const;
 
-/** Runs that are spent on making a failure shorter. */
+/** The maximum number of runs for shrinking a failure. */
 const shrinkRunsMax = 60;
-/** And how long: less where many seeds wait. */
+/** The time limit for shrinking, which is lower when running many seeds. */
 const shrinkMsMax = { one: 120_000, many: 20_000 };
-/** A seed of many that takes longer than this, the shrinking with it, counts as failed. */
+/** In a multi-seed run, a seed that takes longer than this, including shrinking, fails. */
 const seedMsMax = 240_000;
 
-/** How often a terminal is told how far it is. */
+/** How often progress is printed to a terminal. */
 const progressEveryMs = 500;
 
 const { coreCount, runSelf, tellParent, readText, writeText, readPlayer } = simulationHost;
 
-/** Where the short schedule of a failure is left: beside its page. */
+/** The path of a failure's shrunk schedule, next to its HTML report. */
 const schedulePath = (seed: number, page = `quorate-sim-${seed}.html`): string =>
   `${page.replace(/\.html$/, '')}.json`;
 
-/** The schedule is what fails; the seed alone would be the whole run, which is long. */
+/** Replay the shrunk schedule, because the seed alone would repeat the full, long run. */
 const replayOf =
   (page?: string) =>
   (seed: number): string =>
     `npx quorate sim --replay ${schedulePath(seed, page)}`;
 
-/** Runs the command; resolves with the exit code: 1 if anything was found wrong. */
+/** Runs the command. Resolves with the exit code, which is 1 if any run failed. */
 export async function simCommand(args: readonly string[]): Promise<number> {
   const { flags } = parseFlags(args, kinds);
   if (flags.worker !== undefined) return work(flags.worker);
@@ -74,7 +74,7 @@ export async function simCommand(args: readonly string[]): Promise<number> {
     throw new QuorateError('invalid-config', '--seed must be an integer in 0 … 2^53 − 1');
   }
   if (seeds === undefined && minutes === undefined) return one(planOf(seed), flags, shrinkRunsMax);
-  // Without a seed a long run looks where none has looked before.
+  // Without a seed, a timed run starts from the clock so that it explores new seeds.
   const from = flags.seed ?? (minutes === undefined ? 1 : Math.floor(Date.now() / 1000) * 1000);
   return many({
     from,
@@ -92,7 +92,7 @@ interface OneFlags {
   readonly page: string | undefined;
 }
 
-/** Runs one plan, and tells all about it. */
+/** Runs one plan and prints a full report. */
 async function one(
   plan: Plan,
   { log, json, history, page }: OneFlags,
@@ -127,7 +127,7 @@ async function one(
   return failure === undefined ? 0 : 1;
 }
 
-/** What went wrong is said to people, also where the numbers are for programs. */
+/** Prints a failure in human-readable form, even if the statistics are printed as JSON. */
 async function tell(
   failure: FailureReport,
   { page: pagePath, json }: { readonly page?: string | undefined; readonly json: boolean },
@@ -149,7 +149,7 @@ interface ManyOptions {
   readonly json: boolean;
 }
 
-/** What a worker is told to do. */
+/** A worker's assignment. */
 interface Work {
   readonly from: number;
   readonly step: number;
@@ -165,7 +165,7 @@ type Told =
       readonly failure: FailureReport | undefined;
     };
 
-/** Shares seeds among processes, and adds up what they tell. */
+/** Distributes seeds across worker processes, and aggregates their results. */
 async function many({ from, seeds, minutes, processes, json }: ManyOptions): Promise<number> {
   const tally = new Tally();
   const startMs = Date.now();
@@ -177,7 +177,7 @@ async function many({ from, seeds, minutes, processes, json }: ManyOptions): Pro
     if (isTerminal) process.stdout.write(`\r${tally.line()}   `);
   }, progressEveryMs);
 
-  /** One process after the other: the next goes on where one did not come through. */
+  /** If a worker dies, a new one continues with its remaining seeds. */
   const share = async (job: Work): Promise<void> => {
     let seed: number | undefined;
     let limit: ReturnType<typeof setTimeout> | undefined;
@@ -203,7 +203,7 @@ async function many({ from, seeds, minutes, processes, json }: ManyOptions): Pro
     const code = await worker.ended;
     clearTimeout(limit);
     if (code === 0) return;
-    // Without a seed it did not even begin, and the next would not either.
+    // The worker died before starting any seed, so a replacement would fail too.
     if (seed === undefined) throw new Error(`a simulator process exited with ${code}`);
     const why = late
       ? `did not finish within ${seedMsMax / 1000} s`
@@ -224,7 +224,7 @@ async function many({ from, seeds, minutes, processes, json }: ManyOptions): Pro
   return tally.failures > 0 ? 1 : 0;
 }
 
-/** A worker: every `step`-th seed, until the time is over or nobody is there to hear of it. */
+/** A worker: runs every `step`-th seed until time is up or the parent is gone. */
 async function work(text: string): Promise<number> {
   const { from, step, to, untilMs } = JSON.parse(text) as Work;
   for (let seed = from; seed < to && Date.now() < untilMs; seed += step) {

@@ -69,7 +69,7 @@ const restoreKinds = {
   'without-auth': 'switch',
 } as const;
 
-/** Flags that mean the same to `quorate serve`, which knows what may be in them. */
+/** Flags shared with `quorate serve`, whose parser validates them. */
 const serverFlags = [
   'data-dir',
   'name',
@@ -78,7 +78,7 @@ const serverFlags = [
   'initial-cluster-token',
 ] as const;
 
-/** Runs the command. Throws `invalid-config` for wrong flags, and what the file is refused with. */
+/** Runs the command. Throws `invalid-config` for invalid flags, and snapshot file errors. */
 export async function snapshotCommand(args: readonly string[]): Promise<number> {
   const [verb, ...rest] = args;
   if (args.some((arg) => ['-h', '-help', '--help', 'help'].includes(arg))) {

@@ -1,6 +1,6 @@
 /** `quorate status`: shows cluster health and scheduled jobs. */
 import { sizeText } from '../base/size-text.ts';
-import type { Job, OperatedMember } from '../store.ts';
+import type { Job, ManagedStatus, OperatedMember } from '../store.ts';
 import { asOperator, operatorUsage } from './operator-access.ts';
 import { table } from './table.ts';
 
@@ -9,39 +9,55 @@ export const statusUsage = `quorate status [flags]       show a cluster's member
 ${operatorUsage}
 
   Exits with 1 if the cluster does not accept writes: no leader, no quorum, an alarm or a full disk.
+  Also if a member is quarantined, or its configured peers belong to another cluster.
 
   Examples: quorate status
             quorate status --member 127.0.0.1:7001 --json`;
 
-/** Runs the command. Throws `invalid-config` for wrong flags, and why nobody answers. */
+/** Runs the command. Throws `invalid-config` for invalid flags, and connection errors. */
 export function statusCommand(args: readonly string[]): Promise<number> {
   return asOperator(args, {}, async (operator, { flags }) => {
-    const { healthy, problems, members } = await operator.health();
-    // Without a leader, or a store in the embedded members, there are none to be told.
+    const { healthy, problems, members, cluster } = await operator.health();
+    // Jobs cannot be listed without a leader, or if the embedded members have no store.
     const jobs = healthy ? await operator.store.jobs().catch(() => []) : [];
-    if (flags.json) console.log(JSON.stringify({ healthy, problems, members, jobs }));
+    if (flags.json) console.log(JSON.stringify({ healthy, problems, members, jobs, cluster }));
     else
       console.log(
-        [memberTable(members), ...(jobs.length > 0 ? ['', jobTable(jobs)] : [])].join('\n'),
+        [
+          memberTable(members, cluster),
+          ...(cluster === undefined ? [] : ['', summary(cluster)]),
+          ...(jobs.length > 0 ? ['', jobTable(jobs)] : []),
+        ].join('\n'),
       );
-    if (!healthy && !flags.json)
-      console.log(`\nThe cluster does not accept writes: ${problems.join('; ')}`);
+    if (!healthy && !flags.json) {
+      const verdict = problems.every(isMemberFault) ? 'is unhealthy' : 'does not accept writes';
+      console.log(`\nThe cluster ${verdict}: ${problems.join('; ')}`);
+    }
     return healthy ? 0 : 1;
   });
 }
 
 /** Members as `status` and `members` show them. */
-export function memberTable(members: readonly OperatedMember[]): string {
+export function memberTable(members: readonly OperatedMember[], cluster?: ManagedStatus): string {
   const rows = members.map(({ id, name, role, leader, reachable, addresses, ...facts }) => [
     name === '' ? '-' : name,
     id,
-    leader ? 'leader' : role,
+    leader ? 'leader' : (cluster?.roles.find((each) => each.name === name)?.role ?? role),
     role === 'announced' ? 'unstarted' : reachable ? 'online' : 'unreachable',
     addresses.join(),
     facts.sizeBytes === undefined ? '' : sizeText(facts.sizeBytes),
     facts.problems.join('; '),
   ]);
   return table([['NAME', 'ID', 'ROLE', 'STATE', 'ADDRESS', 'SIZE', ''], ...rows]);
+}
+
+function summary({ clients, failuresTolerated, backupAgeMs }: ManagedStatus): string {
+  const backup = backupAgeMs === undefined ? 'none' : `${(backupAgeMs / 1000).toFixed(1)} s behind`;
+  return table([
+    ['Client replicas:', String(clients)],
+    ['Failures tolerated:', String(failuresTolerated)],
+    ['Backup:', backup],
+  ]);
 }
 
 function jobTable(jobs: readonly Job[]): string {
@@ -51,4 +67,9 @@ function jobTable(jobs: readonly Job[]): string {
     next ?? '',
   ]);
   return table([['JOB', 'SCHEDULE', 'RUNNING', 'LAST', 'NEXT'], ...rows]);
+}
+
+/** The other members still accept writes. Members report their problems only as text. */
+function isMemberFault(problem: string): boolean {
+  return /is quarantined$|^configured peers belong to a different cluster/.test(problem);
 }

@@ -2,7 +2,7 @@
 
 import { printable } from '../base/printable.ts';
 
-/** @param cells the first one is the heading; all have the same length */
+/** @param cells rows of equal length, starting with the header */
 export function table(cells: readonly (readonly string[])[]): string {
   const rows = cells.map((row) => row.map(printable));
   const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)));

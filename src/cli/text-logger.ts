@@ -5,7 +5,7 @@ import type { Logger } from '../ports/logger.ts';
 
 const labels = { debug: 'DEBUG', info: 'INFO', warn: 'WARN', error: 'ERR' } as const;
 
-/** The same as JSON, for programs. */
+/** A logger that writes JSON lines. */
 export function jsonLineLogger(least: LineLevel, write: (line: string) => void): Logger {
   return levelledLogger(least, (level, facts, message) => {
     const told = Object.entries(facts).map(([fact, value]) => [

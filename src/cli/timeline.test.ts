@@ -8,11 +8,11 @@ function play(seed: number): string[] {
 }
 
 describe('playTimeline', () => {
-  it('plays the same for the same seed', () => {
+  it('prints the same output for the same seed', () => {
     expect(play(5)).toEqual(play(5));
   });
 
-  it.each([1, 2, 3, 4, 5])('shows with seed %i two leaders and what they agree on', (seed) => {
+  it.each([1, 2, 3, 4, 5])('shows two leaders and their agreed commands with seed %i', (seed) => {
     const lines = play(seed);
     const leaders = lines.flatMap((line) => /member (\d) +is leader in term (\d)/.exec(line) ?? []);
     const [, first, firstTerm, , second, secondTerm] = leaders;

@@ -10,7 +10,7 @@ import type { Message } from '../raft/message.ts';
 import { Raft } from '../raft/raft.ts';
 
 const members = [1, 2, 3];
-/** More than any election needs: the play must end. */
+/** Longer than any election takes; guarantees that the demonstration ends. */
 const TICKS_MAX = 200;
 
 interface Actor {
@@ -34,7 +34,7 @@ class Play {
     }
   }
 
-  /** Lets time pass until somebody leads; returns who. */
+  /** Ticks until a leader is elected, and returns it. */
   untilLed(): number {
     while (this.#tick < TICKS_MAX) {
       this.#tick++;
@@ -61,7 +61,7 @@ class Play {
     this.#silent.add(id);
   }
 
-  /** Does what each Ready asks, and delivers messages, until nobody has anything to do. */
+  /** Processes each Ready and delivers messages until all cores are idle. */
   #exchange(): void {
     for (let busy = true; busy; ) {
       busy = false;
@@ -101,7 +101,7 @@ function shown({ term, index, data }: Entry): string {
   return `${term}/${index} ${command === '' ? '(new term)' : `"${command}"`}`;
 }
 
-/** Plays it, a line at a time. The same seed plays the same. */
+/** Prints the demonstration line by line. The same seed gives the same output. */
 export function playTimeline(print: (line: string) => void, seed = 1): void {
   print('Three members, one log. An entry is written as term/index.');
   const play = new Play(print, seed);

@@ -4,7 +4,7 @@ import { type BackupAsked, type BackupCall, backupMore } from '../member/backup/
 import type { RequestOptions } from '../member/requests.ts';
 import type { ClientRequests } from './requests.ts';
 
-/** Fetching waits for a majority, for an index, for the member's disk. */
+/** Allows time to wait for a quorum, for an index to be applied and for the member's disk. */
 const timeoutMsDefault = 30_000;
 
 /** A backup stream from `Client.backup`. */

@@ -24,10 +24,10 @@ import { ClientSession } from './session.ts';
 /** Options of a client's commands. Without `session`, the client uses its own session. */
 export type ClientProposeOptions = Omit<ProposeOptions, 'requiredTerm'>;
 
-/** What a group needs of its client. */
+/** The parts of the client that a group depends on. */
 export interface ClientGroupHost {
   readonly requests: ClientRequests;
-  /** A name that no other client has. */
+  /** Returns a unique session name. */
   newClientName(): string;
 }
 
@@ -75,7 +75,7 @@ export class ClientGroup {
           });
           return answer;
         } catch (error) {
-          // It was sent once, and refused: it has no effect, and may begin anew.
+          // If the only attempt was rejected, it had no effect and can be retried in a new session.
           const isExpired = error instanceof QuorateError && error.code === 'session-expired';
           if (answered || !isExpired) throw error;
           session.giveUp();

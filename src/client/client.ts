@@ -23,8 +23,8 @@ export type ClientMachines = Readonly<Record<string, AnyDefinition>>;
 export interface ConnectOptions<Machines extends ClientMachines = ClientMachines> {
   /** The `host:port` addresses of any members. List several for failover. */
   readonly endpoints: readonly string[];
-  /** The cluster's shared secret. Default: none. */
-  readonly secret?: string;
+  /** The cluster's shared secret, or several to try in order. Default: none. */
+  readonly secret?: string | readonly string[];
   /** Mutual TLS, configured as for members, including a client certificate. Default: none. */
   readonly tls?: LinkTls;
   /** Definitions from `machine()` by group name. Each becomes a typed group. Default: none. */
@@ -60,7 +60,11 @@ export class Client implements ClientGroupHost {
   readonly #connection: Connection;
   readonly #groups = new Map<string, ClientGroup>();
 
-  constructor(ports: ClientPorts, options: ConnectOptions) {
+  constructor(
+    ports: ClientPorts,
+    options: ConnectOptions,
+    memberNames?: ReadonlyMap<string, string>,
+  ) {
     const { endpoints = [], secret, requestTimeoutMs = DEFAULT_TIMEOUT_MS } = options;
     if (endpoints.length === 0)
       throw new QuorateError('invalid-config', 'at least one endpoint is required');
@@ -71,7 +75,7 @@ export class Client implements ClientGroupHost {
     // A cluster created by 0.1 may still run with an empty secret, and its clients must match it.
     for (const warning of linkSecurityProblems({ secret })) ports.logger.warn({}, warning);
     this.#ports = ports;
-    this.#connection = new Connection({ ports, endpoints, secret, tls });
+    this.#connection = new Connection({ ports, endpoints, secret, tls, memberNames });
     this.requests = new ClientRequests(ports, this.#connection, requestTimeoutMs);
   }
 
@@ -105,6 +109,20 @@ export class Client implements ClientGroupHost {
     await this.#connection.close();
   }
 
+  /** Replaces the endpoints with these members of one cluster. @internal */
+  redirect(
+    clusterId: number,
+    members: readonly { readonly name: string; readonly address: string }[],
+  ): void {
+    const names = new Map(members.map(({ address, name }) => [address, name]));
+    this.#connection.redirect(clusterId, names);
+  }
+
+  /** Moves to an endpoint that accepts connections. False if there is none in time. @internal */
+  findLive(timeoutMs: number): Promise<boolean> {
+    return this.#connection.findLive(timeoutMs);
+  }
+
   /** Used internally. */
   newClientName(): string {
     const bytes = this.#ports.crypto.randomBytes(NAME_BYTES);
@@ -113,8 +131,8 @@ export class Client implements ClientGroupHost {
 }
 
 /**
- * Makes a client on these ports: the door does it with the platform's.
- * @throws QuorateError as `connect` says
+ * Creates a client on the given ports. The public entry point passes the platform's ports.
+ * @throws QuorateError as documented for `connect`
  */
 export function connectOn<Machines extends ClientMachines>(
   ports: ClientPorts,

@@ -2,6 +2,7 @@
  * A client's connection to one member at a time. It uses the peer protocol, restricted to calls. It
  * reuses a working link, and fails over when the member is down or cannot serve the request.
  */
+
 import { QuorateError } from '../base/errors.ts';
 import {
   type ClientCall,
@@ -14,6 +15,7 @@ import type { LinkId } from '../engine/peers/link.ts';
 import type { PeerEvent } from '../engine/peers/peer-event.ts';
 import { type PeerHandler, Peers, peerDefaults } from '../engine/peers/peers.ts';
 import { LinkDriver, type LinkTls } from '../member/drivers/link-driver.ts';
+import { macsOf } from '../member/secrets.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Crypto } from '../ports/crypto.ts';
@@ -21,7 +23,7 @@ import type { Logger } from '../ports/logger.ts';
 import type { Random } from '../ports/random.ts';
 import type { Streams } from '../ports/streams.ts';
 
-/** The part of the world that a client needs. */
+/** The platform services that a client depends on. */
 export interface ClientPorts {
   readonly clock: Clock;
   readonly random: Random;
@@ -34,14 +36,29 @@ export interface ConnectionInit {
   readonly ports: ClientPorts;
   /** At least one: `host:port`. */
   readonly endpoints: readonly string[];
-  readonly secret: string | undefined;
+  readonly secret: string | readonly string[] | undefined;
   readonly tls: LinkTls | undefined;
+  /** The member at each endpoint, for certificates that name members instead of hosts. */
+  readonly memberNames?: ReadonlyMap<string, string> | undefined;
+}
+
+/** A call never queues behind those of another lane, except that `poll` shares `ordinary`'s slots. */
+export type Lane = 'ordinary' | 'poll' | 'batch' | 'lease';
+
+interface Slots {
+  taken: number;
+  /** Calls waiting for a free slot, bounded by the client's request limit. */
+  readonly queue: (() => void)[];
 }
 
 const TICK_MS = 100;
-/** Below what a member takes of one guest; further calls wait here. */
-const CALLS_MAX = 200;
-/** A member's own answer that it is too late shall come before the client stops waiting. */
+const FIND_POLL_MS = 5;
+/**
+ * Concurrent calls by lane. Further calls are queued here. Without `poll`, whose calls also take an
+ * ordinary slot, the sum is below a member's limit of 256 per client.
+ */
+const CALLS_MAX: Readonly<Record<Lane, number>> = { ordinary: 200, poll: 180, batch: 40, lease: 8 };
+/** Extra time, so that a member's own timeout error arrives before the client's deadline. */
 const GRACE_MS = 200;
 
 export class Connection {
@@ -49,9 +66,14 @@ export class Connection {
   readonly #peers: Peers;
   readonly #driver: LinkDriver;
   readonly #links = new Map<string, LinkId>();
-  /** Calls that wait for their turn; bounded by the requests of the client. */
-  readonly #queue: (() => void)[] = [];
-  #callsOpen = 0;
+  readonly #lanes: Readonly<Record<Lane, Slots>> = {
+    ordinary: { taken: 0, queue: [] },
+    poll: { taken: 0, queue: [] },
+    batch: { taken: 0, queue: [] },
+    lease: { taken: 0, queue: [] },
+  };
+  #endpoints: readonly string[];
+  #memberNames: ConnectionInit['memberNames'];
   #at: number;
   #flushDue = false;
   #closed = false;
@@ -61,10 +83,11 @@ export class Connection {
     this.#init = init;
     const { ports, secret, tls, endpoints } = init;
     const { clock, random, streams, logger, crypto } = ports;
-    const key = secret === undefined ? undefined : new TextEncoder().encode(secret);
-    const mac = key && ((bytes: Uint8Array) => crypto.hmacSha256(key, bytes));
+    const mac = macsOf(crypto, secret);
     const randomBytes = (size: number): Uint8Array => crypto.randomBytes(size);
-    // Many clients shall not all ask the same member.
+    this.#endpoints = endpoints;
+    this.#memberNames = init.memberNames;
+    // Start at a random endpoint to spread clients across members.
     this.#at = random.below(endpoints.length);
     this.#peers = new Peers({
       self: { clusterId: 0, member: 0, incarnation: 0, features: [], mac, randomBytes },
@@ -81,41 +104,89 @@ export class Connection {
     this.#tick();
   }
 
-  /** How many members may be asked. */
+  /** The number of configured endpoints. */
   get endpointCount(): number {
-    return this.#init.endpoints.length;
+    return this.#endpoints.length;
   }
 
   /**
-   * Asks the member in use.
-   * @throws QuorateError what it answers, or why there was no answer
+   * Replaces the endpoints, and stays with the current one if it is among them.
+   * @param members at least one, by address. A name is empty if it is unknown.
    */
-  async call(type: ClientCallType, call: ClientCall): Promise<Uint8Array> {
-    if (this.#callsOpen >= CALLS_MAX) {
-      await new Promise<void>((resolve) => this.#queue.push(resolve));
-    }
-    if (this.#closed) throw new QuorateError('closing', 'the client has closed');
-    this.#callsOpen++;
-    try {
-      return await this.#ask(type, call);
-    } finally {
-      this.#callsOpen--;
-      this.#queue.shift()?.();
+  redirect(clusterId: number, members: ReadonlyMap<string, string>): void {
+    const current = this.#endpoints[this.#at]!;
+    this.#peers.expectCluster(clusterId);
+    this.#endpoints = [...members.keys()];
+    this.#memberNames = members;
+    const at = this.#endpoints.indexOf(current);
+    this.#at = at >= 0 ? at : this.#init.ports.random.below(members.size);
+    for (const [endpoint, link] of this.#links) {
+      if (!members.has(endpoint) && !this.#peers.isLinkUp(link)) this.#links.delete(endpoint);
     }
   }
 
-  /** Asks no more; settles when nothing is open. */
+  /**
+   * Dials all endpoints at once, and moves to one that accepts. Trying them in turn would cost a timeout
+   * for each host that is gone. Resolves to false if none has accepted after `timeoutMs`.
+   */
+  async findLive(timeoutMs: number): Promise<boolean> {
+    const { clock } = this.#init.ports;
+    const isUp = (endpoint: string) => this.#peers.isLinkUp(this.#links.get(endpoint) ?? -1);
+    const untilMs = clock.monotonicMs() + timeoutMs;
+    for (const endpoint of this.#endpoints) {
+      if (isUp(endpoint)) continue;
+      this.#peers.closeLink(this.#links.get(endpoint) ?? -1);
+      this.#links.delete(endpoint);
+      this.#linkTo(endpoint);
+    }
+    this.#scheduleFlush();
+    while (!this.#closed && clock.monotonicMs() < untilMs) {
+      // The search starts at the current endpoint, which follows the one that failed last.
+      const { length } = this.#endpoints;
+      const live = this.#endpoints.findIndex((_, step) =>
+        isUp(this.#endpoints[(this.#at + step) % length]!),
+      );
+      if (live >= 0) {
+        this.#at = (this.#at + live) % length;
+        return true;
+      }
+      await new Promise<void>((resolve) => void clock.after(FIND_POLL_MS, resolve));
+    }
+    return false;
+  }
+
+  /**
+   * Sends a call to the current member.
+   * @throws QuorateError the member's error, or the reason why it did not respond
+   */
+  async call(type: ClientCallType, call: ClientCall, lane: Lane = 'ordinary'): Promise<Uint8Array> {
+    const slots = this.#lanes[lane];
+    if (slots.taken < CALLS_MAX[lane]) slots.taken++;
+    else await new Promise<void>((resolve) => slots.queue.push(resolve));
+    try {
+      if (this.#closed) throw new QuorateError('closing', 'the client has closed');
+      return await (lane === 'poll' ? this.call(type, call) : this.#ask(type, call));
+    } finally {
+      // The slot passes directly to the next call, so that a new one cannot take it in between.
+      const next = slots.queue.shift();
+      if (next === undefined) slots.taken--;
+      else next();
+    }
+  }
+
+  /** Stops sending calls, and resolves once all links are closed. */
   close(): Promise<void> {
     this.#closed = true;
     this.#cancelTick();
-    for (const resume of this.#queue.splice(0)) resume();
+    for (const { queue } of Object.values(this.#lanes))
+      for (const resume of queue.splice(0)) resume();
     this.#peers.close();
     this.#flush();
     return new Promise((resolve) => this.#driver.close(() => resolve()));
   }
 
   #ask(type: ClientCallType, call: ClientCall): Promise<Uint8Array> {
-    const endpoint = this.#init.endpoints[this.#at]!;
+    const endpoint = this.#endpoints[this.#at]!;
     const link = this.#linkTo(endpoint);
     const deadlineMs = this.#init.ports.clock.monotonicMs() + call.timeoutMs + GRACE_MS;
     const question = { kind: clientKinds[type], payload: encodeClientCall(type, call), deadlineMs };
@@ -132,17 +203,17 @@ export class Connection {
   #linkTo(endpoint: string): LinkId {
     const known = this.#links.get(endpoint);
     if (known !== undefined) return known;
-    const link = this.#peers.dialAddress(endpoint);
+    const link = this.#peers.dialAddress(endpoint, this.#memberNames?.get(endpoint) || undefined);
     this.#links.set(endpoint, link);
     return link;
   }
 
-  /** The next member is asked from now on, unless that is so already. */
+  /** Fails over to the next endpoint, unless the member is only busy or that already happened. */
   #failed(endpoint: string, link: LinkId, error: QuorateError): void {
     if (!this.#peers.isLinkUp(link) && this.#links.get(endpoint) === link) {
       this.#links.delete(endpoint);
     }
-    const { endpoints } = this.#init;
+    const endpoints = this.#endpoints;
     if (isFull.has(error.code) || endpoints[this.#at] !== endpoint) return;
     this.#at = (this.#at + 1) % endpoints.length;
   }
@@ -170,10 +241,10 @@ export class Connection {
   }
 }
 
-/** The member is busy, not broken: another one is not to be troubled as well. */
+/** Errors of a busy but healthy member. Failing over would only load another member too. */
 const isFull: ReadonlySet<string> = new Set(['too-many-calls', 'over-quota', 'message-too-large']);
 
-/** Nobody asks a client anything, and it takes no part in Raft. */
+/** A client serves no calls and takes no part in Raft. */
 function handlerFor(logger: Logger): PeerHandler {
   const nothing = (): void => {};
   return {

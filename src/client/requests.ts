@@ -7,14 +7,14 @@ import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { ClientCall, ClientCallType } from '../engine/client-calls.ts';
 import type { RequestOptions } from '../member/requests.ts';
-import type { ClientPorts, Connection } from './connection.ts';
+import type { ClientPorts, Connection, Lane } from './connection.ts';
 
-/** One member is given no longer than this; then another is asked. */
+/** The timeout of one attempt, after which another member is tried. */
 const ATTEMPT_MS_MAX = 2000;
-/** Between attempts: it doubles, and half of it is drawn. */
+/** The backoff between attempts. It doubles each time, with up to 50% jitter. */
 const WAIT_MS_MIN = 10;
 const WAIT_MS_MAX = 500;
-/** Requests that may wait at a time. */
+/** The maximum number of pending requests. */
 const REQUESTS_MAX = 10_000;
 
 export class ClientRequests {
@@ -30,22 +30,24 @@ export class ClientRequests {
     this.#defaultTimeoutMs = defaultTimeoutMs;
   }
 
-  /** Runs `work` until it ends, the deadline comes or the caller gives up. */
+  /** Runs `work` until it settles, the deadline passes or the caller aborts. */
   async run<Value>(
     options: RequestOptions,
     work: (request: Request) => Promise<Value>,
+    lane: Lane = 'ordinary',
   ): Promise<Value> {
     const { signal, timeoutMs = this.#defaultTimeoutMs } = options;
     if (this.#closed) {
-      // Who asks again at once, for as long as it takes, must leave the process time to do anything else.
+      // Yield first, so that a caller retrying in a tight loop cannot starve the event loop.
       await new Promise<void>((resolve) => this.#ports.clock.endOfTurn(resolve));
       throw closed(false);
     }
     if (signal?.aborted === true) throw aborted(signal, false);
-    if (this.#open.size >= REQUESTS_MAX) {
+    // A store has only a few batches and renewals in flight, and its locks depend on them.
+    if (this.#open.size >= REQUESTS_MAX && lane !== 'batch' && lane !== 'lease') {
       throw new QuorateError('over-quota', `too many pending requests (limit: ${REQUESTS_MAX})`);
     }
-    const request = new Request(this.#ports, this.#connection, timeoutMs);
+    const request = new Request(this.#ports, this.#connection, timeoutMs, lane);
     const onAbort = (): void => request.end((maybeApplied) => aborted(signal!, maybeApplied));
     signal?.addEventListener('abort', onAbort, { once: true });
     this.#open.add(request);
@@ -64,30 +66,37 @@ export class ClientRequests {
   }
 }
 
-/** One request of a client, through all its attempts. */
+/** A client request, across all its attempts. */
 export class Request {
-  /** How often the last question was sent. */
+  /** How many times the latest call was sent. */
   attempts = 0;
   readonly #ports: ClientPorts;
   readonly #connection: Connection;
+  readonly #lane: Lane;
   readonly #deadlineMs: number;
   readonly #cancelTimer: () => void;
   readonly #ended: Promise<never>;
   #reject: (error: Error) => void = () => {};
   #over: QuorateError | undefined;
-  /** Whether the command is on its way, or an earlier attempt left it open what became of it. */
+  /** Whether an attempt is in flight, and whether an earlier attempt's outcome is unknown. */
   #isUnderWay = false;
   #isUnknown = false;
   #lastError: QuorateError | undefined;
 
-  constructor(ports: ClientPorts, connection: Connection, timeoutMs: number) {
+  constructor(
+    ports: ClientPorts,
+    connection: Connection,
+    timeoutMs: number,
+    lane: Lane = 'ordinary',
+  ) {
+    this.#lane = lane;
     this.#ports = ports;
     this.#connection = connection;
     this.#deadlineMs = ports.clock.monotonicMs() + timeoutMs;
     this.#ended = new Promise((_, reject) => {
       this.#reject = reject;
     });
-    // Whether somebody waits for it just now or not.
+    // Avoid an unhandled rejection if nothing is awaiting it at the time.
     this.#ended.catch(() => {});
     this.#cancelTimer = ports.clock.after(Math.min(timeoutMs, 2 ** 31 - 1), () =>
       this.end((maybeApplied) => {
@@ -99,25 +108,35 @@ export class Request {
     );
   }
 
-  /** Fails whatever waits. */
+  /** Rejects all current and future waits of this request. */
   end(why: (maybeApplied: boolean) => QuorateError): void {
     this.#over ??= why(this.#isUnderWay || this.#isUnknown);
     this.#reject(this.#over);
   }
 
-  /** Nothing waits any more. */
+  /** Cancels the deadline timer once the request has settled. */
   finish(): void {
     this.#cancelTimer();
   }
 
-  /** What `promise` brings, unless the request ends before. */
+  /** Settles like `promise`, or rejects if the request ends first. */
   within<Value>(promise: Promise<Value>): Promise<Value> {
     return Promise.race([promise, this.#ended]);
   }
 
-  /** Asks until there is an answer. */
-  async ask(type: ClientCallType, call: Omit<ClientCall, 'timeoutMs'>): Promise<Uint8Array> {
-    const changesNothing = type === 'query' || type === 'backup';
+  /**
+   * Sends the call until a member responds.
+   * @param namesMember `unknown-member` may be the call's result. Otherwise it only means that the
+   *   process is still starting.
+   * @param isIdempotent the call may be sent again whatever became of an earlier attempt
+   */
+  async ask(
+    type: ClientCallType,
+    call: Omit<ClientCall, 'timeoutMs'>,
+    namesMember = false,
+    isIdempotent = false,
+  ): Promise<Uint8Array> {
+    const changesNothing = isIdempotent || type === 'query' || type === 'backup';
     const repeatable = changesNothing || call.session !== undefined;
     let hopeless = 0;
     this.attempts = 0;
@@ -127,12 +146,15 @@ export class Request {
       this.attempts++;
       this.#isUnderWay = !changesNothing;
       try {
-        return await this.within(this.#connection.call(type, { ...call, timeoutMs }));
+        return await this.within(this.#connection.call(type, { ...call, timeoutMs }, this.#lane));
       } catch (error) {
         if (!(error instanceof QuorateError) || error === this.#over) throw error;
         if (error.maybeApplied && !repeatable) throw error;
-        if (!isWorthAnother(error) && ++hopeless >= this.#connection.endpointCount) throw error;
-        if (final.has(error.code)) throw error;
+        const mayPass = isWorthAnother(error) && !(namesMember && error.code === 'unknown-member');
+        const isHopeless = !mayPass && ++hopeless >= this.#connection.endpointCount;
+        if (isHopeless || final.has(error.code)) throw this.#afterEarlierAttempts(error);
+        if (type === 'operator' && finalOfOperator.has(error.code))
+          throw this.#afterEarlierAttempts(error);
         if (type === 'backup' && finalOfBackup.has(error.code)) throw error;
         this.#isUnderWay = false;
         this.#isUnknown ||= error.maybeApplied && !changesNothing;
@@ -142,17 +164,24 @@ export class Request {
     }
   }
 
+  /** Sets `maybeApplied` on the error if an earlier attempt's response may have been lost. */
+  #afterEarlierAttempts(error: QuorateError): QuorateError {
+    if (!this.#isUnknown || error.maybeApplied) return error;
+    const { code, message, details } = error;
+    return new QuorateError(code, message, { maybeApplied: true, details, cause: error });
+  }
+
   #sleep(ms: number): Promise<void> {
     return new Promise((resolve) => void this.#ports.clock.after(ms, resolve));
   }
 }
 
-/** Another member, or a later moment, may help. */
+/** Whether retrying later or on another member may succeed. */
 function isWorthAnother({ code, retryable }: QuorateError): boolean {
   return retryable || code === 'unknown-group' || code === 'replica-diverged';
 }
 
-/** What every member would say. */
+/** Errors that every member would return, so they are not retried. */
 const final: ReadonlySet<string> = new Set([
   'session-expired',
   'answer-not-kept',
@@ -161,7 +190,10 @@ const final: ReadonlySet<string> = new Set([
   'malformed-message',
 ]);
 
-/** A backup is taken of one member, and what is not there does not come. */
+/** Not retried: the member has already waited, and retrying would hide the reason in a timeout. */
+const finalOfOperator: ReadonlySet<string> = new Set(['unsafe-change']);
+
+/** Not retried: one member serves a backup, and a missing group or transfer will not appear. */
 const finalOfBackup: ReadonlySet<string> = new Set(['unknown-group', 'unknown-transfer']);
 
 function closed(maybeApplied: boolean): QuorateError {

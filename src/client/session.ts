@@ -1,23 +1,23 @@
 /**
- * A client's session with one group: a random name, and a number for each command, so that a command
- * that is sent again takes effect only once (see engine/group/sessions.ts).
+ * A client's session with one group: a random name and a sequence number per command, so that a
+ * retried command takes effect only once (see engine/group/sessions.ts).
  *
- * The first command of a session is sent alone. After it, commands may overtake each other, but only
- * as far as the group remembers answers. A session whose first command was never answered is abandoned.
+ * The first command is sent alone. Later commands may be reordered, but only within the window of
+ * results that the group retains. A session is abandoned if its first command gets no response.
  */
 import type { SessionMark } from '../engine/group/envelope.ts';
 import { sessionLimits } from '../engine/group/sessions.ts';
 
-/** Half of what the group remembers: a late one is never taken for one that is forgotten. */
+/** Half of the results that the group retains, so a late command is never mistaken for expired. */
 const WINDOW = sessionLimits.answersPerSessionMax / 2;
 
 export class ClientSession {
   readonly #client: string;
-  /** In order: they are given out in order. */
+  /** The sequence numbers of in-flight commands, in ascending order. */
   readonly #open = new Set<number>();
   #next = 1;
   #begun = false;
-  /** Nothing more is begun in it. */
+  /** Once set, the session accepts no new commands. */
   #isOver = false;
   #waiting: (() => void)[] = [];
 
@@ -29,7 +29,7 @@ export class ClientSession {
     return this.#isOver;
   }
 
-  /** The mark of a new command; undefined where it has to wait, or the session is over. */
+  /** Returns the mark for a new command, or undefined if it must wait or the session has ended. */
   enter(): SessionMark | undefined {
     const [oldest = this.#next] = this.#open;
     const hasRoom = this.#begun ? this.#next - oldest < WINDOW : this.#open.size === 0;
@@ -39,12 +39,12 @@ export class ClientSession {
     return { client: this.#client, sequence };
   }
 
-  /** Settles when it is worth while to {@link enter} again. */
+  /** Resolves when {@link enter} should be retried. */
   changed(): Promise<void> {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  /** A command has ended; `answered` if the machine has. */
+  /** Records that a command has finished. `answered` is true if the state machine responded. */
   leave({ sequence }: SessionMark, answered: boolean): void {
     this.#open.delete(sequence);
     if (answered) this.#begun = true;
@@ -52,7 +52,7 @@ export class ClientSession {
     this.#wake();
   }
 
-  /** The group has forgotten it. */
+  /** Ends the session after the group has expired it. */
   giveUp(): void {
     this.#isOver = true;
     this.#wake();

@@ -69,7 +69,7 @@ function nameAndPassword(fields: Fields) {
   return { name: fields.text('name'), password: fields.text('password'), hashedPassword: '' };
 }
 
-/** A permission as the page is told of it. */
+/** Converts a permission to its JSON form. */
 export function keyPermission({ type, key, rangeEnd }: Permission): KeyPermission {
   return { type, key: base64Of(key), end: base64Of(rangeEnd) };
 }

@@ -2,22 +2,31 @@
 import type { CallOptions, Kv } from '../kv/api.ts';
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
+import type { Core } from '../store/runtime/core.ts';
 import type { Fields } from './fields.ts';
 
-/** The dependencies of a call. */
-export interface StoreCallContext {
+/** The dependencies of a call about keys, jobs or queues, which needs no local member. */
+export interface DataContext {
+  readonly kv: Pick<Kv, 'range' | 'txn' | 'keyHistory'>;
+  /** Identifies the user, whose permissions the store enforces. */
+  readonly options: CallOptions;
+  /** Provides a store client with the user's permissions. */
+  withCore(run: (core: Core) => Promise<unknown>): Promise<unknown>;
+}
+
+/** The dependencies of a call on a member. */
+export interface StoreCallContext extends DataContext {
   readonly kv: Kv;
   readonly member: Member;
   readonly clock: Clock;
-  /** Identifies the user, whose permissions the store enforces. */
-  readonly options: CallOptions;
 }
 
 /** One endpoint of the console's API. */
-export interface StoreCall {
+export interface StoreCall<Context = StoreCallContext> {
   /** Checked before the call runs. */
   readonly needs: 'read' | 'write';
-  run(fields: Fields, context: StoreCallContext): Promise<unknown>;
+  readonly run: (fields: Fields, context: Context) => Promise<unknown>;
 }
 
 export type StoreCalls = Readonly<Record<string, StoreCall>>;
+export type DataCalls = Readonly<Record<string, StoreCall<DataContext>>>;

@@ -12,7 +12,7 @@ import {
 import { nativeRequired } from '../primitives/view.ts';
 import type { AttemptLimits, Backend } from '../store/backends/backend.ts';
 import { Core } from '../store/runtime/core.ts';
-import type { StoreCall, StoreCallContext } from './call.ts';
+import type { DataContext, StoreCall, StoreCallContext } from './call.ts';
 import type { Fields } from './fields.ts';
 
 const coreOptions = { instance: 'console', timeoutMs: 10_000, sessionTtlMs: 10_000 };
@@ -21,27 +21,32 @@ const coreOptions = { instance: 'console', timeoutMs: 10_000, sessionTtlMs: 10_0
 export function withStore(
   needs: StoreCall['needs'],
   run: (fields: Fields, core: Core) => Promise<unknown>,
-): StoreCall {
-  return {
-    needs,
-    async run(fields, context) {
-      const core = new Core(callerBackend(context), coreOptions);
-      const close = (): void => core.client.closed.fire(undefined);
-      context.options.signal?.addEventListener('abort', close);
-      try {
-        return await run(fields, core);
-      } finally {
-        await core.sessions.end({ timeoutMs: 1_000 }).catch((err: unknown) => {
-          core.logger.debug({ err }, 'could not revoke a console session; it will expire');
-        });
-        close();
-      }
-    },
-  };
+): StoreCall<DataContext> {
+  return { needs, run: (fields, context) => context.withCore((core) => run(fields, core)) };
 }
 
-function callerBackend({ kv, member, clock, options: { caller } }: StoreCallContext): Backend {
-  const asCaller = (limits: AttemptLimits) => ({ ...limits, caller });
+type Caller = Omit<StoreCallContext, 'withCore'>;
+
+/** Runs `run` with a store client that acts as the request's user. */
+export async function asCaller(
+  caller: Caller,
+  run: (core: Core) => Promise<unknown>,
+): Promise<unknown> {
+  const core = new Core(callerBackend(caller), coreOptions);
+  const close = (): void => core.client.closed.fire(undefined);
+  caller.options.signal?.addEventListener('abort', close);
+  try {
+    return await run(core);
+  } finally {
+    await core.sessions.end({ timeoutMs: 1_000 }).catch((err: unknown) => {
+      core.logger.debug({ err }, 'could not revoke a console session; it will expire');
+    });
+    close();
+  }
+}
+
+function callerBackend({ kv, member, clock, options: { caller } }: Caller): Backend {
+  const withCaller = (limits: AttemptLimits) => ({ ...limits, caller });
   return {
     clock,
     random: member.random,
@@ -50,16 +55,18 @@ function callerBackend({ kv, member, clock, options: { caller } }: StoreCallCont
       // A status request finalizes an unused store, and opening a page must not do that.
       if (request[0] === messageKinds.status) {
         const probe = encodeMessage(messageKinds.queries, '{"calls":[]}');
-        const { header } = decodeMessage<Response>(await kv.storeRequest(probe, asCaller(limits)));
+        const { header } = decodeMessage<Response>(
+          await kv.storeRequest(probe, withCaller(limits)),
+        );
         if (header.finalized === false) throw nativeRequired('native commands');
       }
-      return kv.storeRequest(request, asCaller(limits));
+      return kv.storeRequest(request, withCaller(limits));
     },
-    transact: (request, limits) => kv.txn(request, asCaller(limits)),
-    range: (request, limits) => kv.range(request, asCaller(limits)),
-    grantLease: (ttlSeconds, limits) => kv.leaseGrant({ id: 0n, ttlSeconds }, asCaller(limits)),
-    keepLease: async (id, limits) => (await kv.leaseKeepAlive(id, asCaller(limits))).ttlSeconds,
-    revokeLease: async (id, limits) => void (await kv.leaseRevoke(id, asCaller(limits))),
+    transact: (request, limits) => kv.txn(request, withCaller(limits)),
+    range: (request, limits) => kv.range(request, withCaller(limits)),
+    grantLease: (ttlSeconds, limits) => kv.leaseGrant({ id: 0n, ttlSeconds }, withCaller(limits)),
+    keepLease: async (id, limits) => (await kv.leaseKeepAlive(id, withCaller(limits))).ttlSeconds,
+    revokeLease: async (id, limits) => void (await kv.leaseRevoke(id, withCaller(limits))),
     watch: outOfScope,
     members: outOfScope,
     onEnd: outOfScope,

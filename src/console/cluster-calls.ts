@@ -1,12 +1,14 @@
 /** Console calls for leadership, membership, compaction and alarms. */
-import type { ClusterMember } from '../kv/api.ts';
+import type { CallOptions, ClusterMember, Kv } from '../kv/api.ts';
+import { findMember } from '../member/cluster/member-lookup.ts';
 import type { StoreCalls } from './call.ts';
+import type { Fields } from './fields.ts';
 
 export const clusterCalls: StoreCalls = {
   'move-leader': {
     needs: 'write',
     async run(fields, { kv, options }) {
-      await kv.moveLeader(fields.id('member'), { ...options, passOn: true });
+      await kv.moveLeader(await memberOf(fields, kv, options), { ...options, passOn: true });
       return {};
     },
   },
@@ -23,7 +25,7 @@ export const clusterCalls: StoreCalls = {
   'promote-member': {
     needs: 'write',
     async run(fields, { kv, options }) {
-      await kv.memberPromote(fields.id('member'), options);
+      await kv.memberPromote(await memberOf(fields, kv, options), options);
       return {};
     },
   },
@@ -31,7 +33,8 @@ export const clusterCalls: StoreCalls = {
   'remove-member': {
     needs: 'write',
     async run(fields, { kv, options }) {
-      await kv.memberRemove(fields.id('member'), options);
+      const force = fields.flag('force');
+      await kv.memberRemove(await memberOf(fields, kv, options), { ...options, force });
       return {};
     },
   },
@@ -55,7 +58,15 @@ export const clusterCalls: StoreCalls = {
   },
 };
 
-/** What the new member is to be started with, as `etcdctl member add` prints it. */
+/** Resolves the `member` field: a name, or a 64-bit id in decimal or hexadecimal. */
+async function memberOf(fields: Fields, kv: Kv, options: CallOptions): Promise<bigint> {
+  const reference = fields.text('member');
+  const members = await kv.memberList(options);
+  const candidates = members.map(({ id, name }) => ({ longId: id, name }));
+  return findMember(candidates, reference)?.longId ?? fields.id('member');
+}
+
+/** The new member's `--initial-cluster` value, as `etcdctl member add` prints it. */
 function initialCluster(members: readonly ClusterMember[]): string {
   return members
     .flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name || 'NEW'}=${url}`))

@@ -5,7 +5,7 @@ import type { HttpExchange, HttpHeaders } from '../ports/http.ts';
 
 const encoder = new TextEncoder();
 
-/** Fields of every answer. Nothing but the page's own files runs, loads or frames anything. */
+/** Security headers for every response. They block sniffing, framing and cross-origin use. */
 const guardHeaders = {
   'x-content-type-options': 'nosniff',
   'referrer-policy': 'no-referrer',
@@ -14,7 +14,7 @@ const guardHeaders = {
   'cache-control': 'no-store',
 } as const;
 
-/** Answers with a text. */
+/** Sends a complete text response. */
 export function answerText(
   exchange: HttpExchange,
   status: number,
@@ -35,17 +35,19 @@ export function answerJson(exchange: HttpExchange, status: number, value: unknow
   answerText(exchange, status, { text: JSON.stringify(value), type: 'application/json' });
 }
 
-/** What a body may have: a value of the largest size that is taken by default, in base64. */
+/** The limit for one body. It fits the default maximum value size in base64. */
 const bodyBytesMax = 4 * 2 ** 20;
-/** What all bodies that are not whole yet may have together. */
+/** The combined limit for all bodies that are still being received. */
 const openBytesMax = 32 * 2 ** 20;
 let openBytes = 0;
 
-/** One request whose client may go away, or take its time with the answer. */
+/** A console request, with backpressure and detection of client disconnects. */
 export class PageRequest {
-  /** Fires when the exchange is over. */
+  /** Fires when the exchange closes. */
   readonly signal = new CancelController();
-  /** The body as text; rejects with `request-too-large`, `malformed-message`, `request-canceled`. */
+  /**
+   * The body as text; rejects with `request-too-large`, `malformed-message`, `request-canceled`.
+   */
   readonly body: Promise<string>;
   readonly exchange: HttpExchange;
   /** Whether the whole body has arrived. */
@@ -55,7 +57,7 @@ export class PageRequest {
   #drained: () => void = () => {};
   #streaming = false;
 
-  /** To be made in the callback that brought the exchange. */
+  /** Call synchronously in the request handler, so that no part of the body is missed. */
   constructor(exchange: HttpExchange) {
     this.exchange = exchange;
     this.body = new Promise((resolve, reject) => {
@@ -85,23 +87,23 @@ export class PageRequest {
         },
       });
     });
-    // Not every request's body is of interest.
+    // Some handlers never read the body; avoid an unhandled rejection.
     this.body.catch(() => {});
   }
 
-  /** Whether an answer has begun that goes on. */
+  /** Whether a streaming response has started. */
   get streaming(): boolean {
     return this.#streaming;
   }
 
-  /** Begins an answer that goes on. Proxies are asked to pass on each part as it comes. */
+  /** Starts a streaming response, and asks proxies not to buffer it. */
   beginStream(type: string, headers: HttpHeaders = {}): void {
     this.#streaming = true;
     const fields = { 'content-type': type, 'x-accel-buffering': 'no', ...headers };
     this.exchange.respond(200, { ...guardHeaders, ...fields });
   }
 
-  /** Sends a part of the answer; settles when there is room for the next one. */
+  /** Writes a chunk. Resolves when the stream can take more, or has closed. */
   async write(bytes: Uint8Array): Promise<void> {
     if (this.exchange.write(bytes) || this.signal.aborted) return;
     await new Promise<void>((resolve) => {

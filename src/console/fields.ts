@@ -3,7 +3,7 @@ import { QuorateError } from '../base/errors.ts';
 
 type FieldValues = Readonly<Record<string, unknown>>;
 
-/** The fields of one request; each is asked for as what it must be. Throws `invalid-input`. */
+/** Typed accessors for a request's fields. Each throws `invalid-input` for a wrong value. */
 export class Fields {
   readonly #values: FieldValues;
 
@@ -11,7 +11,7 @@ export class Fields {
     this.#values = values;
   }
 
-  /** @throws QuorateError `malformed-message` for what is no object in JSON */
+  /** @throws QuorateError `malformed-message` unless the text is a JSON object */
   static read(text: string): Fields {
     let value: unknown;
     try {
@@ -35,12 +35,12 @@ export class Fields {
     throw invalid(name, 'a string');
   }
 
-  /** Bytes, which travel as base64. */
+  /** Decodes a base64 field. */
   bytes(name: string): Uint8Array {
     return bytesOfBase64(this.text(name)) ?? fail(name, 'base64');
   }
 
-  /** A number of 0 and more; `standard` where it is left out. */
+  /** A non-negative integer; `standard` is the default. */
   whole(name: string, standard?: number): number {
     const value = this.#get(name) ?? standard;
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
@@ -53,7 +53,7 @@ export class Fields {
     throw invalid(name, 'true or false');
   }
 
-  /** 64 bits, in decimal digits. */
+  /** A 64-bit id, given as a decimal string. */
   id(name: string): bigint {
     const text = this.text(name);
     if (/^-?\d{1,20}$/.test(text)) return BigInt(text);
@@ -65,7 +65,7 @@ export class Fields {
     return words.find((word) => word === text) ?? fail(name, words.join(' or '));
   }
 
-  /** Several objects, each with fields of its own. */
+  /** An array of objects. */
   list(name: string, itemsMax: number): Fields[] {
     const value = this.#get(name);
     if (!Array.isArray(value) || value.length > itemsMax) {

@@ -1,4 +1,4 @@
-/** Whom the console answers, judged by what browsers say of a request. */
+/** Tests the console's checks of the host, origin and content type of browser requests. */
 import { expect, it } from 'vitest';
 import type { HttpRequest } from '../ports/http.ts';
 import { refusalOf } from './guards.ts';
@@ -11,20 +11,20 @@ function asked(more: Partial<HttpRequest> = {}, hostNames: readonly string[] = [
 }
 
 it.each(['127.0.0.1:2379', 'localhost:2379', '[::1]:2379', 'LOCALHOST', 'db.internal:2379'])(
-  'answers under %s',
+  'accepts the host %s',
   (authority) => {
     expect(asked({ authority }, ['db.internal'])).toBeUndefined();
   },
 );
 
 it.each(['evil.example:2379', '', 'db.internal.evil.example', 'localhost.evil.example'])(
-  'does not answer under the name "%s", which may have been bound to this address',
+  'rejects the unknown host "%s" to prevent DNS rebinding',
   (authority) => {
     expect(asked({ authority }, ['db.internal'])).toContain('not allowed for this server');
   },
 );
 
-it('answers its own page, and none of another origin', () => {
+it('accepts same-origin requests and rejects other origins', () => {
   const from = (origin: string) => asked({ headers: { ...json, origin } });
   expect(from('http://127.0.0.1:2379')).toBeUndefined();
   expect(from('https://127.0.0.1:2379')).toBeUndefined();
@@ -33,7 +33,7 @@ it('answers its own page, and none of another origin', () => {
   }
 });
 
-it('tells a link from a foreign page, which may lead here, from its requests', () => {
+it('allows cross-site navigation but rejects other cross-site requests', () => {
   const site = { 'sec-fetch-site': 'cross-site' };
   expect(asked({ headers: { ...json, ...site } })).toContain('cross-site');
   expect(asked({ method: 'GET', headers: site })).toContain('cross-site');
@@ -41,7 +41,7 @@ it('tells a link from a foreign page, which may lead here, from its requests', (
   expect(asked({ method: 'GET', headers: link })).toBeUndefined();
 });
 
-it('takes no form of another page for a call', () => {
+it('rejects the content types that an HTML form can send', () => {
   for (const type of ['text/plain', 'application/x-www-form-urlencoded', 'multipart/form-data']) {
     expect(asked({ headers: { 'content-type': type } })).toContain('application/json');
   }

@@ -7,10 +7,10 @@
  */
 import type { HttpRequest } from '../ports/http.ts';
 
-/** Names beside loopback and addresses; `*` allows all. */
+/** Allowed host names besides localhost and IP addresses; `*` allows all. */
 export type HostNames = readonly string[];
 
-/** Why a request must not be answered; undefined if it may be. */
+/** Returns the reason to reject a request, or undefined if it is allowed. */
 export function refusalOf(request: HttpRequest, hostNames: HostNames): string | undefined {
   const { headers, authority, method } = request;
   const host = hostOf(authority);

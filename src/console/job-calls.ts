@@ -5,14 +5,14 @@ import { nextTimeOf } from '../kv/store/timetable.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
 import { namedKey } from '../store/key-layout.ts';
 import { deleteJob, requestRun, runsOf } from '../store/schedules/jobs.ts';
-import type { StoreCalls } from './call.ts';
+import type { DataCalls } from './call.ts';
 import { withStore } from './caller-store.ts';
 import { itemsMax, type JobHistory, type Listed, type ScheduledJob } from './protocol.ts';
 
 const prefix = new TextEncoder().encode('quorate/schedule/');
 const decoder = new TextDecoder();
 
-export const jobCalls: StoreCalls = {
+export const jobCalls: DataCalls = {
   jobs: {
     needs: 'read',
     async run(_fields, { kv, options }): Promise<Listed<ScheduledJob>> {
@@ -42,7 +42,7 @@ export const jobCalls: StoreCalls = {
   }),
 };
 
-/** Undefined for what somebody else has put there. */
+/** Parses a schedule record. Undefined if the key holds anything else. */
 function jobOf(part: string, text: string): ScheduledJob | undefined {
   try {
     const name = decodeURIComponent(part);

@@ -9,15 +9,15 @@ import {
   txnRequest,
 } from '../mvcc/make-request.ts';
 import type { KeyValue, PutRequest, TxnOperation } from '../mvcc/request.ts';
-import type { StoreCallContext, StoreCalls } from './call.ts';
+import type { DataCalls, DataContext } from './call.ts';
 import type { Fields } from './fields.ts';
 import { treeLevel } from './key-tree.ts';
 import { type EditResult, type KeyState, shownBytesMax } from './protocol.ts';
 
-/** So many changes of a key in one answer: each may have a value. */
+/** The page size of a key's history. It is small because each change may carry a value. */
 const changesMax = 50;
 
-export const keyCalls: StoreCalls = {
+export const keyCalls: DataCalls = {
   tree: {
     needs: 'read',
     run: (fields, { kv, options }) => {
@@ -58,7 +58,7 @@ export const keyCalls: StoreCalls = {
     },
   },
 
-  /** Makes the key what it was at an earlier revision, without the value's way over the page. */
+  /** Restores a key's value from an earlier revision, without sending it through the browser. */
   restore: {
     needs: 'write',
     async run(fields, context) {
@@ -78,16 +78,16 @@ export const keyCalls: StoreCalls = {
   },
 };
 
-/** A key that is there keeps its lease; a new one may be given one. */
+/** An existing key keeps its lease; a new key may be attached to one. */
 function putWithLease(fields: Fields, request: PutRequest): PutRequest {
   if (fields.whole('modRevision') > 0) return { ...request, ignoreLease: true };
   return fields.has('lease') ? { ...request, lease: fields.id('lease') } : request;
 }
 
-/** Changes a key only if nobody has since the revision that the page has seen; 0: it was not there. */
+/** Applies a change only if the key is still at `modRevision`; 0 means that it must not exist. */
 async function edit(
   fields: Fields,
-  { kv, options }: StoreCallContext,
+  { kv, options }: DataContext,
   change: TxnOperation,
 ): Promise<EditResult> {
   const key = fields.bytes('key');
@@ -100,7 +100,7 @@ async function edit(
   return { done: false, ...(now === undefined ? {} : { now: keyState(now) }) };
 }
 
-/** A key as the page is told of it. */
+/** Converts a key to its JSON form, truncating the value to `bytesMax`. */
 export function keyState(kv: KeyValue, bytesMax = shownBytesMax): KeyState {
   const { key, value, createRevision, modRevision, version, lease } = kv;
   return {

@@ -1,6 +1,6 @@
 /**
- * Lists one level of the key tree. The scan skips each folder's contents, so its cost depends on the
- * rows shown and not on the number of keys.
+ * Lists one level of the key tree. The scan skips each folder's contents, so its cost depends on
+ * the rows shown and not on the number of keys.
  */
 import { base64Of } from '../base/base64.ts';
 import { compareBytes, prefixEnd } from '../base/compare-bytes.ts';
@@ -9,23 +9,23 @@ import { rangeRequest } from '../mvcc/make-request.ts';
 import type { KeyValue } from '../mvcc/request.ts';
 import { itemsMax, type TreeLevel, type TreeNode } from './protocol.ts';
 
-/** What is asked of the tree. */
+/** A request for one level of the key tree. */
 export interface LevelRequest {
   readonly prefix: Uint8Array;
-  /** Empty: there are no folders. */
+  /** If empty, keys are listed flat, without folders. */
   readonly separator: Uint8Array;
-  /** Go on from here; the prefix itself to begin with. */
+  /** The key to resume from; the prefix for the first page. */
   readonly from: Uint8Array;
-  /** Where it ends, for who may not see all of the prefix; a zero byte: nowhere. */
+  /** The range end, for users who may read only part of the prefix. A zero byte means no end. */
   readonly until?: Uint8Array;
 }
 
-/** Keys that are read at once: few where folders are to be leapt over, more in a row of keys. */
+/** The initial batch size. It is small because folders are skipped, and grows over plain keys. */
 const fewKeys = 4;
-/** As the end of a range: there is none. */
+/** The range end that means "unbounded". */
 const noEnd = Uint8Array.of(0);
 
-/** One level, at most {@link itemsMax} lines of it. @throws as `Kv.range` */
+/** Lists up to {@link itemsMax} rows of one level. @throws as `Kv.range` */
 export async function treeLevel(
   kv: Pick<Kv, 'range'>,
   { prefix, separator, from, until }: LevelRequest,
@@ -62,14 +62,16 @@ export async function treeLevel(
   return rest.count === 0 ? { nodes, keys } : { nodes, keys, next: base64Of(at) };
 }
 
-/** The one of two ends of ranges that comes first. */
+/** The smaller of two range ends. */
 function earlier(a: Uint8Array, b: Uint8Array): Uint8Array {
   const isOpen = (end: Uint8Array): boolean => end.length === 1 && end[0] === 0;
   if (isOpen(b)) return isOpen(a) ? b : a;
   return isOpen(a) || compareBytes(b, a) <= 0 ? b : a;
 }
 
-/** The folder that a key lies in, with its separator; undefined for a key of this level. */
+/**
+ * The folder that contains a key, with its separator. Undefined for a key directly at this level.
+ */
 function folderOf(
   { key }: KeyValue,
   prefix: Uint8Array,
@@ -77,7 +79,7 @@ function folderOf(
 ): Uint8Array | undefined {
   if (separator.length === 0) return undefined;
   const separates = (at: number): boolean => separator.every((byte, i) => key[at + i] === byte);
-  // One that the keys begin with opens the first name and closes none: `/a/b` lies in `/a/`.
+  // A leading separator is part of the first name: `/a/b` is in `/a/`.
   let at = prefix.length + (separates(prefix.length) ? separator.length : 0);
   while (at + separator.length <= key.length && !separates(at)) at++;
   const end = at + separator.length;
@@ -88,7 +90,7 @@ function keyNode({ key, modRevision, lease }: KeyValue): TreeNode {
   return { kind: 'key', key: base64Of(key), modRevision, lease: lease !== 0n };
 }
 
-/** The first key after this one. */
+/** The smallest key greater than `key`. */
 function after(key: Uint8Array): Uint8Array {
   const next = new Uint8Array(key.length + 1);
   next.set(key);

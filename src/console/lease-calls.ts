@@ -1,6 +1,6 @@
 /**
- * Console calls for leases, locks and elections. Each contender for an etcd lock or election has a key
- * NAME/LEASE, with the lease in hexadecimal, and the oldest key wins. `quorate/store` uses
+ * Console calls for leases, locks and elections. Each contender for an etcd lock or election has a
+ * key NAME/LEASE, with the lease in hexadecimal, and the oldest key wins. `quorate/store` uses
  * NAME/LEASE-N.
  */
 import { base64Of } from '../base/base64.ts';
@@ -10,7 +10,7 @@ import { rangeRequest } from '../mvcc/make-request.ts';
 import type { StoreCallContext, StoreCalls } from './call.ts';
 import { type Holder, itemsMax, type Leases, type Lock } from './protocol.ts';
 
-/** Of a lease with many keys so many are told. */
+/** The maximum number of keys listed per lease. */
 const keysShownMax = 20;
 
 export const leaseCalls: StoreCalls = {
@@ -34,7 +34,7 @@ export const leaseCalls: StoreCalls = {
   },
 };
 
-/** The first leases with their keys: one answer holds no more. */
+/** Returns up to {@link itemsMax} leases with their keys, and the total number of leases. */
 async function leases({
   kv,
   options,

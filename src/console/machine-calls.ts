@@ -18,12 +18,12 @@ import {
   type MachineState,
 } from './protocol.ts';
 
-/** Commands of each machine, and changes of each command, that are told. */
+/** The maximum number of commands shown per machine, and of changes per command. */
 const [commandsMax, changesMax] = [20, 10];
-/** Longer values are cut. */
+/** Longer values are truncated. */
 const textMax = 4_096;
 
-/** The typed machines that are open on this member, by their groups. */
+/** The typed machines that are open on this member, by group name. */
 export function machinesOf({ engine }: Member): ReadonlyMap<string, TypedMachine> {
   const machines = new Map<string, TypedMachine>();
   for (const { id, name } of engine.system.state.groups) {
@@ -78,7 +78,7 @@ function commandOf({ index, timeMs, command, changes }: Changes): MachineCommand
     part,
     removed,
     ...(key === undefined ? {} : { key: shown(key) }),
-    // Of a set there is nothing but the key.
+    // Set entries have no value.
     ...(removed || value === undefined ? {} : { value: shown(value) }),
   }));
   return { index, timeMs, command, changes: told };

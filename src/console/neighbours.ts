@@ -1,27 +1,27 @@
 /**
- * Collects status reports from the other members. A member that is polled also measures the round-trip
- * time to its peers. Nothing is sent while the console has no viewers.
+ * Collects status reports from the other members. A member that is polled also measures the
+ * round-trip time to its peers. Nothing is sent while the console has no viewers.
  */
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { LinkState, MemberReport } from './protocol.ts';
 
-/** Who does not answer within this time is left out of an update. */
+/** A peer that does not respond within this time is omitted from the update. */
 const patienceMs = 700;
-/** Ways are measured no more often than this. */
+/** The minimum interval between round-trip measurements. */
 const measureEveryMs = 900;
-/** A measured way that is older says nothing any more. */
+/** Older round-trip measurements are ignored. */
 const freshMs = 10_000;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-/** What members ask each other: nothing but an answer, or a report. */
+/** The peer requests: a ping, which gets an empty response, and a request for a report. */
 const [ping, wantsReport] = [Uint8Array.of(0), Uint8Array.of(1)];
 
 export interface NeighboursInit {
   readonly member: Member;
   readonly clock: Clock;
-  /** This member's own, without the time that its ways take. */
+  /** Builds this member's report, without round-trip times. */
   readonly report: () => MemberReport;
 }
 
@@ -38,7 +38,7 @@ export class Neighbours {
     });
   }
 
-  /** The report of this member, and of each that answers in time. */
+  /** The reports of this member and of every peer that responds in time. */
   async reports(): Promise<readonly MemberReport[]> {
     const { member } = this.#init;
     const others = member.engine.peers.connected().map((peer) => this.#ask(peer));
@@ -58,7 +58,7 @@ export class Neighbours {
     return { ...report, links };
   }
 
-  /** Has no result yet when it returns: the next report tells it. */
+  /** Pings the peers in the background. The results appear in the next report. */
   #measure(): void {
     const { member, clock } = this.#init;
     const sentMs = clock.monotonicMs();
@@ -73,7 +73,7 @@ export class Neighbours {
     }
   }
 
-  /** Undefined for who is late, or of a release that does not know the question. */
+  /** Undefined if the peer times out, or runs a release that does not support the request. */
   #ask(peer: number): Promise<MemberReport | undefined> {
     const { member, clock } = this.#init;
     return new Promise((resolve) => {

@@ -3,6 +3,9 @@
  *
  * Keys and values are base64, and 64-bit ids are decimal strings.
  */
+import type { ManagedStatus } from '../member/cluster/manager.ts';
+
+export type { ManagedStatus };
 
 /** Bytes in base64. */
 export type Base64 = string;
@@ -10,34 +13,36 @@ export type Base64 = string;
 /** The access level of a console user. */
 export type Rights = 'none' | 'read' | 'write';
 
-/** The most keys, leases or changes that one answer holds. */
+/** The maximum number of keys, leases or changes in one response. */
 export const itemsMax = 200;
-/** The least time between two updates of a viewer. */
+/** The minimum interval between updates to a viewer. */
 export const updateEveryMs = 1_000;
-/** Longer values are shown in part, until all of one is asked for. */
+/** Longer values are truncated unless the full value is requested. */
 export const shownBytesMax = 64 * 1024;
-/** Ranges that one viewer watches. */
+/** The maximum number of ranges that one viewer can watch. */
 export const watchesMax = 20;
 
-/** Upper bounds of {@link Counts.latency}, but for the last number, which is for all beyond. */
+/** Upper bounds of the {@link Counts.latency} buckets. The last bucket is unbounded. */
 export const latencyBoundsMs: readonly number[] = Array.from(
   { length: 16 },
   (_, at) => 2 ** at / 4,
 );
 
-/** Who is asked, and what the asker may do. */
+/** Describes the serving member and the user's access. */
 export interface Session {
   readonly cluster: string;
   readonly member: string;
   readonly version: string;
-  /** Whether this member serves a key-value store beside the groups of an application. */
+  /** False for a connected or in-memory store, whose console has only keys, queues and jobs. */
+  readonly hasMember: boolean;
+  /** Whether this member serves a key-value store, in addition to any application groups. */
   readonly hasStore: boolean;
-  /** Whether there are typed machines to look at. */
+  /** Whether this member has typed state machines. */
   readonly hasMachines: boolean;
-  /** Whether the store asks who one is. */
+  /** Whether authentication is enabled. */
   readonly accessControl: boolean;
   readonly rights: Rights;
-  /** Who is logged in, with what the roles allow; `everything` for root. */
+  /** The logged-in user and the permissions of their roles. `everything` is true for root. */
   readonly user?: {
     readonly name: string;
     readonly everything: boolean;
@@ -45,14 +50,14 @@ export interface Session {
   };
 }
 
-/** A range of keys, and what may be done with it. `end` as in etcd's ranges. */
+/** A permission on a key range. `end` works like etcd's `range_end`. */
 export interface KeyPermission {
   readonly type: 'read' | 'write' | 'read-write';
   readonly key: Base64;
   readonly end: Base64;
 }
 
-/** One line of the tree of keys: a key, or all that begin alike up to the separator. */
+/** A row of the key tree: a key, or a folder of keys that share a prefix up to the separator. */
 export type TreeNode =
   | {
       readonly kind: 'key';
@@ -62,19 +67,19 @@ export type TreeNode =
     }
   | { readonly kind: 'folder'; readonly key: Base64; readonly keys: number };
 
-/** A level of the tree, or as much of it as one answer holds. */
+/** One page of a level of the key tree. */
 export interface TreeLevel {
   readonly nodes: readonly TreeNode[];
-  /** All keys from where this level was begun, however deep. */
+  /** The number of keys from the start of this page on, including those in folders. */
   readonly keys: number;
-  /** Where to go on; absent at the end. */
+  /** The cursor of the next page; absent on the last. */
   readonly next?: Base64;
 }
 
 /** A key at some revision. */
 export interface KeyState {
   readonly key: Base64;
-  /** Cut at {@link shownBytesMax}, unless all of it was asked for. */
+  /** Truncated to {@link shownBytesMax}, unless the full value was requested. */
   readonly value: Base64;
   readonly valueBytes: number;
   readonly createRevision: number;
@@ -84,24 +89,24 @@ export interface KeyState {
   readonly lease: string;
 }
 
-/** What a key became; for a deletion only the revision counts. */
+/** A key after a change. For a deletion, only the key and revision are meaningful. */
 export interface KeyChange extends KeyState {
   readonly deleted: boolean;
 }
 
-/** The changes of a key, the latest first. */
+/** The changes of a key, newest first. */
 export interface KeyHistory {
   readonly changes: readonly KeyChange[];
-  /** Ask for those before this revision; absent at the end. */
+  /** Pass as `before` to get the next page; absent on the last. */
   readonly next?: number;
   /** Whether earlier ones were compacted away. */
   readonly compacted: boolean;
 }
 
-/** What became of an edit that must not overwrite what came between. */
+/** The result of a compare-and-swap edit. */
 export type EditResult =
   | { readonly done: true; readonly revision: number }
-  /** The key as it is instead; absent if it is gone. */
+  /** A conflict. `now` is the key's current state, absent if it does not exist. */
   | { readonly done: false; readonly now?: KeyState };
 
 /** A lease, with the time that it has left. */
@@ -112,7 +117,7 @@ export interface LeaseState {
   readonly keys: readonly Base64[];
 }
 
-/** Somebody who holds a lock or an election, or waits for it. */
+/** A client that holds or waits for a lock or an election. */
 export interface Holder {
   readonly key: Base64;
   readonly value: Base64;
@@ -126,7 +131,7 @@ export interface Holder {
 export interface Lock {
   readonly name: Base64;
   readonly holder: Holder;
-  /** In the order in which they will have it. */
+  /** In queue order. */
   readonly waiting: readonly Holder[];
 }
 
@@ -136,19 +141,19 @@ export interface Listed<Item> {
   readonly total: number;
 }
 
-/** Leases, and the locks that are held through those. */
+/** Leases, and the locks attached to them. */
 export interface Leases extends Listed<LeaseState> {
   readonly locks: readonly Lock[];
 }
 
-/** A job that `quorate/store` runs at set times. Times are ISO texts. */
+/** A scheduled job of `quorate/store`. Times are ISO 8601 strings. */
 export interface ScheduledJob {
   readonly name: string;
   readonly cron: string;
   readonly timeZone: string;
   readonly running?: { readonly time: string; readonly by: string };
   readonly last?: { readonly endedAt: string; readonly by: string; readonly error?: string };
-  /** Absent if there is none. */
+  /** The next run; absent if there is none. */
   readonly next?: string;
 }
 
@@ -167,7 +172,7 @@ export interface JobHistory {
   readonly requested: boolean;
 }
 
-/** A typed machine. Keys and values are JSON, as exports have them. */
+/** A typed state machine. Keys and values are JSON, in the format of an export. */
 export interface MachineState {
   readonly group: string;
   readonly version: number;
@@ -176,11 +181,11 @@ export interface MachineState {
     readonly kind: 'map' | 'ordered-map' | 'set' | 'list' | 'cell' | 'plain';
     readonly size: number;
   }[];
-  /** The latest, newest first. */
+  /** Recent commands, newest first. */
   readonly commands: readonly MachineCommand[];
 }
 
-/** What a command has changed. */
+/** A command and the changes that it made. */
 export interface MachineCommand {
   readonly index: number;
   readonly timeMs: number;
@@ -191,16 +196,16 @@ export interface MachineCommand {
   })[];
 }
 
-/** Absent where a part has no keys, or no values. */
+/** An entry of a state field. Lists and cells have no keys, and sets have no values. */
 export interface MachineEntry {
   readonly key?: string;
   readonly value?: string;
 }
 
-/** A part of a machine's state, or as much of it as one answer holds. */
+/** One page of a state field's entries. */
 export interface MachinePart {
   readonly entries: readonly MachineEntry[];
-  /** Where to go on; absent at the end. */
+  /** The cursor of the next page; absent on the last. */
   readonly next?: Base64;
 }
 
@@ -214,11 +219,11 @@ export interface AccessRules {
   }[];
 }
 
-/** A member, as the one that is asked knows it. */
+/** A member, as seen by the member that serves the console. */
 export interface MemberState {
-  /** As etcd's clients name it; empty where there is no store. */
+  /** The etcd member id; empty if there is no store. */
   readonly id: string;
-  /** As members name each other; 0 for one that was announced and has not come yet. */
+  /** The internal member id; 0 if the member was added but has not joined yet. */
   readonly number: number;
   readonly name: string;
   readonly role: 'voter' | 'learner' | 'joining' | 'announced';
@@ -226,14 +231,14 @@ export interface MemberState {
   readonly clientUrls: readonly string[];
 }
 
-/** A member's way to another. */
+/** A member's connection to a peer. */
 export interface LinkState {
   readonly to: number;
   readonly connected: boolean;
   readonly roundTripMs?: number;
 }
 
-/** A group, as one member has it. */
+/** The state of a group's replica on one member. */
 export interface GroupState {
   readonly name: string;
   readonly role: 'leader' | 'follower' | 'candidate' | 'pre-candidate';
@@ -241,33 +246,33 @@ export interface GroupState {
   readonly term: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
-  /** Its state differs from the others': it answers nothing. */
+  /** The replica has diverged from the others and serves no requests. */
   readonly quarantined: boolean;
 }
 
-/** Since the start of the member; the page works out what happened in between. */
+/** Cumulative counters since the member started. The web console derives rates from them. */
 export interface Counts {
   readonly writes: number;
   readonly reads: number;
   readonly failed: number;
   readonly slow: number;
   readonly syncs: number;
-  /** How many requests took how long: within each of the bounds. */
+  /** A histogram: the number of requests in each bucket of {@link latencyBoundsMs}. */
   readonly latency: readonly number[];
 }
 
-/** Something worth knowing later. */
+/** A leader change, membership change or logged problem. */
 export interface TimelineEvent {
   readonly atMs: number;
   readonly kind: 'leader' | 'members' | 'warning' | 'error';
   readonly text: string;
-  /** Of the last time. */
+  /** The log fields of the latest occurrence. */
   readonly facts: Readonly<Record<string, string | number | boolean>>;
-  /** How often it came, in short order. */
+  /** The number of occurrences in quick succession that were merged into this event. */
   readonly times: number;
 }
 
-/** What a member says of itself. */
+/** A member's own status report. */
 export interface MemberReport {
   readonly number: number;
   readonly version: string;
@@ -276,11 +281,11 @@ export interface MemberReport {
   readonly links: readonly LinkState[];
   readonly counts: Counts;
   readonly store?: StoreState;
-  /** The latest, oldest first. */
+  /** Recent events, oldest first. */
   readonly events: readonly TimelineEvent[];
 }
 
-/** The key-value store, as one member has it. */
+/** Statistics of the key-value store on one member. */
 export interface StoreState {
   readonly revision: number;
   readonly compactRevision: number;
@@ -289,37 +294,39 @@ export interface StoreState {
   readonly watches: number;
   readonly diskBytes: number;
   readonly usedBytes: number;
-  /** 0: none. */
+  /** 0 if there is no quota. */
   readonly quotaBytes: number;
 }
 
-/** One event of the stream. */
+/** One event of the `api/live` stream. */
 export interface Update {
   readonly atMs: number;
-  /** The member that is asked. */
+  /** The internal id of the member that serves the console; 0 on a client. */
   readonly self: number;
   readonly members: readonly MemberState[];
   readonly reports: readonly MemberReport[];
   readonly alarms: readonly { readonly member: string; readonly alarm: 'no-space' | 'corrupt' }[];
-  /** Changes of the keys that are watched, since the last update. */
+  /** Absent unless the cluster manages its own membership. `unknown` if no leader reports it. */
+  readonly managed?: ManagedStatus | 'unknown';
+  /** Changes to watched keys since the last update. */
   readonly changes?: WatchedChanges;
 }
 
-/** What a watch has seen; the latest changes where there are more than one update holds. */
+/** Changes to watched keys. If they exceed one update, the oldest are dropped and counted. */
 export interface WatchedChanges {
   readonly changes: readonly KeyChange[];
   readonly skipped: number;
-  /** Why the watch has ended. */
+  /** The error code, if the watch has ended. */
   readonly ended?: string;
 }
 
-/** What a viewer wants beside the overview. */
+/** The body of `api/live`: what to stream in addition to the overview. */
 export interface LiveRequest {
-  /** Keys to watch, as ranges of etcd's: `end` empty for the one key. */
+  /** Key ranges to watch. As in etcd, an empty `end` means a single key. */
   readonly watch?: readonly { readonly key: Base64; readonly end: Base64 }[];
 }
 
-/** What goes wrong: a code of `QuorateError`s, or one of the console's own. */
+/** An error response, with a `QuorateError` code or a console-specific one. */
 export interface Failure {
   readonly code: string;
   readonly message: string;

@@ -1,4 +1,7 @@
-/** Console calls that inspect and manage queues. Responses are bounded because the page polls them. */
+/**
+ * Console calls that inspect and manage queues. Responses are bounded because the browser polls them.
+ */
+
 import { applyToAll, applyToItem, itemActions, payloadOf } from '../operator/queues.ts';
 import {
   type Described,
@@ -14,7 +17,8 @@ import { bytes } from '../store/keys/formats.ts';
 import { Queue } from '../store/queues/queue.ts';
 import type { Reply } from '../store/runtime/calls.ts';
 import type { Core } from '../store/runtime/core.ts';
-import type { StoreCalls } from './call.ts';
+import { failureMessage } from '../store/workflows/recorded-failure.ts';
+import type { DataCalls } from './call.ts';
 import { withStore } from './caller-store.ts';
 import type { Fields } from './fields.ts';
 import { shownBytesMax } from './protocol.ts';
@@ -25,7 +29,7 @@ const pageItems = 20;
 const previewLength = 200;
 const stepResultLength = 1_000;
 
-export const queueCalls: StoreCalls = {
+export const queueCalls: DataCalls = {
   queues: withStore('read', async (fields, core): Promise<Paged<QueueSummary>> => {
     const names: string[] = [];
     const start = fields.has('cursor') ? wireName(fields.text('cursor')) : undefined;
@@ -123,13 +127,15 @@ function detailsOf(
     stack: item.stack,
     progress: item.progress,
     result: truncate(item.result, lengthMax),
+    failedStep: item.failedStep,
     steps: (item.steps ?? []).map((step) => ({
       name: step.name,
       kind: step.kind,
       by: step.by,
       startedMs: step.startedMs + offsetMs,
       endedMs: wallMs(step.endedMs),
-      wakeMs: wallMs(step.wakeMs),
+      wakeMs: wallMs(step.wakeMs ?? step.retryAtMs),
+      error: truncate(step.failure && failureMessage(step.failure), stepResultLength),
       result: truncate(step.result, stepResultLength),
     })),
     pushedMs: wallMs(item.pushedMs),

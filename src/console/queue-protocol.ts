@@ -37,6 +37,7 @@ export interface ItemDetails extends ItemSummary {
   readonly progress: string | undefined;
   /** JSON. */
   readonly result: string | undefined;
+  readonly failedStep: string | undefined;
   readonly steps: readonly StepDetails[];
   readonly startedMs: number | undefined;
   readonly finishedMs: number | undefined;
@@ -53,4 +54,6 @@ export interface StepDetails {
   readonly wakeMs: number | undefined;
   /** JSON, truncated. */
   readonly result: string | undefined;
+  /** The message of its last failure, truncated. */
+  readonly error: string | undefined;
 }

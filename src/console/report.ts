@@ -12,12 +12,12 @@ import type {
 } from './protocol.ts';
 import type { Timeline } from './timeline.ts';
 
-/** What reports are made of. */
+/** The data sources of a report. */
 export interface ReportSource {
   readonly member: Member;
   readonly kv?: Kv | undefined;
   readonly timeline: Timeline;
-  /** By the member's monotonic clock. */
+  /** The start time on the member's monotonic clock. */
   readonly startedMs: number;
 }
 
@@ -82,7 +82,7 @@ function storeState({ figures }: Kv): StoreState {
   };
 }
 
-/** Everybody in the cluster, as far as this member knows. @throws as `Kv.memberList` */
+/** Lists the members known to this one. @throws as `Kv.memberList` */
 export async function memberStates(
   { member, kv }: Pick<ReportSource, 'member' | 'kv'>,
   options: CallOptions,

@@ -8,11 +8,11 @@ import type { LogFacts, Logger } from '../ports/logger.ts';
 import type { TimelineEvent } from './protocol.ts';
 
 const eventsMax = 60;
-/** What is said again so soon is told once, with how often it was. */
+/** Repeats of a log message within this time are merged into one event with a count. */
 const togetherMs = 10_000;
-/** The server's line about a request that took long: the member has one of its own for those. */
+/** The server's slow-request message. It is skipped because the member logs its own. */
 const toldByMember = 'request stats';
-/** Of each event; longer texts are cut. */
+/** Limits per event: the number of log fields, and the length of each value. */
 const factsMax = 8;
 const textCharactersMax = 200;
 
@@ -29,7 +29,7 @@ export class Timeline {
     return this.#events;
   }
 
-  /** Listens to changes of leader and of members; returns how to stop that. */
+  /** Records leader and membership changes. Returns a function that stops recording. */
   follow(member: Member, kv?: Pick<Kv, 'onLeadership'>): () => void {
     const names = (): Set<string> => new Set(member.members().map(({ name }) => name));
     let known = names();
@@ -53,9 +53,9 @@ export class Timeline {
     };
   }
 
-  /** A logger that says the same as another, and whose warnings are kept here too. */
+  /** Wraps a logger so that its warnings and errors are also recorded in the timeline. */
   recording(logger: Logger): Logger {
-    // The name tells loggers that look for who writes a line to look further: see `zap-logger.ts`.
+    // `zap-logger.ts` skips stack frames with this function name when it looks for the caller.
     const recorded = (level: 'warn' | 'error', kind: 'warning' | 'error') =>
       function recordedLine(facts: LogFacts, message: string): void {
         if (message !== toldByMember) add(kind, message, plain(facts));
@@ -84,7 +84,7 @@ export class Timeline {
   }
 }
 
-/** The first few facts, in a form that can travel. */
+/** Converts the first few log fields to JSON primitives. */
 function plain(facts: LogFacts): TimelineEvent['facts'] {
   const entries = Object.entries(facts).slice(0, factsMax);
   return Object.fromEntries(

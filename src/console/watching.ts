@@ -1,50 +1,24 @@
 /** A bounded buffer of changes to the keys that a viewer watches. */
-import type { CallOptions, Kv, WatchResponse, WatchStream } from '../kv/api.ts';
-import type { RangeRequest } from '../mvcc/request.ts';
+import type { CallOptions, Kv } from '../kv/api.ts';
+import type { KeyEvent, RangeRequest } from '../mvcc/request.ts';
+import type { Backend } from '../store/backends/backend.ts';
 import { keyState } from './key-calls.ts';
 import { itemsMax, type KeyChange, type WatchedChanges } from './protocol.ts';
 
-/** Of each value so much is shown. */
+/** Values are truncated to this size. */
 const previewBytes = 1024;
 
-/** As in etcd's ranges. */
+/** A key range with etcd's semantics. */
 export type KeyRange = Pick<RangeRequest, 'key' | 'rangeEnd'>;
 
 export class Watching {
-  readonly #stream: WatchStream;
+  /** Stops the watches. */
+  close: () => void = () => {};
   #changes: KeyChange[] = [];
   #skipped = 0;
   #ended: string | undefined;
 
-  constructor(kv: Kv, ranges: readonly KeyRange[], { caller }: CallOptions) {
-    this.#stream = kv.watch(
-      {
-        send: (response) => {
-          this.#take(response);
-          return true;
-        },
-        ended: ({ code }) => {
-          this.#ended = code;
-        },
-      },
-      { caller },
-    );
-    for (const { key, rangeEnd } of ranges) {
-      this.#stream.create({
-        key,
-        rangeEnd,
-        startRevision: 0,
-        progressNotify: false,
-        noPut: false,
-        noDelete: false,
-        prevKv: false,
-        watchId: 0n,
-        fragment: false,
-      });
-    }
-  }
-
-  /** What has come since the last time. */
+  /** Returns and clears the buffered changes. */
   take(): WatchedChanges {
     const [changes, skipped, ended] = [this.#changes, this.#skipped, this.#ended];
     this.#changes = [];
@@ -52,18 +26,58 @@ export class Watching {
     return { changes, skipped, ...(ended === undefined ? {} : { ended }) };
   }
 
-  close(): void {
-    this.#stream.close();
+  end(code: string): void {
+    this.#ended = code;
   }
 
-  #take({ events, canceled, cancelReason }: WatchResponse): void {
-    if (canceled) this.#ended = cancelReason?.code ?? 'watch-canceled';
+  add(events: readonly KeyEvent[]): true {
     for (const { type, kv } of events) {
       this.#changes.push({ ...keyState(kv, previewBytes), deleted: type === 'delete' });
     }
-    const tooMany = this.#changes.length - itemsMax;
-    if (tooMany <= 0) return;
-    this.#changes.splice(0, tooMany);
-    this.#skipped += tooMany;
+    this.#skipped += this.#changes.splice(0, this.#changes.length - itemsMax).length;
+    return true;
   }
+}
+
+export function watchKv(kv: Kv, ranges: readonly KeyRange[], { caller }: CallOptions): Watching {
+  const watching = new Watching();
+  const stream = kv.watch(
+    {
+      send({ events, canceled, cancelReason }) {
+        if (canceled) watching.end(cancelReason?.code ?? 'watch-canceled');
+        return watching.add(events);
+      },
+      ended: ({ code }) => watching.end(code),
+    },
+    { caller },
+  );
+  for (const { key, rangeEnd } of ranges) {
+    stream.create({
+      key,
+      rangeEnd,
+      startRevision: 0,
+      progressNotify: false,
+      noPut: false,
+      noDelete: false,
+      prevKv: false,
+      watchId: 0n,
+      fragment: false,
+    });
+  }
+  watching.close = () => stream.close();
+  return watching;
+}
+
+export function watchBackend(backend: Backend, ranges: readonly KeyRange[]): Watching {
+  const watching = new Watching();
+  const watches = ranges.map((range) =>
+    backend.watch(
+      { ...range, startRevision: 0 },
+      { told: (events) => watching.add(events), ended: ({ code }) => watching.end(code) },
+    ),
+  );
+  watching.close = () => {
+    for (const watch of watches) watch.close();
+  };
+  return watching;
 }

@@ -21,7 +21,7 @@ export class Appends {
   readonly #messages: Messages;
   readonly #snapshots: SnapshotWork;
   #waiting: WaitingAppend[] = [];
-  /** Tasks that are durable, behind one whose snapshot is being installed: they keep their order. */
+  /** Durable tasks queued, in order, after a task whose snapshot is still being installed. */
   readonly #installing = new Map<Replica, AppendTask[]>();
 
   constructor(
@@ -41,18 +41,18 @@ export class Appends {
     this.#waiting.push({ ticket, replica, task, sinceMs });
   }
 
-  /** How long the oldest has waited for the disk. */
+  /** How long the oldest pending append has waited for the disk. */
   get stalledMs(): number {
     const [oldest] = this.#waiting;
     return oldest === undefined ? 0 : this.#context.nowMs - oldest.sinceMs;
   }
 
-  /** The replica's group was deleted. */
+  /** Drops the pending appends of a replica whose group was deleted. */
   removed(replica: Replica): void {
     this.#waiting = this.#waiting.filter((each) => each.replica !== replica);
   }
 
-  /** Goes on with what the log has made durable. */
+  /** Completes the appends that have become durable. */
   settle(): void {
     const { durableTicket } = this.#context.log;
     let settled = 0;
@@ -70,14 +70,14 @@ export class Appends {
     else this.#install(replica, task);
   }
 
-  /** Whatever was promised or voted in the task may be told now. */
+  /** The task is durable, so its acknowledgements and votes can now be sent. */
   #appended(replica: Replica, task: AppendTask): void {
     const { self } = this.#context;
     for (const reply of task.replies) if (reply.to !== self) this.#messages.send(replica, reply);
     replica.appended(task, self);
   }
 
-  /** Brings the replica's machine to a snapshot behind which the log begins now. */
+  /** Restores the replica's machine from the snapshot that now precedes its log. */
   #install(replica: Replica, task: AppendTask): void {
     const later: AppendTask[] = [];
     this.#installing.set(replica, later);

@@ -3,37 +3,44 @@ import { ByteReader, ByteWriter } from '../base/binary.ts';
 import type { Proposal } from '../raft/entry.ts';
 import type { GroupId } from './ids.ts';
 
-/** The wire's numbers: never used again for anything else. */
+/** Wire identifiers. Never reuse a number. */
 export const callKinds = {
-  /** A process that is no member asks to become one. */
+  /** A non-member requests to join the cluster. */
   join: 1,
-  /** Proposals for the leader of a group. */
+  /** Proposals forwarded to a group's leader. */
   forward: 2,
   snapshotBegin: 3,
   snapshotPiece: 4,
   snapshotEnd: 5,
-  /** The application asks the leader of a group. */
+  /** An application call to a group's leader. */
   leader: 6,
-  /** A member that may have lost votes asks in which term another one is. */
+  /** A member that may have lost its vote requests a peer's term. */
   term: 7,
-  /** A replica tells the leader what its machine's state is at a check. */
+  /** A replica reports its state hash at a hash check to the leader. */
   hash: 8,
-  /** A process that is no member proposes, reads, asks the leader of a group. */
+  /** A remote client's proposal, query or leader call. */
   clientPropose: 9,
   clientQuery: 10,
   clientLeader: 11,
-  /** A process that is no member takes a backup, piece by piece. */
+  /** A remote client downloads a backup in chunks. */
   clientBackup: 12,
-  /** A member that was away asks who the members are now; answered as `Joined`. */
+  /** A member that was offline requests the current member list. The response is `Joined`. */
   members: 13,
-  /** The application of one member asks that of another, beside all groups. */
+  /** An application call from one member to another, outside any group. */
   member: 14,
-  /** A process that is no member looks after the cluster, or uses the application's store. */
+  /**
+   * A remote client administers the cluster or uses the application's store. With the feature
+   * `assigned-voters`, members use it to coordinate their roles.
+   */
   clientOperator: 15,
-  /** A process with an empty directory asks another process what it is; see cluster/bootstrap-status.ts. */
+  /**
+   * A process with an empty directory requests a peer's status; see cluster/bootstrap-status.ts.
+   */
   standing: 16,
-  /** A process asks to let go of the member whose name it has and whose disk is lost. */
+  /** A process that lost its disk requests the removal of the old member with its name. */
   replace: 17,
+  /** Requests a member's faults, as a JSON list of texts. Needs the feature `member-checks`. */
+  faults: 18,
 } as const;
 
 export interface ForwardCall {
@@ -63,7 +70,7 @@ export function decodeForward(payload: Uint8Array): ForwardCall {
   return { group, requiredTerm, entries };
 }
 
-/** The application's question to the leader of a group. */
+/** Encodes an application call to a group's leader. */
 export function encodeLeaderCall(group: GroupId, payload: Uint8Array): Uint8Array {
   return new ByteWriter(payload.length + 16).number(group).raw(payload).finish();
 }

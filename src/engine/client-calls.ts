@@ -22,25 +22,25 @@ import type { GroupId, Ticket } from './ids.ts';
 import type { CallResult } from './peers/calls.ts';
 import type { GroupRequests } from './requests.ts';
 
-/** A question of a process that is no member. */
+/** A request from a remote client. */
 export interface ClientCall {
   readonly group: string;
-  /** How long the answer is waited for; at most {@link clientWaitMsMax}. */
+  /** How long to wait for the result; at most {@link clientWaitMsMax}. */
   readonly timeoutMs: number;
-  /** The command, question or payload. */
+  /** The command, query or payload. */
   readonly bytes: Uint8Array;
-  /** Of a proposal. */
+  /** For proposals only. */
   readonly session?: SessionMark | undefined;
-  /** Of a query: any state of the member that is asked will do. */
+  /** For queries only: reads the receiving member's local state, which may be stale. */
   readonly local?: boolean;
 }
 
 export type ClientCallType = 'propose' | 'query' | 'leader' | 'backup' | 'operator';
 
-/** Longer than this no member waits on a client's behalf. */
+/** The longest that a member waits on a client's behalf. */
 export const clientWaitMsMax = 60_000;
 
-/** The wire's numbers of what clients may ask. */
+/** Wire identifiers of the client call types. */
 export const clientKinds: Readonly<Record<ClientCallType, number>> = {
   propose: callKinds.clientPropose,
   query: callKinds.clientQuery,
@@ -53,7 +53,7 @@ const NAME_BYTES_MAX = 4096;
 
 export function encodeClientCall(type: ClientCallType, call: ClientCall): Uint8Array {
   const { group, timeoutMs, bytes, session, local = false } = call;
-  // These are of no group, and say themselves what they wait for.
+  // These calls belong to no group and handle their own timeouts.
   if (type === 'backup' || type === 'operator') return bytes;
   const writer = new ByteWriter(bytes.length + 64).bytes(new TextEncoder().encode(group));
   writer.number(Math.max(0, Math.min(Math.ceil(timeoutMs), clientWaitMsMax)));
@@ -114,7 +114,7 @@ export class ClientCalls {
   }
 
   /**
-   * Takes a call, if it is of a kind for clients.
+   * Handles a client call. Returns false for any other kind of call.
    * @throws QuorateError `malformed-message`, `unknown-group`, `unknown-command`
    */
   take(kind: number, payload: Uint8Array, answer: AnswerCall): boolean {
@@ -182,7 +182,7 @@ export class ClientCalls {
     );
   }
 
-  /** As if this member's application had asked. */
+  /** Submits a request as if it came from the local application. */
   #request(make: (ticket: Ticket) => GroupRequest, done: (outcome: Outcome) => void): void {
     this.#requests.take(make(this.#context.ownTicket(done)));
   }
@@ -192,7 +192,7 @@ const types: ReadonlyMap<number, ClientCallType> = new Map(
   (['propose', 'query', 'leader'] as const).map((type) => [clientKinds[type], type]),
 );
 
-/** What says nothing of the machine: the client tries again, or elsewhere. */
+/** Errors raised by the engine, not the machine. They are returned as call errors. */
 const ofTheEngine: ReadonlySet<ErrorCode> = new Set([
   'session-expired',
   'answer-not-kept',
@@ -201,8 +201,8 @@ const ofTheEngine: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /**
- * What a command is refused with that came too early. Its session remembers that: sent again as it is, it
- * would hear the same for ever.
+ * Rejections of a command that was sent too early. The session caches them, so they are returned as
+ * outcomes: retrying with the same sequence would get the same error forever.
  */
 const keptRefusals: ReadonlySet<ErrorCode> = new Set(['version-not-active']);
 

@@ -17,7 +17,7 @@ import type { CallResult } from './peers/calls.ts';
 import type { Peers } from './peers/peers.ts';
 import type { EngineSettings } from './settings.ts';
 
-/** What is known of a member before anything happens to it. */
+/** The member's identity and dependencies, known before the first event. */
 export interface ContextInit {
   readonly self: MemberId;
   readonly clusterId: number;
@@ -25,9 +25,9 @@ export interface ContextInit {
   readonly random: Random;
   readonly disk: DiskRequests;
   readonly log: MemberLog;
-  /** Repair a damaged log, or a replica that differs, from the other members. */
+  /** Whether to repair a corrupt log or a diverged replica from the other members. */
   readonly repair: boolean;
-  /** Something has happened beside the events: lets a turn follow. */
+  /** Schedules a turn for work that did not arrive as an event. */
   readonly wake: () => void;
 }
 
@@ -44,23 +44,25 @@ export class Context implements ContextInit {
   readonly log: MemberLog;
   readonly repair: boolean;
   readonly wake: () => void;
-  /** Those of the groups that are open here, in the order of opening. */
+  /** The replicas of the locally open groups, in the order they were opened. */
   readonly replicas = new Map<GroupId, Replica>();
-  /** Those to which something has happened in this turn: each notes itself. */
+  /** Replicas with work to flush in this turn. Each adds itself. */
   readonly busy = new Set<Replica>();
-  /** The links to the other members; there before the first event. */
+  /** The links to the other members. Set before the first event. */
   peers!: Peers;
-  /** Told of what Raft does, while there is one. */
+  /** Whether members come and go routinely, as in a self-managing cluster. */
+  expectsChurn = false;
+  /** Traces Raft activity, if set. */
   observer: EngineObserver | undefined;
   /** The monotonic clock at the last tick. */
   nowMs = 0;
-  /** The wall clock at the last tick: good enough for what the engine itself proposes. */
+  /** The wall clock at the last tick, which is precise enough for the engine's own proposals. */
   wallMs = 0;
   state: 'running' | 'closing' | 'closed' = 'running';
   #effects: Effect[] = [];
-  /** The application counts its tickets upwards from 0, the engine its own downwards. */
+  /** Application tickets count up from 0, and the engine's count down from -1. */
   #nextOwnTicket: Ticket = -1;
-  /** What waits for the engine's own. */
+  /** Callbacks for the engine's own tickets. */
   readonly #own = new Map<Ticket, Done>();
 
   constructor(init: ContextInit) {
@@ -78,7 +80,7 @@ export class Context implements ContextInit {
     this.#effects.push(effect);
   }
 
-  /** Hands out what was gathered, and begins anew. */
+  /** Returns and clears the pending effects. */
   takeEffects(): readonly Effect[] {
     const effects = this.#effects;
     if (effects.length === 0) return nothing;
@@ -90,14 +92,14 @@ export class Context implements ContextInit {
     this.#effects.push({ type: 'log', level, facts, message });
   }
 
-  /** A ticket for a request that the engine makes itself, or for a process that is no member. */
+  /** Allocates a ticket for a request made by the engine or on behalf of a remote client. */
   ownTicket(done: Done): Ticket {
     const ticket = this.#nextOwnTicket--;
     this.#own.set(ticket, done);
     return ticket;
   }
 
-  /** A request's one answer, to whoever has made it. */
+  /** Delivers a request's outcome to its caller. Called once per ticket. */
   readonly answer = (ticket: Ticket, outcome: Outcome): void => {
     if (ticket >= 0) {
       this.#effects.push({ type: 'answer', ticket, outcome });
@@ -108,7 +110,7 @@ export class Context implements ContextInit {
     done?.(outcome);
   };
 
-  /** Asks another member; `done` is called once, as {@link Peers.call} says. */
+  /** Calls another member. `done` is called once; see {@link Peers.call}. */
   call(
     peer: MemberId,
     kind: number,
@@ -136,13 +138,13 @@ export class Context implements ContextInit {
     this.system.propose({ type: 'propose', ...facts });
   }
 
-  /** Lets what was committed in the system group before now be applied here. */
+  /** Calls `done` once everything committed so far in the system group is applied locally. */
   catchUp(done: Done, deadlineMs: number): void {
     const ticket = this.ownTicket(done);
     this.system.read({ type: 'read', group: SYSTEM_GROUP, ticket, deadlineMs });
   }
 
-  /** The member ends: nothing more is taken, persisted or sent; whoever waits is told. */
+  /** Stops the member: it accepts, persists and sends nothing more, and pending requests fail. */
   stop(error: QuorateError | null): void {
     if (this.state === 'closed') return;
     this.state = 'closed';

@@ -1,7 +1,9 @@
 /**
  * Buffers requests made before the member has joined a cluster, for as long as their callers wait.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import { has } from '../base/prototypes.ts';
 import type { Effect } from './effect.ts';
 import type { Event } from './event.ts';
 import type { Ticketed } from './group/request.ts';
@@ -15,7 +17,7 @@ export class EarlyRequests {
   handle(event: Event, effects: Effect[]): void {
     if (event.type === 'cancel' || event.type === 'cancel-open') {
       this.#requests.delete(event.ticket);
-    } else if ('deadlineMs' in event) {
+    } else if (has(event, 'deadlineMs')) {
       this.#requests.set(event.ticket, event);
     } else if (event.type === 'tick') {
       for (const request of this.#requests.values()) {
@@ -30,7 +32,7 @@ export class EarlyRequests {
     return { type: 'answer', ticket, outcome: { ok: false, error } };
   }
 
-  /** Hands out what has waited. */
+  /** Returns and clears the buffered requests. */
   take(): readonly Request[] {
     const requests = [...this.#requests.values()];
     this.#requests.clear();

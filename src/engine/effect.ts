@@ -11,17 +11,17 @@ import type { PeerEffect } from './peers/peer-event.ts';
 export type Effect =
   | PeerEffect
   | { readonly type: 'disk'; readonly operation: DiskOperation }
-  /** A request's one answer. */
+  /** A request's outcome, emitted once per ticket. */
   | { readonly type: 'answer'; readonly ticket: Ticket; readonly outcome: Outcome }
-  /** Work is left: another `end-of-turn` shall follow soon, after other events. */
+  /** Work remains: the driver must deliver another `end-of-turn` soon, after other events. */
   | { readonly type: 'turn' }
-  /** A `reminded` shall follow after so long. */
+  /** The driver must deliver `reminded` after this delay. */
   | { readonly type: 'remind'; readonly afterMs: number }
-  /** The member waits for its cluster to begin; requests wait with it. */
+  /** The member is waiting for its cluster to bootstrap. Requests are buffered until then. */
   | { readonly type: 'waiting' }
-  /** The member is recovered and takes requests. */
+  /** The member has recovered and accepts requests. */
   | { readonly type: 'opened'; readonly self: MemberId; readonly clusterId: number }
-  /** Who leads a group, or this member's part in it, has changed. */
+  /** A group's leader, or this member's role in the group, has changed. */
   | {
       readonly type: 'leadership';
       readonly group: GroupId;
@@ -37,20 +37,20 @@ export type Effect =
       readonly facts: LogFacts;
       readonly message: string;
     }
-  /** The cluster has removed a group that was open here; its store may go. */
+  /** The cluster has removed a group that was open here, so its store can be deleted. */
   | { readonly type: 'group-deleted'; readonly group: GroupId }
-  /** A question from another member for the application; see `Engine.answerCall`. */
+  /** A leader call for the application to handle; see `Engine.answerCall`. */
   | {
       readonly type: 'called';
       readonly call: number;
       readonly group: GroupId;
       readonly payload: Uint8Array;
     }
-  /** A question from another member to this one, beside all groups; see `Engine.answerCall`. */
+  /** A call from another member, outside any group; see `Engine.answerCall`. */
   | { readonly type: 'member-called'; readonly call: number; readonly payload: Uint8Array }
-  /** A process that is no member takes a backup; see `Engine.answerCall`. */
+  /** A backup request from a remote client; see `Engine.answerCall`. */
   | { readonly type: 'backup-called'; readonly call: number; readonly payload: Uint8Array }
-  /** An operator asks from outside; see `Engine.answerCall`. */
+  /** An operator request from a remote client; see `Engine.answerCall`. */
   | { readonly type: 'operator-called'; readonly call: number; readonly payload: Uint8Array }
-  /** Nothing more comes: the member has closed as asked (null), was removed, or had to stop. */
+  /** The final effect: the member closed on request (null), was removed, or failed. */
   | { readonly type: 'closed'; readonly error: QuorateError | null };

@@ -6,10 +6,13 @@
  * enter its Raft core, and the output is issued concurrently: one log batch and one write per peer.
  * Effects that depend on durability wait for the log.
  */
+
+import type { QuorateError } from '../base/errors.ts';
 import { type Feature, knownFeatures } from '../base/features.ts';
 import { Appends } from './appends.ts';
 import { ClientCalls } from './client-calls.ts';
 import { Cluster, type ClusterInit } from './cluster/cluster.ts';
+import { Failover } from './cluster/failover.ts';
 import { FeatureSwitch } from './cluster/feature-switch.ts';
 import { FirstElections } from './cluster/first-elections.ts';
 import { GroupOpening } from './cluster/group-opening.ts';
@@ -17,8 +20,10 @@ import { LeaderBalancer } from './cluster/leader-balancer.ts';
 import { LostDisks } from './cluster/lost-disks.ts';
 import { Majority } from './cluster/majority.ts';
 import { RemovedGroups } from './cluster/removed-groups.ts';
+import { SplitWatch } from './cluster/split-watch.ts';
 import type { SystemMachine, SystemState } from './cluster/system-machine.ts';
 import { UnknownMembers } from './cluster/unknown-members.ts';
+import { VoterBarriers } from './cluster/voter-barriers.ts';
 import type { Context } from './context.ts';
 import type { Effect } from './effect.ts';
 import type { Event } from './event.ts';
@@ -33,10 +38,12 @@ import { StallWatch } from './guards/stall-watch.ts';
 import { type GroupId, SYSTEM_GROUP } from './ids.ts';
 import { IncomingCalls } from './incoming-calls.ts';
 import type { LogStatus, MemberLog } from './log/member-log.ts';
+import { LongestTurn } from './longest-turn.ts';
 import { type KeepBeginning, Messages } from './messages.ts';
 import type { EngineObserver } from './observer.ts';
 import { PeerEvents } from './peer-events.ts';
 import type { CallResult } from './peers/calls.ts';
+import type { Self } from './peers/handshake.ts';
 import { Peers } from './peers/peers.ts';
 import { PendingCalls } from './pending-calls.ts';
 import { GroupRequests } from './requests.ts';
@@ -44,27 +51,28 @@ import type { SnapshotFacts } from './snapshots/snapshot-format.ts';
 import type { SnapshotWork } from './snapshots/snapshot-work.ts';
 import { Turn } from './turn.ts';
 
-/** What a member needs to be, once its directory is open. */
+/** The engine's dependencies and recovered state, once the directory is open. */
 export interface EngineInit extends Omit<ClusterInit, 'removedGroups'> {
   readonly context: Context;
   readonly snapshots: SnapshotWork;
   readonly quarantine: Quarantine;
   readonly systemState: GroupState;
-  /** What the system machine has applied, by its snapshot. */
+  /** The log position of the system machine's snapshot. */
   readonly systemApplied: Position;
   readonly keepBeginning: KeepBeginning;
   /** Whether a process may join from this address. */
   readonly admits: (address: string) => boolean;
-  /** The cluster's first state, where this member is one of the founders. */
+  /** The cluster's initial state, if this is one of the initial members. */
   readonly beginning: SystemState | undefined;
-  /** Whether members come and go only by an operator's word. */
+  /** Whether only an operator can add and remove members. */
   readonly isOperated: boolean;
-  /** Keyed with the join secret, where one is shared. */
-  readonly mac: ((bytes: Uint8Array) => Uint8Array) | undefined;
+  /** A MAC keyed with the join secret, if one is configured. */
+  readonly mac: Self['mac'];
 }
 
 export class Engine {
   readonly system: SystemMachine;
+  readonly longestTurn = new LongestTurn();
   readonly #context: Context;
   readonly #snapshots: SnapshotWork;
   readonly #quarantine: Quarantine;
@@ -75,18 +83,21 @@ export class Engine {
   readonly #transfers: Transfers;
   readonly #removedGroups: RemovedGroups;
   readonly cluster: Cluster;
+  readonly barriers: VoterBarriers;
   readonly #features: FeatureSwitch;
   readonly #turn: Turn;
   readonly #questions: PendingCalls;
   readonly #requests: GroupRequests;
   readonly #elections: FirstElections;
+  readonly #failover: Failover;
   readonly #majority: Majority;
+  readonly #splits: SplitWatch;
   readonly #opening: GroupOpening;
   readonly #stalls: StallWatch;
   readonly #leaderBalancer: LeaderBalancer;
   #closeByMs = 0;
 
-  /** Each part stands on those above it. */
+  /** Creates the components in dependency order. */
   constructor(init: EngineInit) {
     const { context, system, snapshots, quarantine, keepBeginning, admits } = init;
     this.#context = context;
@@ -95,7 +106,9 @@ export class Engine {
     this.#quarantine = quarantine;
     const lost = new LostLogs(context, quarantine);
     const hashes = new HashChecks(context, quarantine);
-    const messages = new Messages(context, { snapshots, lost, keepBeginning });
+    const failover = new Failover(context);
+    this.#failover = failover;
+    const messages = new Messages(context, { snapshots, lost, failover, keepBeginning });
     const appends = new Appends(context, { messages, snapshots });
     const transfers = new Transfers(context);
     const keepers = { system, snapshots, quarantine, appends, lost, hashes, transfers };
@@ -108,7 +121,12 @@ export class Engine {
     const clients = new ClientCalls(context, { system, requests });
     const lostDisks = new LostDisks(context, { ...init, hasSecret: init.mac !== undefined });
     const parts = { system, snapshots, hashes, messages, questions, clients, lostDisks };
-    const calls = new IncomingCalls(context, { ...parts, cluster, admits, features });
+    const faults = (): readonly string[] => this.faults;
+    const calls = new IncomingCalls(context, { ...parts, cluster, admits, features, faults });
+    // As in etcd, a server's initial cluster says nothing about its members once it has data.
+    const listed = init.isOperated ? { named: new Map(), addresses: () => [] } : init.hints;
+    const splits = new SplitWatch(context, cluster, listed);
+    this.#splits = splits;
     const newcomers = new UnknownMembers(context, cluster);
     const { self: member, clusterId, random, settings } = context;
     const { incarnation } = init.presence;
@@ -116,7 +134,7 @@ export class Engine {
       self: { clusterId, member, incarnation, features: knownFeatures, mac: init.mac },
       settings: settings.peers,
       nowMs: context.nowMs,
-      handler: new PeerEvents(context, { calls, newcomers }),
+      handler: new PeerEvents(context, { calls, newcomers, splits, failover }),
       messages,
       random,
     });
@@ -127,6 +145,7 @@ export class Engine {
     this.#transfers = transfers;
     this.#removedGroups = removedGroups;
     this.cluster = cluster;
+    this.barriers = new VoterBarriers(context, system);
     this.#features = features;
     this.#questions = questions;
     this.#requests = requests;
@@ -155,7 +174,7 @@ export class Engine {
     return this.#context.peers;
   }
 
-  /** For figures, and for tests to look at. */
+  /** Exposed for metrics and tests. */
   get log(): MemberLog {
     return this.#context.log;
   }
@@ -164,44 +183,69 @@ export class Engine {
     return this.#context.log.status();
   }
 
-  /** Told of what Raft does, while there is one. */
+  /** Sets or clears the hook that traces Raft activity. */
   set observer(observer: EngineObserver | undefined) {
     this.#context.observer = observer;
   }
 
-  /** Whether every member of the cluster knows the feature: once it is so, it stays so. */
+  /** Whether the feature is active in the cluster. Once true, it stays true. */
   knows(feature: Feature): boolean {
     return this.#context.system.state.features.has(feature);
   }
 
-  /** Whether the group's machine takes in a snapshot just now: its state is in pieces. */
+  /** Whether the group's machine is installing a snapshot, so that its state is incomplete. */
   isInstalling(group: GroupId): boolean {
     return this.replica(group)?.isInstalling === true;
   }
 
-  /** A snapshot of a group that is not open yet was put in its place: a restored state. */
+  /** Registers a snapshot that a restore wrote for a group that is not open yet. */
   snapshotPlaced(facts: SnapshotFacts): void {
     this.#snapshots.placed(facts);
   }
 
-  /** Why nothing is decided at present, as the end of a sentence; empty if nothing is in the way. */
+  /** Why the system group cannot commit, as an error message suffix; empty if no cause is known. */
   get obstacle(): string {
     return this.#majority.obstacle(this.#context.system);
+  }
+
+  /** Describes the configured peers that belong to another cluster, if there are any. */
+  get split(): string | undefined {
+    return this.#splits.problem;
+  }
+
+  /** Names the groups whose replica on this member has diverged. */
+  get quarantines(): readonly string[] {
+    return [...this.replicas()]
+      .filter(({ diverged }) => diverged !== undefined)
+      .map(({ id }) => {
+        const name = this.system.state.groups.find((group) => group.id === id)?.name ?? 'system';
+        return `group ${name} is quarantined`;
+      });
+  }
+
+  /** What makes this member unhealthy even while its cluster has a quorum. */
+  get faults(): readonly string[] {
+    return this.split === undefined ? this.quarantines : [...this.quarantines, this.split];
   }
 
   replica(group: GroupId): Replica | undefined {
     return this.#context.replicas.get(group);
   }
 
-  /** Those that are open, in the order of opening. */
+  /** The open replicas, in the order they were opened. */
   replicas(): Iterable<Replica> {
     return this.#context.replicas.values();
   }
 
-  /** Takes what happened; returns what is to be done, in order. */
+  /** Handles an event and returns the effects to execute, in order. */
   handle(event: Event): readonly Effect[] {
     if (this.#context.state !== 'closed') this.#take(event);
     return this.#context.takeEffects();
+  }
+
+  /** Stops the member at once. The next event returns the effects. */
+  stop(error: QuorateError): void {
+    this.#context.stop(error);
   }
 
   /** The system machine's state has changed. */
@@ -209,7 +253,7 @@ export class Engine {
     this.cluster.changed();
   }
 
-  /** The application answers a `called` effect. */
+  /** Delivers the application's response to a `called` effect. */
   answerCall(call: number, result: CallResult): void {
     this.#questions.answer(call, result);
   }
@@ -258,9 +302,11 @@ export class Engine {
     this.#opening.tick();
     this.#hashes.tick();
     context.peers.tick(nowMs);
-    // Who waits for a group to be opened is told of the same already.
+    // A pending group open already logs the missing quorum.
     if (!this.#opening.isWaiting) this.#majority.tick();
+    this.#splits.tick();
     this.#elections.tick();
+    this.#failover.tick();
     this.#transfers.expire(nowMs);
     context.log.tick();
     this.#stalls.tick({ lateMs, diskStalledMs: this.#appends.stalledMs });
@@ -274,6 +320,7 @@ export class Engine {
     const { notes } = this.messages;
     if (this.#removedGroups.due) this.#removedGroups.run();
     notes.sendDue(peers);
+    this.messages.standIn.respond();
     for (const group of log.takeFetched()) replicas.get(group)?.step({ type: 'storage-ready' });
     const turning = [...busy];
     busy.clear();
@@ -284,7 +331,7 @@ export class Engine {
     }
     this.#saveStates(turning);
     log.flush();
-    // What a flush completes at once (nothing to write) may be answered in the same turn.
+    // A flush with nothing to write completes immediately, so settle it in this turn.
     this.#appends.settle();
     for (const operation of disk.take()) this.#context.emit({ type: 'disk', operation });
     notes.join(peers);
@@ -295,7 +342,7 @@ export class Engine {
     if (log.fault !== undefined) this.#context.stop(log.fault);
   }
 
-  /** Lets snapshots be made, and go on; most turns have nothing to do with that. */
+  /** Starts and advances snapshots. Most turns have none to work on. */
   #saveStates(turning: readonly Replica[]): void {
     const { log, settings } = this.#context;
     const { making, receive } = this.#snapshots;
@@ -318,12 +365,12 @@ export class Engine {
     this.#goOnClosing();
   }
 
-  /** Once nobody depends on this member's leadership, or after the time for that: the end. */
+  /** Stops the member once it has transferred all leadership, or when that times out. */
   #goOnClosing(): void {
     const { replicas, nowMs, peers } = this.#context;
     const led = [...replicas.values()].filter(({ role }) => role === 'leader');
     for (const replica of led) handOver(replica, peers);
-    // Whoever leads only just now has heard nobody yet, and hands over when somebody answers.
+    // A new leader has not heard from any follower yet, and transfers once one responds.
     const isAwaited = led.some(({ configuration }) =>
       configuration.voters.some((voter) => peers.isUp(voter)),
     );

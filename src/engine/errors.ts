@@ -3,36 +3,36 @@ import { QuorateError } from '../base/errors.ts';
 import type { MemberId } from '../raft/entry.ts';
 import type { GroupId } from './ids.ts';
 
-/** Why a member ends that the cluster has let go. */
+/** The error that stops a member that was removed from the cluster. */
 export function removedError(self: MemberId): QuorateError {
   return new QuorateError('removed-member', `member ${self} was removed from the cluster`);
 }
 
-/** Why a member ends whose directory is not the one that the cluster knows. */
+/** The error that stops a member whose directory is not the one registered with the cluster. */
 export function directoryError(self: MemberId): QuorateError {
   const text = `member ${self} is registered with a different data directory: remove it and add it again`;
   return new QuorateError('wrong-incarnation', text);
 }
 
-/** Why a group answers nothing any more. */
+/** The error for requests to a deleted group. */
 export function deletedError(id: GroupId): QuorateError {
   return new QuorateError('group-deleted', `group ${id} was deleted`);
 }
 
-/** What a member without others is refused with: nobody has what it lost. */
+/** The error for a sole voter that lost log entries: no peer can supply them. */
 export function noPeers(): QuorateError {
   const message = 'part of the log is lost, and there are no other voters to repair it from';
   return new QuorateError('log-damaged', message);
 }
 
-/** What another program's machine threw, as an error with a code. */
+/** Wraps an error without a code, such as one from an application's machine, as `peer-failed`. */
 export function asCoded(error: Error): QuorateError {
   return error instanceof QuorateError
     ? error
     : new QuorateError('peer-failed', error.message, { cause: error });
 }
 
-/** Why a question for a group's leader is not answered here. */
+/** The error for a leader call that reached a member that is not the leader. */
 export function noLeaderError(group: GroupId, leader: MemberId): QuorateError {
   const text = `this member is not the leader of group ${group}`;
   return new QuorateError('no-leader', text, { details: { leader } });

@@ -9,14 +9,14 @@ import type { GroupRequest, Ticketed } from './group/request.ts';
 import type { DiskResult } from './log/disk-operation.ts';
 import type { PeerEvent } from './peers/peer-event.ts';
 
-/** Finds or creates a group and takes part in it with this machine; answered with its id. */
+/** Finds or creates a group and starts a replica with this machine. The result is the group id. */
 export interface OpenGroup extends Ticketed {
   readonly type: 'open-group';
   readonly name: string;
   readonly machine: Machine;
 }
 
-/** A question to another member's application; answered with its bytes. */
+/** A call to another member's application. The result is the response bytes. */
 export interface CallMember extends Ticketed {
   readonly type: 'call-member';
   readonly member: MemberId;
@@ -32,14 +32,14 @@ export type Event =
       readonly wallMs: number;
     }
   | { readonly type: 'end-of-turn' }
-  /** The time is over that a `remind` asked for; it makes no turn by itself. */
+  /** The delay requested by a `remind` effect has elapsed. This does not start a turn by itself. */
   | { readonly type: 'reminded' }
   | { readonly type: 'disk'; readonly operation: number; readonly result: DiskResult }
   | OpenGroup
   | CallMember
-  /** Nobody waits for a group to be opened any more. */
+  /** Cancels a pending `open-group` request. */
   | ({ readonly type: 'cancel-open' } & Pick<Ticketed, 'ticket'>)
   | GroupRequest
-  /** Hand over all leadership, then seal and close; `closed` follows. */
+  /** Transfers all leadership, then seals and closes. A `closed` effect follows. */
   | { readonly type: 'close' }
   | PeerEvent;

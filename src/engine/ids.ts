@@ -1,10 +1,10 @@
 /** Identifier types for groups and requests. */
 
-/** A group's number, 0 … 2^53 − 1. Never used again once the group is removed. */
+/** A group's id, 0 … 2^53 − 1. Never reused after the group is removed. */
 export type GroupId = number;
 
-/** The system group, through which all else is found. */
+/** The system group, which lists the members and all other groups. */
 export const SYSTEM_GROUP: GroupId = 0;
 
-/** A number that the driver chose for a request, given back with its answer. */
+/** A request id chosen by the driver and returned with the response. */
 export type Ticket = number;

@@ -25,7 +25,7 @@ import type { SnapshotWork } from './snapshots/snapshot-work.ts';
 
 type AnswerCall = (result: CallResult) => void;
 
-/** Who answers what. */
+/** The components that handle incoming calls. */
 export interface Answering {
   readonly system: SystemMachine;
   readonly cluster: Cluster;
@@ -38,6 +38,7 @@ export interface Answering {
   readonly admits: (address: string) => boolean;
   readonly features: FeatureSwitch;
   readonly lostDisks: LostDisks;
+  readonly faults: () => readonly string[];
 }
 
 export class IncomingCalls {
@@ -59,7 +60,7 @@ export class IncomingCalls {
     }
   }
 
-  /** From a process that is no member. */
+  /** Handles a call from a non-member. */
   #takeOfGuest(question: Question, answer: AnswerCall): void {
     const { kind, payload } = question;
     const { questions, clients, lostDisks } = this.#parts;
@@ -88,12 +89,16 @@ export class IncomingCalls {
       }
       case callKinds.member:
         return questions.askMember(payload.slice(), answer);
+      case callKinds.clientOperator:
+        return questions.askOperator(payload.slice(), answer);
       case callKinds.hash:
         return hashes.report(from, payload, answer);
       case callKinds.term:
         return answer({ ok: true, value: encodeTerm(this.#termOf(decodeTermCall(payload))) });
       case callKinds.join:
         return this.#join(payload, answer);
+      case callKinds.faults:
+        return answer({ ok: true, value: encodeJson(this.#parts.faults()) });
       case callKinds.members:
         return answer({ ok: true, value: this.#joined(from) });
     }
@@ -102,7 +107,7 @@ export class IncomingCalls {
     throw new QuorateError('malformed-message', `unknown peer request kind ${kind}`);
   }
 
-  /** Appends what a follower has passed on, which then waits for it to be applied. */
+  /** Appends forwarded proposals. The follower then waits until it has applied them. */
   #append({ from, payload }: Question, answer: AnswerCall): void {
     const { group, requiredTerm, entries } = decodeForward(payload);
     const replica = this.#context.replicas.get(group);
@@ -120,11 +125,11 @@ export class IncomingCalls {
     throw new QuorateError('unknown-group', `group ${group} is not open on this member`);
   }
 
-  /** A process asks to become a member: whoever is asked brings it before the system group. */
+  /** Handles a join request. Any member can propose it to the system group. */
   #join(payload: Uint8Array, answer: AnswerCall): void {
     const call = decodeJoin(payload);
     const { system, admits } = this.#parts;
-    // One that was let in asks again where the answer was lost.
+    // An admitted process retries if the response was lost.
     const isMember = system.state.members.some((each) => each.incarnation === call.incarnation);
     if (!isMember && !admits(call.address)) {
       throw new QuorateError(
@@ -139,7 +144,7 @@ export class IncomingCalls {
     });
   }
 
-  /** What a member is told of the cluster. */
+  /** Encodes the cluster id and member list for the member with this id. */
   #joined(id: number): Uint8Array {
     const { members } = this.#parts.cluster;
     return encodeJson({ clusterId: this.#context.clusterId, id, members });

@@ -13,7 +13,7 @@ const note = (to: number, commit: number): Append => ({
   commit,
 });
 
-/** Links, of which some have something to send in this turn. */
+/** Fake links, some of which have other messages to send in this turn. */
 class Links {
   readonly sent: string[] = [];
   readonly spokenTo = new Set<number>();
@@ -35,8 +35,8 @@ function turn(notes: CommitNotes, ...spokenTo: number[]): string[] {
   return links.sent;
 }
 
-describe('notes of what is committed', () => {
-  test('leave with what else their member is sent', () => {
+describe('commit notes', () => {
+  test('are piggybacked on other messages to the same member', () => {
     const notes = new CommitNotes();
     notes.add(7, note(2, 5));
     notes.add(7, note(3, 5));
@@ -48,14 +48,14 @@ describe('notes of what is committed', () => {
     expect(notes.isHolding).toBe(false);
   });
 
-  test('stay for one turn if an append is expected', () => {
+  test('are held for one turn if an append is expected', () => {
     const notes = new CommitNotes();
     notes.add(7, note(2, 5));
     notes.expectsAppend = true;
     expect([turn(notes, 2), turn(notes, 2)]).toEqual([[], ['2/7: 5']]);
   });
 
-  test('leave by themselves once they have waited', () => {
+  test('are sent alone after the second reminder', () => {
     const notes = new CommitNotes();
     notes.add(7, note(2, 5));
     notes.release();
@@ -70,7 +70,7 @@ describe('notes of what is committed', () => {
     expect(notes.isHolding).toBe(false);
   });
 
-  test('wait no longer because others follow', () => {
+  test('are not delayed further when a newer note replaces them', () => {
     const notes = new CommitNotes();
     notes.add(7, note(2, 5));
     notes.release();
@@ -79,7 +79,7 @@ describe('notes of what is committed', () => {
     expect(turn(notes)).toEqual(['2/7: 6']);
   });
 
-  test('say nothing that a later append says', () => {
+  test('are superseded by a later append for the same member and group', () => {
     const notes = new CommitNotes();
     notes.add(7, note(2, 5));
     notes.add(7, note(2, 6));
@@ -93,7 +93,7 @@ describe('notes of what is committed', () => {
     expect(turn(notes, 2)).toEqual([]);
   });
 
-  test('do not wait where the member does, until it has what it waits for', () => {
+  test('are sent promptly until the entry that a member forwarded is committed', () => {
     const notes = new CommitNotes();
     notes.await(2, 7, 10);
     notes.add(8, note(2, 9));

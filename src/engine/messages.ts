@@ -11,6 +11,8 @@
 import { QuorateError } from '../base/errors.ts';
 import type { MemberId } from '../raft/entry.ts';
 import type { Append, Message } from '../raft/message.ts';
+import type { Failover } from './cluster/failover.ts';
+import { StandIn } from './cluster/stand-in.ts';
 import type { Context } from './context.ts';
 import { isBeginning } from './group/origin.ts';
 import type { Replica } from './group/replica.ts';
@@ -19,18 +21,20 @@ import type { GroupId } from './ids.ts';
 import type { Peers } from './peers/peers.ts';
 import type { SnapshotWork } from './snapshots/snapshot-work.ts';
 
-/** Keeps the system group's first state, which is in no file, before anything rests on it. */
+/** Persists the system group's initial state, which no file holds yet, before it is relied on. */
 export type KeepBeginning = (state: Uint8Array, then: (error: QuorateError | null) => void) => void;
 
 export class Messages {
   readonly notes = new CommitNotes();
+  readonly standIn: StandIn;
   readonly #context: Context;
   readonly #snapshots: SnapshotWork;
   readonly #lost: LostLogs;
+  readonly #failover: Failover;
   readonly #keepBeginning: KeepBeginning;
-  /** How the system group began is being written. */
+  /** Whether the system group's initial state is being written. */
   #keepsBeginning = false;
-  /** Whether a reminder is under way. */
+  /** Whether a reminder is pending. */
   #isReminded = false;
 
   constructor(
@@ -38,20 +42,26 @@ export class Messages {
     parts: {
       readonly snapshots: SnapshotWork;
       readonly lost: LostLogs;
+      readonly failover: Failover;
       readonly keepBeginning: KeepBeginning;
     },
   ) {
     this.#context = context;
+    this.standIn = new StandIn(context);
     this.#snapshots = parts.snapshots;
     this.#lost = parts.lost;
+    this.#failover = parts.failover;
     this.#keepBeginning = parts.keepBeginning;
   }
 
-  /** To another member; what cannot be delivered is lost, and Raft sends it again. */
+  /**
+   * Sends a message to another member. Undeliverable messages are dropped, and Raft resends them.
+   */
   send(replica: Replica, message: Message): void {
     const { id: group } = replica;
     const { to: member } = message;
     this.#context.observer?.sent(group, message);
+    if (this.standIn.replaces(member)) return this.standIn.take(replica, message);
     if (message.type === 'append') {
       if (message.entries.length === 0) return this.notes.add(group, message);
       this.notes.superseded(group, message);
@@ -59,16 +69,16 @@ export class Messages {
     if (message.type !== 'snapshot') return this.#context.peers.send(member, group, message);
     if (this.#snapshots.send(group, message)) return;
     this.#context.peers.send(member, group, message);
-    // How a group begins travels like an append: it may be lost, and nobody hears of its end. So the
-    // member is probed behind it, and its answer tells whether it has it.
+    // A group's initial snapshot is sent like an append: it may be lost, and nothing reports its
+    // delivery. So probe the member next; its response shows whether the snapshot arrived.
     replica.inform({ type: 'report-snapshot', member, failed: false });
   }
 
-  /** From another member. */
+  /** Handles a message from another member. */
   message(_from: MemberId, group: GroupId, message: Message): void {
     const brings = message.type === 'snapshot' && isBeginning(message.snapshot);
     if (!brings || message.snapshot.data.length === 0) return this.receive(group, message);
-    // It is sent again where the answer takes long: one at a time is enough.
+    // The leader resends it if the response is slow. One write at a time is enough.
     if (this.#keepsBeginning) return;
     this.#keepsBeginning = true;
     this.#keepBeginning(message.snapshot.data, (error) => {
@@ -78,13 +88,14 @@ export class Messages {
     });
   }
 
-  /** Hands a message to the group's replica. */
+  /** Delivers a message to the group's replica. */
   receive(group: GroupId, message: Message): void {
     const { replicas, observer } = this.#context;
     const replica = replicas.get(group);
-    // A group that is not open yet: Raft sends again, for as long as it takes.
-    if (replica === undefined || replica.isHeld) return;
+    // Drop messages for a group that is not open yet. Raft keeps resending them.
+    if (replica === undefined || replica.isHeld || this.standIn.replaces(message.from)) return;
     observer?.received(group, message);
+    if (message.type === 'pre-vote' && this.#failover.takes(replica, message)) return;
     const refused = replica.step(message);
     if (!(refused instanceof QuorateError)) return;
     if (refused.code === 'log-damaged') return this.#lost.found(replica, refused);
@@ -92,14 +103,14 @@ export class Messages {
     this.#context.say('debug', { from, group, type, err: refused }, 'rejected a Raft message');
   }
 
-  /** Notes that wait for company shall not wait for long. */
+  /** Schedules a reminder, which bounds how long held notes wait. */
   remind(): void {
     if (!this.notes.isHolding || this.#isReminded) return;
     this.#isReminded = true;
     this.#context.emit({ type: 'remind', afterMs: noteDelayMs });
   }
 
-  /** Some have waited for long enough; those that came since the last reminder have not. */
+  /** Releases the notes that have been held since before the previous reminder. */
   reminded(): void {
     this.#isReminded = false;
     this.notes.release();
@@ -108,7 +119,7 @@ export class Messages {
   }
 }
 
-/** A note waits for company as long as this at least, and twice as long at most. */
+/** A note waits to be piggybacked for between one and two of these intervals. */
 const noteDelayMs = 1;
 
 interface Note {
@@ -118,11 +129,11 @@ interface Note {
 
 interface HeldNote {
   readonly message: Append;
-  /** It, or one that it replaces, was there at the last reminder. */
+  /** Whether this note, or one that it replaced, was already held at the last reminder. */
   hasWaited: boolean;
 }
 
-/** Where notes go: the member's links. */
+/** The part of the peer links that notes are sent through. */
 type Links = Pick<Peers, 'send' | 'isSpokenTo'>;
 
 export class CommitNotes {
@@ -131,29 +142,29 @@ export class CommitNotes {
    * apply while they write that append, instead of before they send their own part of it.
    */
   expectsAppend = false;
-  /** They wait for company. */
+  /** Notes waiting to be piggybacked on another message. */
   readonly #held = new Map<MemberId, Map<GroupId, HeldNote>>();
-  /** They leave with the next turn. */
+  /** Notes to send in the next turn. */
   #due: Note[] = [];
-  /** Members that wait for an entry, by group: the last of those that they have passed on. */
+  /** For each member and group, the index of the last forwarded entry that it is waiting for. */
   readonly #awaited = new Map<MemberId, Map<GroupId, number>>();
 
-  /** Whether a turn shall follow, for their sake. */
+  /** Whether notes are due, which requires another turn. */
   get isDue(): boolean {
     return this.#due.length > 0;
   }
 
-  /** Whether some wait for company. */
+  /** Whether any notes are waiting to be piggybacked. */
   get isHolding(): boolean {
     return this.#held.size > 0;
   }
 
-  /** A member has passed on proposals, up to this entry, and waits for them to be applied. */
+  /** Records that a member forwarded proposals up to `index` and is waiting to apply them. */
   await(member: MemberId, group: GroupId, index: number): void {
     of(this.#awaited, member).set(group, index);
   }
 
-  /** Takes a note; the group's earlier one says less, and is forgotten. */
+  /** Queues a note, replacing an older held one for the same member and group. */
   add(group: GroupId, message: Append): void {
     const { to, commit } = message;
     const awaited = this.#awaited.get(to);
@@ -170,12 +181,12 @@ export class CommitNotes {
     if (awaited!.size === 0) this.#awaited.delete(to);
   }
 
-  /** Entries leave for a member, and the commit index with them. */
+  /** Drops the held note, because an append with entries carries the commit index. */
   superseded(group: GroupId, { to }: Append): void {
     if (this.#held.size > 0) this.#forget(to, group);
   }
 
-  /** Sends those that were due before this turn. */
+  /** Sends the notes that became due before this turn. */
   sendDue(links: Links): void {
     const due = this.#due;
     if (due.length === 0) return;
@@ -183,7 +194,7 @@ export class CommitNotes {
     for (const { group, message } of due) links.send(message.to, group, message);
   }
 
-  /** Sends those that have found company. */
+  /** Sends the held notes of members that get other messages in this turn. */
   join(links: Links): void {
     const { expectsAppend } = this;
     this.expectsAppend = false;
@@ -195,7 +206,7 @@ export class CommitNotes {
     }
   }
 
-  /** Those that were there the last time have waited for long enough. */
+  /** Marks notes as due if they were already held at the previous call. */
   release(): void {
     for (const [member, notes] of this.#held) {
       for (const [group, note] of notes) {

@@ -8,13 +8,13 @@ import type { Replica } from './group/replica.ts';
 import type { GroupId } from './ids.ts';
 
 export interface EngineObserver {
-  /** A message leaves for another member. */
+  /** A message is being sent to another member. */
   sent(group: GroupId, message: Message): void;
-  /** A message has come and is about to be taken. */
+  /** A message has arrived and is about to be processed. */
   received(group: GroupId, message: Message): void;
-  /** Entries, or another term, vote or commit index, are on their way to the log. */
+  /** Entries, or a new term, vote or commit index, are being written to the log. */
   appending(group: GroupId, task: AppendTask): void;
-  /** Another role or leader. */
+  /** The replica's role or leader has changed. */
   led(replica: Replica): void;
   /** A configuration was applied. */
   configured(replica: Replica): void;

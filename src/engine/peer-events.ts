@@ -2,6 +2,8 @@
 
 import type { QuorateError } from '../base/errors.ts';
 import { type MemberId, NOBODY } from '../raft/entry.ts';
+import type { Failover } from './cluster/failover.ts';
+import type { SplitWatch } from './cluster/split-watch.ts';
 import type { UnknownMembers } from './cluster/unknown-members.ts';
 import type { Context } from './context.ts';
 import { directoryError, removedError } from './errors.ts';
@@ -13,22 +15,39 @@ import type { LinkId } from './peers/link.ts';
 import { LogThrottle } from './peers/log-throttle.ts';
 import type { PeerHandler, RefusalOrigin } from './peers/peer-handler.ts';
 
+/** Rejections that follow from members joining and leaving, and from their addresses being reused. */
+const churnCodes: ReadonlySet<string> = new Set([
+  'unknown-member',
+  'removed-member',
+  'wrong-member',
+  'wrong-cluster',
+]);
+
 export class PeerEvents implements PeerHandler {
   readonly #context: Context;
   readonly #calls: IncomingCalls;
   readonly #newcomers: UnknownMembers;
   readonly #duplicates: Duplicates;
+  readonly #splits: SplitWatch;
+  readonly #failover: Failover;
 
-  /** Why links were refused. */
+  /** Throttles log messages about rejected links. */
   readonly #refusals = new LogThrottle();
 
   constructor(
     context: Context,
-    parts: { readonly calls: IncomingCalls; readonly newcomers: UnknownMembers },
+    parts: {
+      readonly calls: IncomingCalls;
+      readonly newcomers: UnknownMembers;
+      readonly splits: SplitWatch;
+      readonly failover: Failover;
+    },
   ) {
     this.#context = context;
     this.#duplicates = new Duplicates(context);
     this.#calls = parts.calls;
+    this.#splits = parts.splits;
+    this.#failover = parts.failover;
     this.#newcomers = parts.newcomers;
   }
 
@@ -41,13 +60,17 @@ export class PeerEvents implements PeerHandler {
     this.#context.say('info', { peer }, 'connected to a member');
   }
 
-  /** Every group that follows this peer, or sends to it, shall find out what is lost. */
+  /** Notifies every group that follows or sends to this peer, since messages may have been lost. */
   peerDown(peer: MemberId): void {
     this.#context.say('info', { peer }, 'lost the connection to a member');
     for (const replica of this.#context.replicas.values()) {
       replica.inform({ type: 'report-unreachable', member: peer });
       if (replica.leader === peer) replica.inform({ type: 'wake' });
     }
+  }
+
+  linkBroke(peer: MemberId, error: QuorateError): void {
+    this.#failover.linkBroke(peer, error);
   }
 
   newcomer(link: LinkId, refuse: () => void): void {
@@ -60,24 +83,28 @@ export class PeerEvents implements PeerHandler {
     }
   }
 
-  refused(peer: MemberId, error: QuorateError, { by, proven, address }: RefusalOrigin): void {
+  refused(peer: MemberId, error: QuorateError, origin: RefusalOrigin): void {
+    const { by, proven, address } = origin;
+    this.#splits.rejected(error, origin);
     const { self, nowMs } = this.#context;
     const { code } = error;
-    // Who starts goes through the cluster's past, and meets those that have left it since.
+    // A starting member replays the membership history, so it dials members removed since.
     if (by === 'self' && code === 'removed-member') {
       this.#context.say('info', { peer, code }, 'closed a connection to a removed member');
       return;
     }
     const who = peer === NOBODY ? address : `member ${peer}`;
     const isNew = this.#refusals.isNew(who, code, nowMs);
-    // What passes by itself, as at each start of a member, is no warning.
-    const level = isNew ? (error.retryable ? 'info' : 'warn') : 'debug';
+    // Transient errors, which occur whenever a member starts, are not warnings.
+    const isUsual = error.retryable || (this.#context.expectsChurn && churnCodes.has(code));
+    const level = isNew ? (isUsual ? 'info' : 'warn') : 'debug';
     const facts = { peer, address, code, reason: error.message };
     this.#context.say(level, facts, describeFailure(error));
     if (by === 'self' || !proven) return;
     if (code === 'duplicate-member') this.#duplicates.rejected(error);
     if (error.code === 'removed-member') this.#context.stop(removedError(self));
-    // What this member once told the others is in the directory that they know: it must not vote here.
+    // This member's earlier votes are in the registered directory, so it must not vote from this
+    // one.
     if (error.code === 'wrong-incarnation') this.#context.stop(directoryError(self));
   }
 }

@@ -20,7 +20,7 @@ export class PendingCalls {
   }
 
   /**
-   * Asks the application as the leader of a group.
+   * Passes a leader call to the application.
    * @throws QuorateError `no-leader`, `replica-diverged`
    */
   askLeader(group: GroupId, payload: Uint8Array, answer: AnswerCall): void {
@@ -30,22 +30,22 @@ export class PendingCalls {
     this.#context.emit({ type: 'called', call: this.#begin(answer), group, payload });
   }
 
-  /** Asks the application beside all groups. */
+  /** Passes a member call, which belongs to no group, to the application. */
   askMember(payload: Uint8Array, answer: AnswerCall): void {
     this.#context.emit({ type: 'member-called', call: this.#begin(answer), payload });
   }
 
-  /** Asks for a backup, or for a piece of one. */
+  /** Passes a request for a backup, or for its next chunk, to the application. */
   askBackup(payload: Uint8Array, answer: AnswerCall): void {
     this.#context.emit({ type: 'backup-called', call: this.#begin(answer), payload });
   }
 
-  /** Asks what operators want to know, or to have done. */
+  /** Passes an operator's query or command to the application. */
   askOperator(payload: Uint8Array, answer: AnswerCall): void {
     this.#context.emit({ type: 'operator-called', call: this.#begin(answer), payload });
   }
 
-  /** The application answers. */
+  /** Completes a call with the application's response. */
   answer(call: number, result: CallResult): void {
     const answer = this.#open.get(call);
     this.#open.delete(call);

@@ -60,7 +60,7 @@ export class GroupRequests {
     this.#context.call(member, callKinds.member, payload, settle);
   }
 
-  /** Why nobody here may take the request; undefined if the replica does. */
+  /** The error to reject the request with, or undefined if the replica can handle it. */
   #refusal(replica: Replica | undefined, request: GroupRequest): QuorateError | undefined {
     const { type, group } = request;
     const { log, state } = this.#context;
@@ -92,7 +92,7 @@ export class GroupRequests {
   }
 }
 
-/** Out of its reserve a member only takes what makes room again. */
+/** Once only the disk reserve is left, only commands that free space are accepted. */
 function hasRoomFor({ makesRoom }: Propose, space: 'enough' | 'reserve' | 'full'): boolean {
   return space === 'enough' || (space === 'reserve' && makesRoom === true);
 }

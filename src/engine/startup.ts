@@ -2,8 +2,10 @@
  * Starts a member: opens its directory, or initializes it by bootstrapping or joining a cluster,
  * recovers the system group, and then delegates to an {@link Engine}.
  */
+
 import { QuorateError } from '../base/errors.ts';
 import { knownFeatures } from '../base/features.ts';
+import { parseJson } from '../base/json.ts';
 import { encodeJson } from '../base/json-bytes.ts';
 import type { Random } from '../ports/random.ts';
 import type { Hints } from './cluster/address-resolver.ts';
@@ -35,48 +37,57 @@ import type { Identity } from './log/identity.ts';
 import type { MemberLog } from './log/member-log.ts';
 import { foundLog, type OpenedLog, openLog } from './log/opening.ts';
 import type { LogOptions } from './log/settings.ts';
+import type { Self } from './peers/handshake.ts';
 import type { EngineSettings } from './settings.ts';
 import { SnapshotWork } from './snapshots/snapshot-work.ts';
 
-/** How a member with an empty directory begins; one that has a directory goes on with that. */
+/** How a member with an empty directory starts. Ignored if the directory already has data. */
 export type Beginning =
   /**
-   * As one of a new cluster's first members, all of which are told the same; or by joining through
-   * them, if there is a cluster already.
+   * Bootstraps a cluster with these initial members, which all have the same configuration, or
+   * joins through them if the cluster already exists.
    */
   | { readonly type: 'found'; readonly founders: readonly Founder[]; readonly token: string }
-  /** By asking members of a cluster, one after the other, again and again. */
-  | { readonly type: 'join'; readonly addresses: () => readonly string[]; readonly token: string };
+  /** Joins a cluster by trying these addresses in turn, repeatedly. */
+  | {
+      readonly type: 'join';
+      readonly addresses: () => readonly string[];
+      readonly token: string;
+      /** Other clusters reject the attempt. Default: any cluster is joined. */
+      readonly clusterId?: number;
+    };
 
 type Founding = Beginning & { readonly type: 'found' };
 
 export interface StartupOptions {
   readonly name: string;
-  /** Where other members reach this one. */
+  /** The address at which other members reach this one. */
   readonly address: string;
-  /** Whether that counts for a member that the cluster knows already, too. */
+  /** Whether `address` replaces the registered address of an existing member. */
   readonly moves: boolean;
   /** Whether a process may join from this address. */
   readonly admits: (address: string) => boolean;
   readonly tags: Readonly<Record<string, string>>;
   readonly beginning: Beginning;
-  /** Whether a new directory may take the place of the member of this name that has lost its own. */
+  /** Whether a new directory may replace the member with this name after it lost its disk. */
   readonly replaceLostDisk: boolean;
   /**
-   * Whether members come and go only by an operator's word, as those of an etcd do: then a cluster is
-   * founded as it was told, without a question.
+   * Whether only an operator can add and remove members, as in etcd. If so, the cluster bootstraps
+   * as configured, without checking with the peers.
    */
   readonly isOperated: boolean;
+  /** Whether members come and go routinely, so that the effects of that are no warnings. */
+  readonly expectsChurn?: boolean;
   readonly settings: EngineSettings;
   readonly log: LogOptions;
   readonly random: Random;
-  /** Keyed with the join secret, where one is shared. */
-  readonly mac: ((bytes: Uint8Array) => Uint8Array) | undefined;
-  /** Something has happened beside the events, in a machine's store: lets a turn follow. */
+  /** A MAC keyed with the join secret, if one is configured. */
+  readonly mac: Self['mac'];
+  /** Schedules a turn for work that did not arrive as an event, such as in a machine's store. */
   readonly wake: () => void;
 }
 
-/** What is known of a member when its directory is read. */
+/** The state recovered from a member's directory. */
 interface Found {
   readonly identity: Identity;
   readonly view: FirstView;
@@ -88,7 +99,7 @@ interface Found {
 
 type Phase =
   | { readonly type: 'opening' }
-  /** It looks for its cluster. */
+  /** The process is bootstrapping or joining a cluster. */
   | { readonly type: 'looking'; readonly seeker: Pick<Joining, 'handle'> }
   | { readonly type: 'running'; readonly engine: Engine }
   | { readonly type: 'failed' };
@@ -115,19 +126,19 @@ export class Startup {
     return this.#phase.type === 'running' ? this.#phase.engine : undefined;
   }
 
-  /** Takes what happened; returns what is to be done, in order. */
+  /** Handles an event and returns the effects to execute, in order. */
   handle(event: Event): readonly Effect[] {
     if (this.#phase.type === 'running') return this.#phase.engine.handle(event);
     if (event.type === 'tick') this.#nowMs = event.nowMs;
     if (event.type === 'disk') this.#disk.complete(event.operation, event.result);
     else if (event.type === 'close') this.#fail(undefined);
     else if (this.#phase.type === 'looking') this.#phase.seeker.handle(event);
-    // Nobody is here yet to greet it: who dials again soon has not waited in vain.
+    // Nothing can handle the handshake yet. Close the link so that the peer redials promptly.
     else if (event.type === 'link-accepted')
       this.#effects.push({ type: 'close', link: event.link });
     this.#early.handle(event, this.#effects);
     for (const operation of this.#disk.take()) this.#effects.push({ type: 'disk', operation });
-    // Emptied in place: a joining process adds to the same list.
+    // Empty the array in place, because a joining process appends to the same one.
     return this.#effects.splice(0);
   }
 
@@ -136,16 +147,16 @@ export class Startup {
     if (beginning.type === 'join') return this.#withLife((life) => this.#join(life, beginning));
     const others = beginning.founders.filter((founder) => founder.name !== name);
     if (isOperated || others.length === 0) return this.#found(beginning.founders, beginning.token);
-    // Requests may come, and wait, while the others are waited for.
+    // Requests are buffered while this process waits for its peers.
     this.#effects.push({ type: 'waiting' });
     this.#withLife((life) => this.#gather(life, beginning));
   }
 
-  /** Without a question: as an operator said, or because there is nobody else. */
+  /** Bootstraps without contacting peers: an operator configured the cluster, or there are none. */
   #found(founders: readonly Founder[], token: string): void {
     const { name, isOperated } = this.#options;
     const incarnation = this.#drawId();
-    // That it names its life shows later how the cluster was founded; see hasOtherToken.
+    // The recorded incarnation later shows how the cluster was bootstrapped; see hasOtherToken.
     const lives = isOperated ? founders : founders.map((each) => ({ ...each, incarnation }));
     const state = foundingState(lives, clusterIdFrom(token, founders));
     const own = state.members.find((member) => member.name === name);
@@ -195,12 +206,14 @@ export class Startup {
     this.#phase = { type: 'looking', seeker: bootstrap };
   }
 
-  #join(incarnation: number, { addresses, token }: Beginning & { readonly type: 'join' }): void {
+  #join(incarnation: number, beginning: Beginning & { readonly type: 'join' }): void {
+    const { addresses, token, clusterId = 0 } = beginning;
     const { name, address, tags, replaceLostDisk } = this.#options;
     const joining = new Joining({
       call: { name, address, tags, incarnation, features: knownFeatures },
       standing: this.#standing(incarnation),
       token,
+      clusterId,
       replaces: replaceLostDisk,
       addresses,
       peers: this.#peersInit(),
@@ -220,7 +233,7 @@ export class Startup {
     return { settings: settings.peers, random, mac };
   }
 
-  /** What this process tells others that have no cluster yet. */
+  /** The status that this process reports to peers that have no cluster yet. */
   #standing(incarnation: number): BootstrapStatus {
     const { name, beginning } = this.#options;
     if (beginning.type === 'join') return { name, incarnation };
@@ -228,7 +241,7 @@ export class Startup {
     return { name, incarnation, founders, token: beginning.token };
   }
 
-  /** The directory gets its identity, as its last founding act. */
+  /** Initializes the directory. The identity is written last. */
   #settle(found: { memberId: number; incarnation: number }, view: FirstView): void {
     this.#phase = { type: 'opening' };
     const { clusterId } = view.state;
@@ -238,7 +251,7 @@ export class Startup {
       if (error !== null) return this.#fail(error);
       foundLog(this.#disk, identity, this.#options.log, (opened) => {
         if (opened instanceof QuorateError) return this.#fail(opened);
-        // The life has begun: should the directory lose its identity, it must be another one's.
+        // The incarnation is now in use. If the directory loses its identity, it needs a new one.
         this.#disk.run({ type: 'remove', path: JOINING_FILE }, () => this.#recovered(opened));
       });
     });
@@ -271,7 +284,7 @@ export class Startup {
     const { founder, state } = view;
     const system = new SystemMachine(state, () => this.engine?.systemChanged());
     const group = log.openGroup(SYSTEM_GROUP);
-    // What a joiner was sent counts from when its log began with it.
+    // The initial state sent to a joining member applies only once its log starts with it.
     const beginning = founder ? state : group.lastIndex() > 0 ? view.beginning : undefined;
     if (beginning !== undefined) {
       const voters = beginning.members.map(({ id }) => id);
@@ -286,7 +299,7 @@ export class Startup {
       disk: this.#disk,
       log,
       repair: this.#options.log.repair ?? false,
-      // Before there is an engine no turn is waited for.
+      // Nothing waits for a turn before the engine exists.
       wake: () => {
         if (this.engine !== undefined) this.#options.wake();
       },
@@ -317,6 +330,7 @@ export class Startup {
     const { identity, view, loaded } = found;
     const { clusterId, memberId: self, incarnation } = identity;
     context.nowMs = this.#nowMs;
+    context.expectsChurn = this.#options.expectsChurn === true;
     const engine = new Engine({
       ...loaded,
       context,
@@ -339,7 +353,7 @@ export class Startup {
     bytes: Uint8Array,
     then: (error: QuorateError | null) => void,
   ): void {
-    const beginning = JSON.parse(new TextDecoder().decode(bytes)) as SystemState;
+    const beginning = parseJson(new TextDecoder().decode(bytes)) as SystemState;
     const content = encodeFirstView({ ...view, beginning });
     this.#disk.run({ type: 'write-atomically', path: FIRST_VIEW_FILE, content }, then);
   }
@@ -353,7 +367,7 @@ export class Startup {
     this.#effects.push({ type: 'log', level, facts, message });
   }
 
-  /** This process must not begin as it was told: its log says so, too. */
+  /** Fails the startup because it is not allowed as configured, and logs why. */
   #refuse(error: QuorateError): void {
     this.#say('warn', { code: error.code, err: error }, error.message);
     this.#fail(error);
@@ -372,7 +386,7 @@ function lostDiskError(name: string): QuorateError {
   return new QuorateError('wrong-incarnation', text);
 }
 
-/** Where a member's command line says that the others are: they may have moved. */
+/** Peer addresses from the startup configuration, in case the registered ones are stale. */
 function hintsFrom(beginning: Beginning): Hints {
   const founders = beginning.type === 'found' ? beginning.founders : [];
   const named = new Map(founders.map(({ name, address }) => [name, address]));

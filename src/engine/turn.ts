@@ -20,7 +20,11 @@ import type { HashChecks } from './guards/hash-checks.ts';
 import { SYSTEM_GROUP } from './ids.ts';
 import type { Messages } from './messages.ts';
 
-/** What a turn sets going. */
+/** The work that a group applies in one turn, in the units of `Machine.work`: about 5 ms. */
+const workPerTurnMax = 1_000;
+const workPerEntry = 0.5;
+
+/** The components that a turn drives. */
 export interface TurnParts {
   readonly messages: Messages;
   readonly appends: Appends;
@@ -39,17 +43,17 @@ export class Turn {
     this.#parts = parts;
   }
 
-  /** Lets out what has gathered. Returns whether work is left for the next turn. */
+  /** Flushes the replica's buffered work. Returns whether work remains for the next turn. */
   end(replica: Replica): boolean {
     this.#offerProposals(replica);
     askReads(replica);
     const hasAppended = this.#drain(replica);
-    // The leader waits for a follower's write, so that starts first, and the machine works meanwhile.
+    // The leader waits for the follower's write, so start it first and apply while it is in flight.
     replica.wasApplyDeferred =
       hasAppended && replica.role !== 'leader' && replica.hasUnapplied && !replica.wasApplyDeferred;
     if (replica.wasApplyDeferred) return true;
     this.#apply(replica);
-    // What was applied may have let the core go on, and hand out more: that is for the next turn.
+    // Applying may unblock the core. Any further committed entries are applied in the next turn.
     this.#drain(replica);
     return replica.hasUnapplied && !replica.storeIsFull;
   }
@@ -72,7 +76,7 @@ export class Turn {
     }
   }
 
-  /** Passes proposals on to the leader, which appends them in this term or not at all. */
+  /** Forwards proposals to the leader, which appends them in this term or not at all. */
   #forward({ id, leader, proposals }: Replica, batch: readonly Pending[], term: number): void {
     const payload = encodeForward({ group: id, requiredTerm: term, entries: batch });
     this.#context.call(leader, callKinds.forward, payload, (result) => {
@@ -81,7 +85,7 @@ export class Turn {
     });
   }
 
-  /** Carries out what the core wants done. Returns whether that appended entries. */
+  /** Executes the Raft core's output. Returns whether it appended entries. */
   #drain(replica: Replica): boolean {
     const { raft, reads } = replica;
     let hasAppended = false;
@@ -100,7 +104,7 @@ export class Turn {
     return hasAppended;
   }
 
-  /** Who leads, or whether this member does, has changed. */
+  /** Reports a change of the leader or of this member's role. */
   #leadershipChanged(replica: Replica): void {
     const { id: group, role, leader } = replica;
     const { term } = replica.raft.core;
@@ -109,11 +113,13 @@ export class Turn {
     this.#parts.transfers.leadershipChanged(replica, this.#context.self);
   }
 
-  /** Applies what was handed out, as much as fits into a turn. */
+  /** Applies committed entries, up to a turn's limits of bytes and work. */
   #apply(replica: Replica): void {
     if (replica.storeIsFull) return;
     let bytesLeft = this.#context.settings.replica.applyBytesPerTurnMax;
-    while (bytesLeft > 0) {
+    const { machine } = replica;
+    let workMax = (machine.work ?? 0) + workPerTurnMax;
+    while (bytesLeft > 0 && (machine.work ?? 0) < workMax) {
       const entry = replica.upcoming;
       if (entry === undefined) break;
       const isCommand = entry.type !== 'configuration' && entry.data.length > 0;
@@ -121,6 +127,7 @@ export class Turn {
       if (envelope !== undefined && takesLonger(replica, envelope, entry)) break;
       replica.next(entry);
       bytesLeft -= entryBytes(entry);
+      workMax -= workPerEntry;
       if (entry.type === 'configuration') {
         replica.raft.applyChange(decodeChange(entry.data));
         this.#parts.cluster.configured(replica);
@@ -140,12 +147,15 @@ export class Turn {
   }
 }
 
-/** Whether the machine wants to do more for a command before it is applied: then others have their turn. */
+/** Whether the machine needs more time to prepare a command. If so, other work runs first. */
 function takesLonger({ machine, state }: Replica, envelope: Envelope, at: Position): boolean {
   return envelope.kind === 'command' && state.prepare(machine, envelope, at);
 }
 
-/** @throws QuorateError `machine-failed` where an application's machine throws what it should answer */
+/**
+ * @throws QuorateError `machine-failed` if an application's machine throws instead of returning an
+ *   error
+ */
 function applied(
   { id, machine, state }: Replica,
   envelope: Envelope,
@@ -155,17 +165,17 @@ function applied(
     return state.apply(machine, envelope, index, term);
   } catch (error) {
     const isOwn = id === SYSTEM_GROUP || ownMachines.has(machine.facts?.().kind ?? 'custom');
-    // What has a code says itself what it is, and broken invariants are the engine's.
+    // Errors with a code need no wrapping, and failed assertions are engine bugs.
     if (isOwn || error instanceof QuorateError || error instanceof AssertionError) throw error;
     const message = `the state machine of group ${id} threw at entry ${index}: ${error}`;
     throw new QuorateError('machine-failed', message, { cause: error });
   }
 }
 
-/** Kinds of machines that come with the library: what these throw is no fault of the application. */
+/** The built-in machine kinds. Their exceptions are not the application's fault. */
 const ownMachines: ReadonlySet<string> = new Set(['typed', 'kv']);
 
-/** All reads of the turn ask for one index. */
+/** Requests one read index for all reads of the turn. */
 function askReads(replica: Replica): void {
   const { reads, leader } = replica;
   if (reads.size === 0 || !reads.hasQueued || leader === NOBODY) return;
@@ -174,7 +184,7 @@ function askReads(replica: Replica): void {
   if (refused instanceof QuorateError) reads.again(context);
 }
 
-/** Cuts into runs of one required term and of limited size; a single large one goes alone. */
+/** Splits proposals into batches by required term and size. An oversized one is sent alone. */
 function* batches(offered: readonly Pending[], bytesMax: number): Iterable<readonly Pending[]> {
   let from = 0;
   let bytes = 0;
@@ -188,6 +198,6 @@ function* batches(offered: readonly Pending[], bytesMax: number): Iterable<reado
     }
     bytes += data.length;
   }
-  // Mostly that is all of them.
+  // Usually everything fits in one batch.
   yield from === 0 ? offered : offered.slice(from);
 }

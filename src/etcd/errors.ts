@@ -10,7 +10,7 @@ import { type Status, type StatusName, statusCodes, statusFrom, statusOf } from 
 
 type EtcdCode = keyof typeof etcdErrorCodes;
 
-/** The status of each refusal that etcd knows. */
+/** The gRPC status of each etcd error. */
 const statusNames: Readonly<Record<EtcdCode, StatusName>> = {
   'key-not-provided': 'invalid-argument',
   'key-not-found': 'invalid-argument',
@@ -81,7 +81,7 @@ const statusNames: Readonly<Record<EtcdCode, StatusName>> = {
   'too-many-attempts': 'resource-exhausted',
 };
 
-/** Refusals whose text stands alone, as etcd gives it, or is our own. */
+/** Messages used verbatim: etcd sends them in this form, or they are our own. */
 const texts: Partial<Readonly<Record<EtcdCode, string>>> = {
   'election-no-leader': 'election: no leader',
   'election-not-leader': 'election: not leader',
@@ -94,7 +94,7 @@ const texts: Partial<Readonly<Record<EtcdCode, string>>> = {
   'too-many-attempts': 'etcdserver: too many authentication attempts',
 };
 
-/** What else may come up from below, as the refusal of etcd's that means it. */
+/** Maps lower-layer errors to their etcd equivalents. */
 const meanings: Partial<Readonly<Record<ErrorCode, EtcdCode>>> = {
   timeout: 'request-timed-out',
   closing: 'server-stopped',
@@ -115,7 +115,7 @@ const meanings: Partial<Readonly<Record<ErrorCode, EtcdCode>>> = {
   'unsafe-change': 'unhealthy-cluster',
 };
 
-/** The status for whatever a handler threw. */
+/** Maps any error thrown by a handler to a status. */
 export function statusOfError(error: unknown): Status {
   const status = statusFrom(error);
   if (status !== undefined) return status;
@@ -129,9 +129,9 @@ export function statusOfError(error: unknown): Status {
   return statusOf(statusNames[code], texts[code] ?? `etcdserver: ${etcdErrorCodes[code].meaning}`);
 }
 
-/** The refusal that a server has told in these words; undefined for other texts. */
+/** Maps a server's error message to its code. Returns undefined for an unknown message. */
 export function codeOfText(message: string): ErrorCode | undefined {
-  // Etcd puts some of its texts into others: that of the watch that was canceled, for instance.
+  // etcd wraps some messages in a status string, such as a watch's cancel reason.
   const text = message.replace(/^rpc error: code = \w+ desc = /, '');
   return codesByText.get(text);
 }
@@ -147,7 +147,7 @@ function isEtcdCode(code: ErrorCode): code is EtcdCode {
   return Object.hasOwn(statusNames, code);
 }
 
-/** gRPC's names of codes as Go prints them, for texts that carry a whole status. */
+/** Status code names as Go prints them, for messages that embed a full status. */
 const goNames: Readonly<Record<number, string>> = {
   [statusCodes.cancelled]: 'Canceled',
   [statusCodes['invalid-argument']]: 'InvalidArgument',
@@ -158,7 +158,7 @@ const goNames: Readonly<Record<number, string>> = {
   [statusCodes['failed-precondition']]: 'FailedPrecondition',
 };
 
-/** Why a watch was canceled, in the words of etcd: refusals of access carry their whole status. */
+/** A watch's cancel reason in etcd's format. Authorization errors embed their full status. */
 export function cancelReason(error: QuorateError): string {
   const { code, message } = statusOfError(error);
   if (message.includes('mvcc: ')) return message;

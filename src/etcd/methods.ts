@@ -24,7 +24,7 @@ import * as pb from './proto/gen/etcdserverpb/rpc_pb.ts';
 
 type AnyMessage = MessageShape<DescMessage>;
 
-/** A method for either end of gRPC, by its generated description. */
+/** Builds a method for client or server use from its generated descriptor. */
 export function methodOf<Input extends DescMessage, Output extends DescMessage>(
   description: DescMethod & { readonly input: Input; readonly output: Output },
 ): Method<MessageShape<Input>, MessageShape<Output>> {
@@ -38,7 +38,7 @@ export function methodOf<Input extends DescMessage, Output extends DescMessage>(
   };
 }
 
-/** Messages that are written by hand, because most of a server's work is to write them. */
+/** Hand-written encoders for the messages that dominate a server's CPU time. */
 const encoders: ReadonlyMap<DescMessage, (message: never) => Uint8Array> = new Map<
   DescMessage,
   (message: never) => Uint8Array
@@ -50,7 +50,7 @@ const encoders: ReadonlyMap<DescMessage, (message: never) => Uint8Array> = new M
   [pb.WatchResponseSchema, encodeWatchResponse],
 ]);
 
-/** Requests that are read by hand, where they have their usual form. */
+/** Hand-written decoders for the common forms of requests. */
 const decoders: ReadonlyMap<DescMessage, (bytes: Uint8Array) => AnyMessage | undefined> = new Map<
   DescMessage,
   (bytes: Uint8Array) => AnyMessage | undefined

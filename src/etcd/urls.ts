@@ -6,25 +6,25 @@ import { invalid } from './invalid.ts';
 
 export { addressText, isLoopback } from '../engine/peers/address.ts';
 
-/** Where a URL leads. */
+/** A parsed URL. */
 export interface Endpoint {
   readonly url: string;
   readonly address: Address;
   readonly secure: boolean;
 }
 
-/** What every system takes. Node may cut a longer path short, and listen at another file. */
+/** The limit on all platforms. Node may truncate a longer path and listen on the wrong file. */
 const socketPathBytesMax = 103;
 
 /**
- * Reads URLs of a server for its clients: beside those with hosts there are `unix:///DIRECTORY/FILE`,
- * `unix://FILE` in the working directory, and the same with `unixs` for TLS. Throws `invalid-config`.
+ * Parses client URLs. Besides host URLs, it accepts `unix:///DIRECTORY/FILE`, `unix://FILE` in the
+ * working directory, and the same with `unixs` for TLS. Throws `invalid-config`.
  */
 export function parseClientUrls(texts: readonly string[], what: string): Endpoint[] {
   return texts.map((text) => parseSocketUrl(text, what) ?? parseUrls([text], what)[0]!);
 }
 
-/** Undefined for those with hosts. */
+/** Returns undefined for a host URL. */
 function parseSocketUrl(text: string, what: string): Endpoint | undefined {
   const [, secure, encoded] = /^unix(s?):(?:\/\/)?(.*)$/.exec(text) ?? [];
   if (encoded === undefined) return undefined;
@@ -43,7 +43,7 @@ function parseSocketUrl(text: string, what: string): Endpoint | undefined {
   return { url: text, address: { host: 'localhost', port: 0, path }, secure: secure === 's' };
 }
 
-/** Reads URLs with hosts, by which members reach each other. Throws `invalid-config`. */
+/** Parses host URLs, as used between members. Throws `invalid-config`. */
 export function parseUrls(texts: readonly string[], what: string): Endpoint[] {
   return texts.map((text) => {
     let url: URL;
@@ -69,8 +69,7 @@ export function parseUrls(texts: readonly string[], what: string): Endpoint[] {
 }
 
 /**
- * Whether two URLs may lead to one place: a name may stand for any address, which is not looked up
- * here.
+ * Whether two URLs may refer to one endpoint. Names are not resolved, so they match any address.
  */
 export function sameEndpoint(a: string, b: string): boolean {
   const [first, second] = [parseUrls([a], 'url')[0]!, parseUrls([b], 'url')[0]!];

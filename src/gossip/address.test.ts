@@ -11,12 +11,12 @@ test.each([
   ['::1', '::1', 7946],
   ['[fe80::1]:9', 'fe80::1', 9],
   ['[::]', '::', 7946],
-])('%j is %s port %i', (text, host, port) => {
+])('%j parses as %s port %i', (text, host, port) => {
   expect(parseAddress(text, defaults, 'bind')).toEqual({ host, port });
 });
 
 test.each(['host:65536', 'host:x', '[host]:1', '[::1', 'a b', '1:2:3:'])(
-  '%j is refused',
+  '%j is rejected',
   (text) => {
     expect(() => parseAddress(text, defaults, 'bind')).toThrow(
       expect.objectContaining({ code: 'invalid-config' }),
@@ -24,7 +24,7 @@ test.each(['host:65536', 'host:x', '[host]:1', '[::1', 'a b', '1:2:3:'])(
   },
 );
 
-test('what others can reach', () => {
+test('classifies loopback and wildcard hosts, and formats IPv6 addresses', () => {
   expect(['127.9.9.9', '::1', 'localhost'].every(isLoopback)).toBe(true);
   expect(['10.0.0.1', '::2', '0.0.0.0', 'example.org'].some(isLoopback)).toBe(false);
   expect(['0.0.0.0', '::'].every(isWildcard)).toBe(true);

@@ -9,13 +9,13 @@ export const gossipPort = 7946;
 /** Serf's port for its agent RPC. */
 export const rpcPort = 7373;
 
-/** What stands in for parts that are not given. */
+/** Defaults for the omitted parts of an address. */
 export interface AddressDefaults {
   readonly host: string;
   readonly port: number;
 }
 
-/** Reads an address. Throws `invalid-config` naming `what` for anything that is none. */
+/** Parses an address. Throws `invalid-config`, naming `what`, if it is invalid. */
 export function parseAddress(text: string, defaults: AddressDefaults, what: string): Address {
   const trimmed = text.trim();
   // More than one colon without brackets can only be a bare IPv6 address.

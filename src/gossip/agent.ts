@@ -45,10 +45,10 @@ import type { KeysOutcome } from './rpc/reply.ts';
 import { ValuesService } from './values/service.ts';
 import type { SharedMap, SharedValue } from './values/shared.ts';
 
-/** The tag by which members that share values know each other. */
+/** The tag that marks members that share values. */
 export const valuesTag = 'quorate-values';
 
-/** What an {@link Agent} needs. */
+/** The dependencies of an {@link Agent}. */
 export interface AgentOptions {
   readonly config: ResolvedConfig;
   readonly address: Address;
@@ -56,10 +56,10 @@ export interface AgentOptions {
   readonly random: Random;
   readonly streams: Streams;
   readonly log: LogTail;
-  /** What the agent's owner does for it: files. */
+  /** Callbacks that let the agent's owner persist the keyring and the snapshot. */
   readonly keysChanged: (keys: readonly Uint8Array[]) => void;
   readonly stateChanged: () => void;
-  /** Frees all that the agent holds, in the order that befits a `left` or another end. */
+  /** Releases the agent's resources. `left` is true after a graceful leave. */
   readonly release: (left: boolean) => Promise<void>;
 }
 
@@ -77,7 +77,7 @@ export class Agent implements Gossip {
   readonly #hub: EventHub;
   readonly #requests: PendingCommands;
   readonly #queries: Queries;
-  /** Members alive that share values, without this one; kept up to date by their changes. */
+  /** The other live members that share values, updated from membership events. */
   readonly #valuesPeers = new Set<string>();
   #driver: Driver | undefined;
   #tags: ReadonlyMap<string, string>;
@@ -125,7 +125,7 @@ export class Agent implements Gossip {
     });
   }
 
-  /** Connects the agent to its driver; to be called once, before anything else. */
+  /** Connects the agent to its driver. Call it once, before any other method. */
   attach(driver: Driver): void {
     this.#driver = driver;
   }
@@ -161,7 +161,7 @@ export class Agent implements Gossip {
     await this.stop({ reason: 'left' });
   }
 
-  /** The first half of {@link leave}: the cluster knows, and the agent is still there. */
+  /** The first half of {@link leave}: notifies the cluster but does not stop the agent. */
   leaveCluster(): Promise<void> {
     this.#leaving ??= this.#leaveCluster();
     return this.#leaving;
@@ -245,7 +245,7 @@ export class Agent implements Gossip {
     return this.#running().core.statistics();
   }
 
-  /** This member's tags without the one that says that it shares values. */
+  /** Returns this member's tags, without the internal tag for shared values. */
   ownTags(): ReadonlyMap<string, string> {
     return this.#tags;
   }
@@ -271,25 +271,25 @@ export class Agent implements Gossip {
     this.#command({ type: 'respond', query, payload });
   }
 
-  /** Calls `listener` for everything that it wants until cancelled. */
+  /** Calls `listener` for each event that `wants` accepts, until cancelled. */
   listen(listener: (event: AgentEvent) => void, wants?: (event: AgentEvent) => boolean): Cancel {
     return this.#hub.listen(listener, wants);
   }
 
-  /** Stops everything; a second call waits for the first. */
+  /** Stops the agent. A second call waits for the first. */
   stop(reason: CloseReason): Promise<void> {
     this.#closing ??= this.#stop(reason);
     return this.#closing;
   }
 
-  /** Takes an effect of the core that is not about the network. */
+  /** Handles a non-network effect of the core. */
   effect(effect: OwnEffect): void {
     switch (effect.type) {
       case 'member':
         this.#memberChanged(effect);
         return;
       case 'user-event':
-        // The Lamport times belong to the state that is kept.
+        // The Lamport times are part of the snapshot.
         this.#options.stateChanged();
         this.#options.log.write('info', `event received: ${effect.name}`);
         this.#hub.tell(effect);
@@ -309,7 +309,7 @@ export class Agent implements Gossip {
         this.#values.receive(effect.payload);
         return;
       case 'shared-state':
-        // Values are compared by messages of their own, and ride on no push/pull.
+        // Shared values sync through their own messages, not through push/pull.
         return;
       case 'keyring':
         this.#options.keysChanged(effect.keys);
@@ -356,7 +356,7 @@ export class Agent implements Gossip {
     this.#running().handle(command);
   }
 
-  /** By packet where it fits into one; never once the core has stopped: values can wait. */
+  /** Uses a packet if the payload fits. Does nothing once the core has stopped. */
   #sendValues(to: string, payload: Uint8Array): void {
     const driver = this.#running();
     if (driver.core.state !== 'running' || !this.#valuesPeers.has(to)) return;

@@ -1,7 +1,5 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-/**
- * What applications see of a gossip agent.
- */
+/** The public API of a gossip agent. */
 
 import type { Address } from '../ports/streams.ts';
 import type { GossipStatistics, Member, QueryFilter } from '../swim/api.ts';

@@ -6,7 +6,7 @@
 import { aesGcmNonceBytes, type Crypto } from '../ports/crypto.ts';
 import type { GossipCipher } from '../swim/api.ts';
 
-/** Lets the core encrypt with `crypto`. */
+/** Adapts `crypto` to the core's cipher interface. */
 export function gossipCipher(crypto: Crypto): GossipCipher {
   return {
     nonce: () => crypto.randomBytes(aesGcmNonceBytes),

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { GossipConfig } from './api.ts';
 import { resolveConfig } from './config.ts';
 
-test('says nothing, gets a member on loopback with the settings of a LAN', () => {
+test('an empty config gives a loopback member with LAN settings', () => {
   const config = resolveConfig({}, 'machine');
   expect(config).toMatchObject({
     name: 'machine',
@@ -14,7 +14,7 @@ test('says nothing, gets a member on loopback with the settings of a LAN', () =>
   });
 });
 
-test('single settings replace those of the preset', () => {
+test('individual settings override the preset', () => {
   const { settings } = resolveConfig({ preset: 'wan', settings: { gossipNodes: 7 } }, 'm');
   expect(settings).toMatchObject({ gossipNodes: 7, probeIntervalMs: 5_000 });
 });
@@ -32,13 +32,13 @@ const invalid: GossipConfig[] = [
   { values: { bytesMax: 2 ** 40 } },
   { values: { entriesMax: Number.NaN } },
 ];
-test.each(invalid)('%j is refused', (config) => {
+test.each(invalid)('%j is rejected', (config) => {
   expect(() => resolveConfig(config, 'm')).toThrow(
     expect.objectContaining({ code: 'invalid-config' }),
   );
 });
 
-test('addresses beyond loopback without encryption are warned of, or refused', () => {
+test('unencrypted non-loopback addresses cause a warning or an error', () => {
   const bind = '10.0.0.1:7946';
   expect(resolveConfig({ bind }, 'm').warnings).toHaveLength(1);
   expect(resolveConfig({ bind, key: new Uint8Array(32) }, 'm').warnings).toEqual([]);

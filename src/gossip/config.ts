@@ -15,14 +15,14 @@ const presets = {
 
 const nameCharactersMax = 128;
 
-/** What of a packet is for the layers around a message about values. */
+/** Bytes of a packet reserved for the layers that wrap a values message. */
 const packetOverheadBytes = 160;
 
-/** A configuration with nothing left open. */
+/** A configuration with all defaults applied. */
 export interface ResolvedConfig {
   readonly name: string;
   readonly bind: Address;
-  /** The port 0 stands for the one that was bound. */
+  /** Port 0 means the bound port. */
   readonly advertise: Address;
   readonly join: readonly string[];
   readonly retryJoin: Required<RetryJoin> | undefined;
@@ -38,10 +38,10 @@ export interface ResolvedConfig {
     readonly tombstoneMs: number;
     readonly driftMaxMs: number;
     readonly compareIntervalMs: number;
-    /** What fits into one packet; larger messages about values go over a connection. */
+    /** The largest values message that fits in a packet. Larger ones are sent over TCP. */
     readonly packetBytesMax: number;
   };
-  /** What an operator should be warned of. */
+  /** Warnings to log for the operator. */
   readonly warnings: readonly string[];
 }
 
@@ -92,7 +92,7 @@ export function resolveConfig(config: GossipConfig, hostName: string): ResolvedC
   };
 }
 
-/** The key's bytes. Throws `invalid-config` unless they are 16, 24 or 32. */
+/** Decodes a key. Throws `invalid-config` unless it has 16, 24 or 32 bytes. */
 export function keyBytes(key: Uint8Array | string): Uint8Array {
   if (typeof key === 'string') return decodeBase64(key);
   if (![16, 24, 32].includes(key.length))

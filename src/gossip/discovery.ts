@@ -13,7 +13,7 @@ export interface GossipDiscovery {
   gone(): readonly string[];
 }
 
-/** A tag's value: the member's name may hold anything but the separator comes last. */
+/** Separates the parts of a tag value. Names may contain it, so the last occurrence counts. */
 const SEPARATOR = '@';
 
 /**
@@ -57,7 +57,7 @@ export function gossipDiscovery(gossip: Gossip, cluster = 'quorate'): GossipDisc
   };
 }
 
-/** An agent that has been closed sees nobody any more, and says nothing of who is gone. */
+/** Returns the known members, or none if the agent has stopped. */
 function seen(gossip: Gossip): Member[] {
   try {
     return [...gossip.members];

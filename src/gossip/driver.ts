@@ -12,13 +12,13 @@ import type { PacketSocket } from '../ports/packets.ts';
 import type { Listener, Stream, Streams } from '../ports/streams.ts';
 import type { GossipEffect, GossipInput, GossipMachine, StreamId } from '../swim/api.ts';
 
-/** Effects that are not about the network. */
+/** The core's non-network effects. */
 export type OwnEffect = Exclude<
   GossipEffect,
   { type: 'send-packet' | 'open-stream' | 'write-stream' | 'close-stream' }
 >;
 
-/** What a {@link Driver} needs. */
+/** The dependencies of a {@link Driver}. */
 export interface DriverOptions {
   readonly core: GossipMachine;
   readonly clock: Clock;
@@ -30,18 +30,18 @@ export interface DriverOptions {
   readonly effect: (effect: OwnEffect) => void;
 }
 
-/** Longest timer: the core is woken at least this often, which does no harm. */
+/** The maximum timer delay. Waking the core early is harmless. */
 const wakeDelayMsMax = 60_000;
 
 interface OpenStream {
-  /** Absent while it is being connected. */
+  /** Absent while connecting. */
   stream?: Stream;
   cancelConnect?: Cancel;
-  /** Set once it is closing: cuts it off if it takes too long. */
+  /** Set while closing. Cancels the timer that aborts a slow flush. */
   linger?: Cancel;
 }
 
-/** Runs a core; see the module's comment. */
+/** Connects a gossip core to sockets and timers. */
 export class Driver {
   readonly core: GossipMachine;
   readonly #options: DriverOptions;
@@ -65,7 +65,7 @@ export class Driver {
     return this.#options.clock.monotonicMs();
   }
 
-  /** Gives the core an input and carries out what it asks for. Throws what the core throws. */
+  /** Passes an input to the core and performs its effects. Throws whatever the core throws. */
   handle(input: GossipInput): void {
     if (this.#closed) return;
     for (const effect of this.core.handle(input, this.nowMs())) this.#effects.push(effect);
@@ -85,7 +85,7 @@ export class Driver {
     this.#schedule();
   }
 
-  /** A stream that the listener accepted. */
+  /** Handles a stream that the listener accepted. */
   accepted(stream: Stream): void {
     if (this.#closed) {
       stream.subscribe({ received: () => {}, closed: () => {} });
@@ -99,7 +99,7 @@ export class Driver {
     this.handle({ type: 'stream-accepted', stream: id, from: stream.remote });
   }
 
-  /** Stops at once; nothing is sent or received any more, and both ports are free when it resolves. */
+  /** Stops sending and receiving immediately. Resolves once both ports are free. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#timer?.();
@@ -120,7 +120,7 @@ export class Driver {
 
   #schedule(): void {
     const dueAtMs = this.core.wakeAtMs;
-    // An earlier timer than needed is left as it is: it looks again when it fires.
+    // Keep a timer that is set too early: the deadline is checked again when it fires.
     if (this.#closed || this.#timerAtMs <= dueAtMs) return;
     this.#timer?.();
     const nowMs = this.nowMs();
@@ -155,7 +155,7 @@ export class Driver {
   #connect(effect: Extract<GossipEffect, { type: 'open-stream' }>): void {
     const open: OpenStream = {};
     this.#open.set(effect.stream, open);
-    // Whoever was stalled past the deadline has no time left, and still no right to a bad number.
+    // After a stall the deadline may have passed, but the timeout must still be positive.
     const timeoutMs = Math.max(1, effect.timeoutMs);
     open.cancelConnect = this.#options.streams.connect(
       { address: effect.to, timeoutMs },
@@ -181,7 +181,7 @@ export class Driver {
         }
       },
       ended: () => {
-        // Whoever speaks this protocol ends only when his exchange is over.
+        // In this protocol, a peer half-closes only when its exchange is complete.
         this.#over(id, null);
         stream.end();
       },
@@ -193,7 +193,7 @@ export class Driver {
     });
   }
 
-  /** Tells the core, once, that a stream is over, unless it was the core that closed it. */
+  /** Notifies the core, once, that a stream has ended, unless the core closed it. */
   #over(id: StreamId, error: QuorateError | null): void {
     const open = this.#open.get(id);
     if (open === undefined || open.linger !== undefined) return;

@@ -9,27 +9,27 @@ import { eventsOptionNames } from './call-options.ts';
 import type { AgentEvent, UserEvent } from './events.ts';
 import { BoundedQueue } from './queue.ts';
 
-/** How many events may wait for one reader. */
+/** The maximum number of unread events per consumer. */
 const eventsMax = 10_000;
-/** How many events are kept for the first listener; a member has heard of no more at a join. */
+/** The maximum number of events buffered for the first listener. A join replays no more. */
 const unheardMax = 512;
 
 type Listener = (event: AgentEvent) => void;
 type Wants = (event: AgentEvent) => boolean;
 
-/** Passes on what happens. */
+/** Dispatches agent events to listeners. */
 export class EventHub {
   readonly #keepsUnheard: boolean;
   readonly #listeners = new Map<Listener, Wants>();
   readonly #readers = new Set<BoundedQueue<UserEvent>>();
   #unheard: AgentEvent[] = [];
 
-  /** @param keepsUnheard whether events wait for the first listener. */
+  /** @param keepsUnheard Whether to buffer events for the first listener. */
   constructor(keepsUnheard = false) {
     this.#keepsUnheard = keepsUnheard;
   }
 
-  /** Calls `listener` for everything that it wants until cancelled. */
+  /** Calls `listener` for each event that `wants` accepts, until cancelled. */
   listen(listener: Listener, wants: Wants = () => true): Cancel {
     const waiting = this.#unheard.filter(wants);
     this.#unheard = this.#unheard.filter((event) => !wants(event));
@@ -40,7 +40,7 @@ export class EventHub {
     };
   }
 
-  /** The events from now on, and those unheard; of one name only, if one is given. */
+  /** Yields buffered and future user events, optionally filtered by name. */
   events(options: EventsOptions): BoundedQueue<UserEvent> {
     options = readOptions(options, eventsOptionNames);
     const { name, signal } = options;
@@ -66,7 +66,7 @@ export class EventHub {
     return queue;
   }
 
-  /** Tells all who want it. */
+  /** Dispatches an event to all matching listeners. */
   tell(event: AgentEvent): void {
     const listeners = [...this.#listeners].filter(([, wants]) => wants(event));
     for (const [listener] of listeners) listener(event);
@@ -75,7 +75,7 @@ export class EventHub {
     if (this.#unheard.length > unheardMax) this.#unheard.shift();
   }
 
-  /** Nobody is told any more; iterators end after what they have. */
+  /** Stops dispatching. Iterators end after their queued events. */
   close(): void {
     for (const queue of [...this.#readers]) queue.end();
     this.#listeners.clear();

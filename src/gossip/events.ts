@@ -29,7 +29,7 @@ export interface MemberEvent {
   readonly member: Member;
 }
 
-/** Everything that is told. */
+/** Any event that an agent emits. */
 export type AgentEvent =
   | ({ readonly type: 'member' } & MemberEvent)
   | ({ readonly type: 'user-event' } & UserEvent)

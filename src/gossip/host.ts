@@ -11,13 +11,13 @@ import type { Patterns } from '../ports/patterns.ts';
 import type { Random } from '../ports/random.ts';
 import type { Streams } from '../ports/streams.ts';
 
-/** A file, on a disk whose root is the directory that holds it. */
+/** A file's location: a disk rooted at its parent directory, and its name. */
 export interface FilePlace {
   readonly disk: Disk;
   readonly name: string;
 }
 
-/** The process around an agent. */
+/** The platform services that an agent uses. */
 export interface GossipHost {
   readonly clock: Clock;
   readonly random: Random;
@@ -26,10 +26,10 @@ export interface GossipHost {
   readonly crypto: Crypto;
   readonly patterns: Patterns;
   readonly logger: Logger;
-  /** Where the file of that path is. */
+  /** Resolves a path to a file location. */
   readonly place: (path: string) => FilePlace;
-  /** The machine's name: an agent's name by default. */
+  /** The host name, which is the default agent name. */
   readonly hostName: string;
-  /** Facts about the process for `serf info`: system, architecture, versions. */
+  /** Process metadata for `serf info`: operating system, architecture and versions. */
   readonly runtime: Readonly<Record<string, string>>;
 }

@@ -7,16 +7,16 @@ import type { Address, Streams } from '../ports/streams.ts';
 import { gossipPort, parseAddress } from './address.ts';
 import type { JoinResult } from './api.ts';
 
-/** Addresses in numbers, and what could not be resolved. */
+/** The resolved numeric addresses, and the resolution failures. */
 export interface ResolvedAddresses {
   readonly found: readonly Address[];
   readonly failures: JoinResult['failures'];
 }
 
 /**
- * Reads and resolves `host[:port]` texts. Rejects with `invalid-config` for what is no address.
- * A member's `own` address is no way to join: all members may be given one list of all, and the
- * first to start must not take itself for the cluster and give up looking.
+ * Parses and resolves `host[:port]` strings. Rejects with `invalid-config` if one is malformed. The
+ * member's `own` address is excluded: all members may share one join list, and the first to start
+ * must not count joining itself as success and stop retrying.
  */
 export async function resolveAddresses(
   streams: Streams,
@@ -50,7 +50,7 @@ function resolve(streams: Streams, host: string): Promise<readonly string[] | Qu
   });
 }
 
-/** The error for when nobody could be joined. */
+/** Returns the error for a join in which every address failed. */
 export function joinFailed(failures: JoinResult['failures']): QuorateError {
   const reasons = failures.map(({ address, reason }) => `${address}: ${reason}`).join('; ');
   return new QuorateError('gossip-join-failed', `could not join any member: ${reasons}`, {
@@ -58,20 +58,23 @@ export function joinFailed(failures: JoinResult['failures']): QuorateError {
   });
 }
 
-/** How {@link keepJoining} goes about it. */
+/** Options of {@link keepJoining}. */
 export interface KeepJoiningOptions {
   readonly clock: Clock;
   readonly intervalMs: number;
-  /** 0: never give up. */
+  /** 0 means no limit. */
   readonly attemptsMax: number;
-  /** One attempt; rejects if it failed. */
+  /** Makes one attempt. Rejects on failure. */
   readonly attempt: () => Promise<unknown>;
-  /** Whether it has become unnecessary. */
+  /** Whether joining is no longer necessary. */
   readonly done: () => boolean;
   readonly failed: (error: unknown, attempts: number, last: boolean) => void;
 }
 
-/** Tries at once and then at each interval, until it works, is needless, or is given up. */
+/**
+ * Tries immediately and then at each interval, until it succeeds, is `done` or runs out of
+ * attempts.
+ */
 export function keepJoining(options: KeepJoiningOptions): Cancel {
   let cancelled = false;
   let timer: Cancel | undefined;

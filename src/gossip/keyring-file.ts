@@ -8,7 +8,10 @@ import { decodeBase64 } from './rpc/operation.ts';
 
 const fileBytesMax = 64 * 1024;
 
-/** Reads the keys, or undefined if there is no file. Rejects with `invalid-config` for another form. */
+/**
+ * Reads the keys, or undefined if there is no file. Rejects with `invalid-config` if it is
+ * malformed.
+ */
 export function readKeyring(disk: Disk, path: string): Promise<Uint8Array[] | undefined> {
   return new Promise((resolve, reject) => {
     disk.readWhole(path, fileBytesMax, (answer) => {
@@ -24,7 +27,7 @@ export function readKeyring(disk: Disk, path: string): Promise<Uint8Array[] | un
   });
 }
 
-/** Writes the file, one write after the other; of several that wait only the last is written. */
+/** Serializes writes to the keyring file. Of several pending writes, only the last is performed. */
 export class KeyringWriter {
   readonly #disk: Disk;
   readonly #path: string;
@@ -38,13 +41,13 @@ export class KeyringWriter {
     this.#failed = failed;
   }
 
-  /** These are the keys from now on. */
+  /** Schedules a write of these keys. */
   write(keys: readonly Uint8Array[]): void {
     this.#waiting = keys;
     this.#writing ??= this.#writeAll();
   }
 
-  /** Waits until everything is written. */
+  /** Waits for pending writes. */
   async close(): Promise<void> {
     await this.#writing;
   }
@@ -64,7 +67,7 @@ export class KeyringWriter {
   }
 }
 
-/** The file's content for these keys, the one in use first. */
+/** Encodes the keyring file, primary key first. */
 export function encodeKeyring(keys: readonly Uint8Array[]): Uint8Array {
   const texts = keys.map((key) => encodeBase64(key));
   return new TextEncoder().encode(`${JSON.stringify(texts, undefined, 2)}\n`);

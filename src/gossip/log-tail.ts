@@ -8,7 +8,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { LogLevel } from '../swim/api.ts';
 
-/** How many lines are kept. */
+/** The number of recent lines retained. */
 const linesMax = 512;
 
 const ranks: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
@@ -26,7 +26,7 @@ interface Line {
   readonly facts: Readonly<Record<string, unknown>>;
 }
 
-/** Writes a log and remembers its end. */
+/** Writes to a log and retains its most recent lines. */
 export class LogTail {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -46,7 +46,7 @@ export class LogTail {
     for (const listener of this.#listeners) listener(line);
   }
 
-  /** Calls `listener` with the lines kept and each later one, of at least `level`. */
+  /** Calls `listener` with the retained lines and all later ones at `level` or above. */
   follow(level: LogLevel, listener: (text: string) => void): Cancel {
     const pass = (line: Line): void => {
       if (ranks[line.level] >= ranks[level]) listener(format(line));
@@ -59,7 +59,7 @@ export class LogTail {
   }
 }
 
-/** Made only when somebody reads it: most lines nobody ever follows. */
+/** Lines are formatted on demand, because most are never read by a follower. */
 function format({ level, wallMs, message, facts }: Line): string {
   const time = new Date(wallMs).toISOString().slice(0, 19);
   const stamp = time.replaceAll('-', '/').replace('T', ' ');

@@ -5,7 +5,7 @@ import type { Members } from './api.ts';
 import type { MemberEvent } from './events.ts';
 import { BoundedQueue } from './queue.ts';
 
-/** How many changes may wait for one reader. */
+/** The maximum number of unread changes per consumer. */
 const changesMax = 10_000;
 
 /** Implements {@link Members}. */
@@ -13,7 +13,7 @@ export class MembersView implements Members {
   readonly #core: () => GossipMachine;
   readonly #readers = new Set<BoundedQueue<MemberEvent>>();
 
-  /** @param core throws `gossip-stopped` when there is none any more. */
+  /** @param core Returns the core, or throws `gossip-stopped` once the agent has stopped. */
   constructor(core: () => GossipMachine) {
     this.#core = core;
   }
@@ -49,12 +49,12 @@ export class MembersView implements Members {
     return queue;
   }
 
-  /** Hands a change to all readers. */
+  /** Delivers a change to all consumers. */
   publish(event: MemberEvent): void {
     for (const queue of [...this.#readers]) queue.push(event);
   }
 
-  /** Ends all readers after what is queued. */
+  /** Ends all iterators after their queued changes. */
   close(): void {
     for (const queue of [...this.#readers]) queue.end();
   }

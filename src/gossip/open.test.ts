@@ -1,4 +1,4 @@
-/** Agents on real sockets of loopback: life cycle, errors, files, values, and what is left open. */
+/** Agents on real loopback sockets: life cycle, errors, files, shared values and resource leaks. */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -20,7 +20,7 @@ async function open(name: string, options: OpenGossipOptions = {}): Promise<Goss
     preset: 'local',
     logger: silentLogger,
     ...options,
-    // Gossip reaches all but with a certain probability; here it should be next to one.
+    // Gossip delivery is probabilistic. These settings make it almost certain.
     settings: {
       retransmitMult: 8,
       probeIntervalMs: 400,
@@ -76,7 +76,7 @@ describe('members', () => {
 });
 
 describe('events and queries', () => {
-  test('events reach all, oneself too, by name', async () => {
+  test('events reach every member, including the sender, and can be filtered by name', async () => {
     const a = await open('a');
     const b = await open('b', { join: [at(a)] });
     const all = a.events();
@@ -91,7 +91,7 @@ describe('events and queries', () => {
     );
   });
 
-  test('events of before a join wait for their first reader, where they are wanted', async () => {
+  test('events from before a join are buffered for the first reader if requested', async () => {
     const a = await open('a');
     a.event('early', 'one');
     a.event('other', 'two');
@@ -108,7 +108,7 @@ describe('events and queries', () => {
     expect((await fresh.next()).value).toMatchObject({ name: 'latest' });
   });
 
-  test('queries are answered by handlers, filtered by name and tag, and can be left', async () => {
+  test('queries reach handlers, filter by name and tag, and can be stopped early', async () => {
     const a = await open('a');
     const b = await open('b', { join: [at(a)], tags: { role: 'db' } });
     const c = await open('c', { join: [at(a)], tags: { role: 'web' } });
@@ -148,7 +148,7 @@ describe('events and queries', () => {
 });
 
 describe('shared values', () => {
-  test('reach all, also those that join later, and however large', async () => {
+  test('reach every member, including later joiners, regardless of size', async () => {
     const a = await open('a');
     const b = await open('b', { join: [at(a)] });
     const settings = b.map<{ n: bigint }>('settings');
@@ -176,7 +176,7 @@ describe('shared values', () => {
     expect(() => a.map('settings').set('', { n: 1n })).toThrow('a key needs');
   });
 
-  test('a pull without others finds nobody, and one that is aborted ends', async () => {
+  test('a pull finds no peer in a one-member cluster, and can be aborted', async () => {
     const a = await open('a');
     expect(await a.pullValues()).toBeUndefined();
     const b = await open('b', { join: [at(a)] });
@@ -189,7 +189,7 @@ describe('shared values', () => {
 });
 
 describe('encryption', () => {
-  test('who has another key is not let in; keys rotate and are kept', async () => {
+  test('a member with the wrong key cannot join, and rotated keys are persisted', async () => {
     const key = createGossipKey();
     const keyringPath = path.join(folder, 'keyring.json');
     const a = await open('a', { key, keyringPath });
@@ -208,11 +208,11 @@ describe('encryption', () => {
       return JSON.parse(await readFile(keyringPath, 'utf8')).join() === next;
     });
     await a.close();
-    // The file wins over the old key of the configuration.
+    // The keyring file overrides the old key in the configuration.
     await open('a', { key, keyringPath, join: [at(b)] });
   });
 
-  test('that was asked for and cannot be had is refused', async () => {
+  test('rejects a missing keyring file or an empty key', async () => {
     const keyringPath = path.join(folder, 'missing', 'keyring.json');
     await expect(open('a', { keyringPath })).rejects.toMatchObject({
       code: 'invalid-config',
@@ -224,7 +224,7 @@ describe('encryption', () => {
       code: 'insecure-listener',
     });
     await (await open('a', emptyAuthKey)).close();
-    // A key begins the file, so that the next start needs no other.
+    // `key` initializes the file, so the next start needs only the file.
     const key = createGossipKey();
     await (await open('a', { keyringPath, key })).close();
     const a = await open('a', { keyringPath });
@@ -234,7 +234,7 @@ describe('encryption', () => {
 });
 
 describe('opening', () => {
-  test('fails by code, and leaves nothing open', async () => {
+  test('fails with an error code and leaves nothing open', async () => {
     const nobody = `127.0.0.1:${await freePort()}`;
     const port = await freePort();
     const bind = `127.0.0.1:${port}`;
@@ -262,7 +262,7 @@ describe('opening', () => {
     await (await open('a', { bind, rpc })).close();
   });
 
-  test('after the end everything fails with gossip-stopped, and iterators end', async () => {
+  test('after stopping, every call fails with gossip-stopped and iterators end', async () => {
     const a = await open('a');
     const events = a.events();
     const changes = a.members.changes();
@@ -281,14 +281,14 @@ describe('opening', () => {
     await expect(a.keys.list()).rejects.toEqual(stopped);
   });
 
-  test('an unknown member cannot be made to leave', async () => {
+  test('forceLeave rejects an unknown member', async () => {
     const a = await open('a');
     await expect(a.forceLeave('b')).rejects.toMatchObject({ code: 'gossip-unknown' });
   });
 });
 
 describe('finding the cluster', () => {
-  test('retryJoin goes on until somebody is there', async () => {
+  test('retryJoin retries until a member is reachable', async () => {
     const [ownPort, port] = [await freePort(), await freePort()];
     const a = await open('a', {
       // Its own address is in the list too, and is not mistaken for the cluster.
@@ -303,9 +303,9 @@ describe('finding the cluster', () => {
     await until('two members', () => a.members.alive().length === 2);
   });
 
-  test('a restart rejoins by the snapshot, unless it has left', async () => {
+  test('a restarted member rejoins from its snapshot unless it left', async () => {
     const snapshotPath = path.join(folder, 'below', 'a.snapshot');
-    // On one port: another address under a name that is alive would be a conflict of names.
+    // Reuse the port: a live member's name at another address would be a name conflict.
     const bind = `127.0.0.1:${await freePort()}`;
     const a = await open('a', { bind, snapshotPath });
     const b = await open('b', { join: [at(a)] });

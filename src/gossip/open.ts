@@ -26,13 +26,13 @@ import { bindSockets } from './sockets.ts';
 /** How long a TCP connection may take to flush once it is closed. */
 const lingerMs = 5_000;
 
-/** Between attempts to find the cluster again after a restart. */
+/** The delay between attempts to rejoin the cluster after a restart. */
 const rejoinIntervalMs = 30_000;
 
 /** How many former members are tried at once when rejoining. */
 const rejoinAddressesMax = 8;
 
-/** Opens an agent in the process that `host` stands for. */
+/** Opens an agent on the given host platform. */
 export async function openGossipOn(host: GossipHost, config: GossipConfig): Promise<Gossip> {
   config.signal?.throwIfAborted();
   const resolved = resolveConfig(config, host.hostName);
@@ -47,7 +47,7 @@ export async function openGossipOn(host: GossipHost, config: GossipConfig): Prom
   }
 }
 
-/** Everything that an agent consists of, while it is put together and when it is taken apart. */
+/** Owns an agent's components during startup and shutdown. */
 class Opening {
   readonly #host: GossipHost;
   readonly #config: GossipConfig;
@@ -82,13 +82,13 @@ class Opening {
     return agent;
   }
 
-  /** Opening failed: closes what was opened so far. */
+  /** Closes whatever was opened before startup failed. */
   async abandon(): Promise<void> {
     if (this.#agent === undefined) await this.release(false);
     else await this.#agent.close();
   }
 
-  /** Takes everything apart; safe at any stage, and called once. */
+  /** Releases all components. Called once, and safe at any stage of startup. */
   async release(left: boolean): Promise<void> {
     this.#left = left;
     for (const cancel of this.#cancels) cancel();
@@ -197,7 +197,7 @@ class Opening {
       effect: (effect) => agent.effect(effect),
     });
     agent.attach(this.#driver);
-    // Lets the core take its place, before anybody can look at it.
+    // Initialize the core before callers can observe it.
     this.#driver.handle({ type: 'wake' });
     this.#keepSnapshot(core, snapshot);
     this.#log.write('info', `member ${name} is listening for gossip at ${formatAddress(address)}`);
@@ -233,7 +233,7 @@ class Opening {
           name,
           incarnation: core.incarnation,
           lamportTimes: core.lamportTimes,
-          // Whoever has met nobody in this life still needs what he knew from the last one.
+          // If this run has not met any member yet, keep the previous run's list.
           members: met ? others : (before?.members ?? []),
           left: this.#left || (!met && (before?.left ?? false)),
         };
@@ -282,7 +282,7 @@ class Opening {
     this.#cancels.push(cancel);
   }
 
-  /** Looks for those that were known before a restart, for as long as nobody else is there. */
+  /** Tries to join the members in the snapshot until another member is found. */
   #rejoin(agent: Agent, snapshot: Snapshot | undefined): void {
     if (snapshot === undefined || snapshot.members.length === 0) return;
     if (snapshot.left && this.#config.rejoinAfterLeave !== true) {
@@ -321,7 +321,7 @@ class Opening {
   }
 }
 
-/** Makes the directory that a disk's root stands for. */
+/** Creates the disk's root directory. */
 function makeDirectory(disk: Disk): Promise<void> {
   return new Promise((resolve, reject) => {
     disk.makeDirectory('', (error) => {

@@ -9,18 +9,18 @@ interface Waiting {
   readonly fail: (error: unknown) => void;
 }
 
-/** Numbers requests and keeps those who wait. */
+/** Assigns request ids to commands and tracks the callers waiting for them. */
 export class PendingCommands {
   readonly #command: (command: GossipCommand) => void;
   readonly #waiting = new Map<number, Waiting>();
   #last = 0;
 
-  /** @param command gives the core a command; may throw. */
+  /** @param command Sends a command to the core. It may throw. */
   constructor(command: (command: GossipCommand) => void) {
     this.#command = command;
   }
 
-  /** Gives a command; throws what the core throws, and nobody waits then. Returns its number. */
+  /** Sends a command and returns its request id. If the core throws, no waiter stays registered. */
   open(command: (request: number) => GossipCommand, waiting: Waiting): number {
     const request = ++this.#last;
     this.#waiting.set(request, waiting);
@@ -33,7 +33,10 @@ export class PendingCommands {
     return request;
   }
 
-  /** Gives a command and waits; rejects when aborted, though the core goes on. */
+  /**
+   * Sends a command and awaits its outcome. Aborting rejects the promise but does not stop the
+   * command.
+   */
   ask(command: (request: number) => GossipCommand, signal?: AbortSignal): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
@@ -56,19 +59,19 @@ export class PendingCommands {
     });
   }
 
-  /** Takes an outcome to whoever waits for it. */
+  /** Delivers an outcome to its waiter. */
   settle(request: number, outcome: Outcome): void {
     const waiting = this.#waiting.get(request);
     this.#waiting.delete(request);
     waiting?.settle(outcome);
   }
 
-  /** Nobody waits any more; false if nobody did. */
+  /** Removes a request's waiter. Returns false if there was none. */
   forget(request: number): boolean {
     return this.#waiting.delete(request);
   }
 
-  /** The agent stops: nothing will come. */
+  /** Fails all pending requests when the agent stops. */
   failAll(error: unknown): void {
     const waiting = [...this.#waiting.values()];
     this.#waiting.clear();

@@ -11,21 +11,21 @@ import type { ReceivedQuery } from './events.ts';
 import type { PendingCommands } from './pending-commands.ts';
 import { BoundedQueue } from './queue.ts';
 
-/** How many answers may wait for one reader. */
+/** The maximum number of unread responses per query. */
 const answersMax = 10_000;
 
-/** What {@link Queries} need. */
+/** The dependencies of {@link Queries}. */
 export interface QueriesOptions {
   readonly requests: PendingCommands;
   readonly command: (command: GossipCommand) => void;
-  /** A handler threw, or its answer was refused. */
+  /** Called when a handler throws or its response is rejected. */
   readonly failed: (name: string, error: unknown) => void;
 }
 
-/** Asks and answers. */
+/** Sends queries and dispatches incoming ones to handlers. */
 export class Queries {
   readonly #options: QueriesOptions;
-  /** The readers of answers, by the number of the request. */
+  /** The response queues, by request id. */
   readonly #asked = new Map<number, BoundedQueue<QueryAnswer>>();
   readonly #handlers = new Map<string, QueryHandler>();
   #closed = false;
@@ -34,7 +34,7 @@ export class Queries {
     this.#options = options;
   }
 
-  /** Asks all members. Throws what the core throws for a query that is wrong in itself. */
+  /** Queries all members. Throws the core's error if the query is invalid. */
   ask(
     name: string,
     payload: Uint8Array | string,
@@ -42,7 +42,7 @@ export class Queries {
   ): BoundedQueue<QueryAnswer> {
     const { signal, ...rest } = readQueryOptions(name, options);
     const { requests, command } = this.#options;
-    // Unknown while the query is being given: an answer can only come after that.
+    // Undefined while the query is being submitted. Responses arrive only after that.
     let asked: number | undefined;
     const queue = new BoundedQueue<QueryAnswer>({
       itemsMax: answersMax,
@@ -50,7 +50,7 @@ export class Queries {
       onEnd: () => {
         if (asked === undefined) return;
         this.#asked.delete(asked);
-        // Whoever stops reading early lets the core forget the query early.
+        // If the consumer stops early, cancel the query in the core.
         if (requests.forget(asked) && !this.#closed) {
           command({ type: 'query-cancel', request: asked });
         }
@@ -68,7 +68,7 @@ export class Queries {
     return queue;
   }
 
-  /** Lets `handler` answer queries called `name`. Throws `invalid-config` if another does. */
+  /** Registers `handler` for queries named `name`. Throws `invalid-config` if one exists. */
   answer(name: string, handler: QueryHandler): () => void {
     checkListener(handler);
     if (this.#handlers.has(name)) {
@@ -83,7 +83,7 @@ export class Queries {
     };
   }
 
-  /** An answer to a query of ours. */
+  /** Handles a response to an outgoing query. */
   answered(effect: Extract<GossipEffect, { type: 'query-ack' | 'query-response' }>): void {
     const { from } = effect;
     this.#asked
@@ -95,11 +95,11 @@ export class Queries {
       );
   }
 
-  /** A query of some member. */
+  /** Handles an incoming query. */
   received(query: ReceivedQuery): void {
     const handler = this.#handlers.get(query.name);
     if (handler === undefined) return;
-    // In a promise's own turn: a handler that throws fails this query and nothing else.
+    // Run the handler in a promise, so that a throw fails only this query.
     void Promise.resolve()
       .then(() => handler(query))
       .then((answer) => {
@@ -109,7 +109,7 @@ export class Queries {
       .catch((error: unknown) => this.#options.failed(query.name, error));
   }
 
-  /** Ends all readers; no handler is called any more. */
+  /** Ends all iterators and stops calling handlers. */
   close(): void {
     this.#closed = true;
     this.#handlers.clear();
@@ -117,7 +117,7 @@ export class Queries {
   }
 }
 
-/** A text's bytes in UTF-8; bytes as they are. */
+/** Encodes a string as UTF-8, and returns bytes unchanged. */
 export function bytesOf(payload: Uint8Array | string): Uint8Array {
   if (typeof payload === 'string') return new TextEncoder().encode(payload);
   // 0.1 accepted an array of byte values.

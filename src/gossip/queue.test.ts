@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { BoundedQueue } from './queue.ts';
 
-test('hands over items in order, whoever comes first', async () => {
+test('delivers items in order, whether the producer or the consumer is first', async () => {
   const queue = new BoundedQueue<number>({ itemsMax: 10 });
   const early = queue.next();
   queue.push(1);
@@ -14,7 +14,7 @@ test('hands over items in order, whoever comes first', async () => {
   expect(rest).toEqual([2]);
 });
 
-test('a reader too far behind gets what is queued, then the error, once', async () => {
+test('a slow consumer gets the queued items, then the error once', async () => {
   let ends = 0;
   const queue = new BoundedQueue<number>({ itemsMax: 2, onEnd: () => ends++ });
   expect([1, 2, 3].map((item) => queue.push(item))).toEqual([true, true, false]);
@@ -25,7 +25,7 @@ test('a reader too far behind gets what is queued, then the error, once', async 
   expect(ends).toBe(1);
 });
 
-test('a signal ends it, and drops what was queued', async () => {
+test('aborting ends the iteration and drops queued items', async () => {
   const controller = new AbortController();
   const queue = new BoundedQueue<number>({ itemsMax: 2, signal: controller.signal });
   const waiting = queue.next();
@@ -36,7 +36,7 @@ test('a signal ends it, and drops what was queued', async () => {
   expect((await late.next()).done).toBe(true);
 });
 
-test('leaving the loop ends it', async () => {
+test('breaking out of the loop ends the iteration', async () => {
   let ends = 0;
   const queue = new BoundedQueue<number>({ itemsMax: 5, onEnd: () => ends++ });
   queue.push(1);
@@ -46,7 +46,7 @@ test('leaving the loop ends it', async () => {
   expect(queue.push(3)).toBe(false);
 });
 
-test('an error reaches a reader that waits', async () => {
+test('an error reaches a waiting consumer', async () => {
   const queue = new BoundedQueue<number>({ itemsMax: 1 });
   const waiting = queue.next();
   queue.fail(new Error('gone'));

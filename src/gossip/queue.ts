@@ -7,17 +7,17 @@
 import { QuorateError } from '../base/errors.ts';
 import { AsyncQueue } from '../ports/async-queue.ts';
 
-/** What a {@link BoundedQueue} needs. */
+/** Options of a {@link BoundedQueue}. */
 export interface BoundedQueueOptions {
-  /** How many items may wait. */
+  /** The maximum number of queued items. */
   readonly itemsMax: number;
   /** Ends the iteration when aborted, without an error. */
   readonly signal?: AbortSignal | undefined;
-  /** Called once when the iteration is over, whoever ended it. */
+  /** Called once when the iteration ends, for any reason. */
   readonly onEnd?: () => void;
 }
 
-/** An async iterator that is fed from outside; for one consumer. */
+/** A push-based async iterator for a single consumer. */
 export class BoundedQueue<T> extends AsyncQueue<T> {
   readonly #itemsMax: number;
 

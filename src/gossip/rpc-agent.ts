@@ -5,14 +5,14 @@ import type { LogTail } from './log-tail.ts';
 import type { RpcAgent } from './rpc/agent.ts';
 import type { Stats } from './rpc/reply.ts';
 
-/** What the RPC tells of the process around the agent. */
+/** The process context that the RPC server exposes. */
 export interface RpcAgentContext {
   readonly log: LogTail;
   readonly clock: Clock;
   readonly runtime: Readonly<Record<string, string>>;
 }
 
-/** Lets the RPC command `agent`. */
+/** Adapts `agent` to the interface that the RPC server calls. */
 export function rpcAgent(agent: Agent, { log, clock, runtime }: RpcAgentContext): RpcAgent {
   return {
     members: () => [...agent.members],
@@ -40,7 +40,7 @@ export function rpcAgent(agent: Agent, { log, clock, runtime }: RpcAgentContext)
     forceLeave: (name, prune) => agent.forceLeave(name, { prune }),
     leave: async () => {
       await agent.leaveCluster();
-      // The client is told before the agent, and this connection with it, goes.
+      // Reply to the client first, because stopping the agent closes this connection.
       clock.endOfTurn(() => void agent.leave());
     },
     keys: (operation) => agent.changeKeys(operation),

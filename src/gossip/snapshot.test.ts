@@ -9,11 +9,11 @@ const snapshot: Snapshot = {
   left: false,
 };
 
-test('comes back as it was', () => {
+test('a snapshot round-trips', () => {
   expect(decodeSnapshot(encodeSnapshot(snapshot))).toEqual(snapshot);
 });
 
-test('with any byte flipped, or cut anywhere, it is refused by name', () => {
+test('a corrupt or truncated snapshot is rejected with its error code', () => {
   const content = encodeSnapshot(snapshot);
   const damaged = expect.objectContaining({ code: 'gossip-snapshot-damaged' });
   for (let index = 0; index < content.length; index++) {

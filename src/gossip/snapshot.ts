@@ -18,24 +18,24 @@ import type { Address, LamportTimes } from '../swim/api.ts';
 
 const formLine = 'quorate gossip snapshot 1';
 
-/** The largest file read: a hundred thousand members and more. */
+/** The maximum file size, enough for over 100,000 members. */
 const fileBytesMax = 32 * 1024 * 1024;
 
 const writeIntervalMs = 500;
 
-/** What is kept. */
+/** The agent state that is persisted across restarts. */
 export interface Snapshot {
-  /** The member's own name; another one's snapshot is not taken. */
+  /** The member's name. A snapshot with a different name is not used. */
   readonly name: string;
   readonly incarnation: number;
   readonly lamportTimes: LamportTimes;
   /** The other members that were alive. */
   readonly members: readonly { readonly name: string; readonly address: Address }[];
-  /** Whether the member has left gracefully; then it does not rejoin by itself. */
+  /** Whether the member left gracefully, in which case it does not rejoin automatically. */
   readonly left: boolean;
 }
 
-/** Turns a snapshot into the file's content. */
+/** Encodes a snapshot file. */
 export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
   const body = new TextEncoder().encode(JSON.stringify(snapshot));
   const checksum = crc32c(body).toString(16).padStart(8, '0');
@@ -46,7 +46,7 @@ export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
   return content;
 }
 
-/** Reads a file's content. Throws `gossip-snapshot-damaged`. */
+/** Decodes a snapshot file. Throws `gossip-snapshot-damaged`. */
 export function decodeSnapshot(content: Uint8Array): Snapshot {
   const headBytes = formLine.length + 1 + 8 + 1;
   const head = new TextDecoder().decode(content.subarray(0, headBytes));
@@ -59,7 +59,7 @@ export function decodeSnapshot(content: Uint8Array): Snapshot {
     throw new QuorateError('gossip-snapshot-damaged', 'checksum mismatch');
   }
   const parsed: unknown = JSON.parse(new TextDecoder().decode(body));
-  // The checksum has held: these are the bytes that encodeSnapshot wrote for this form.
+  // The checksum matched, so encodeSnapshot wrote these bytes in this format version.
   return parsed as Snapshot;
 }
 
@@ -79,14 +79,14 @@ export function readSnapshot(disk: Disk, path: string): Promise<Snapshot | undef
   });
 }
 
-/** What a {@link SnapshotWriter} needs. */
+/** The dependencies of a {@link SnapshotWriter}. */
 export interface SnapshotWriterOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly path: string;
-  /** The state to be written, asked for at the moment of writing. */
+  /** Returns the state to write. Called at the time of each write. */
   readonly current: () => Snapshot;
-  /** A write failed; the next change tries again. */
+  /** Called when a write fails. The next change retries it. */
   readonly failed: (error: QuorateError) => void;
 }
 
@@ -102,7 +102,7 @@ export class SnapshotWriter {
     this.#options = options;
   }
 
-  /** Something has changed: it will be written soon. */
+  /** Schedules a write. */
   changed(): void {
     if (this.#closed) return;
     if (this.#writing !== undefined) {

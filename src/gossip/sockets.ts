@@ -6,7 +6,7 @@ import type { QuorateError } from '../base/errors.ts';
 import type { PacketEvents, PacketSocket, Packets } from '../ports/packets.ts';
 import type { Address, Listener, ListenerEvents, Streams } from '../ports/streams.ts';
 
-/** How often a free port is looked for. */
+/** The maximum number of attempts to find a free port. */
 const attemptsMax = 16;
 
 /** Both sockets, bound. */
@@ -15,7 +15,7 @@ export interface GossipSockets {
   readonly listener: Listener;
 }
 
-/** What {@link bindSockets} needs. */
+/** Options of {@link bindSockets}. */
 export interface BindOptions {
   readonly packets: Packets;
   readonly streams: Streams;

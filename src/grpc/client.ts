@@ -20,39 +20,39 @@ import {
 import type { Method } from './method.ts';
 import { rpcError, type Status, statusCodes, statusOf, statusOfHttp } from './status.ts';
 
-/** What a client shares among its calls. */
+/** Options shared by all calls of a client. */
 export interface GrpcClientOptions {
   readonly clock: Clock;
   readonly compression: Compression;
-  /** The most that one answer may have; 2^31 − 1 by default. */
+  /** The maximum size of a response message. Default 2^31 − 1. */
   readonly messageBytesMax?: number;
 }
 
-/** What may be said of one call. */
+/** Per-call options. */
 export interface CallOptions {
   readonly metadata?: Metadata;
-  /** The server is told, and it holds here too. */
+  /** Sent to the server as the deadline, and also enforced locally. */
   readonly timeoutMs?: number;
   readonly signal?: CancelSignal;
 }
 
-/** What the caller of a stream hears; nothing comes after `ended`. */
+/** Callbacks of a streaming call. `ended` is always the last. */
 export interface StreamReceiver<Response> {
-  /** The server's first metadata. */
+  /** Receives the server's initial metadata. */
   metadata?(metadata: Metadata): void;
   received(response: Response): void;
   drained?(): void;
-  /** How it ended; the status has the server's last metadata. */
+  /** Receives the final status, which includes the trailing metadata. */
   ended(status: Status): void;
 }
 
-/** The caller's side of a call that streams. */
+/** The client side of a streaming call. */
 export interface ClientStream<Request> {
-  /** Sends a request; false where it is better to wait for `drained`. */
+  /** Sends a request. Returns false if the caller should wait for `drained`. */
   send(request: Request): boolean;
-  /** No more requests. */
+  /** Half-closes the stream: no more requests follow. */
   end(): void;
-  /** Gives the call up; `ended` follows, as cancelled. */
+  /** Cancels the call. `ended` follows with status `cancelled`. */
   cancel(): void;
   pause(): void;
   resume(): void;
@@ -69,8 +69,8 @@ export class GrpcClient {
   }
 
   /**
-   * One request, one answer.
-   * @throws QuorateError `rpc-failed`, `rpc-unavailable`, with the status in its details
+   * Makes a unary call.
+   * @throws QuorateError `rpc-failed` or `rpc-unavailable`, with the status in its details
    */
   unary<Request, Response>(
     method: Method<Request, Response>,
@@ -95,7 +95,7 @@ export class GrpcClient {
     });
   }
 
-  /** A call of any kind. */
+  /** Starts a call of any streaming mode. */
   stream<Request, Response>(
     method: Method<Request, Response>,
     options: CallOptions,
@@ -175,7 +175,7 @@ class OutgoingCall<Request, Response> implements ClientStream<Request> {
   }
 
   #responded(http: number, headers: HttpHeaders, init: GrpcClientOptions): void {
-    // Trailers alone come as header fields.
+    // A trailers-only response carries its status in the headers.
     if (headers['grpc-status'] !== undefined) this.#status = statusFromHeaders(headers);
     else if (http !== 200) this.#status = statusOfHttp(http);
     this.#receiver.metadata?.(metadataFromHeaders(headers));

@@ -24,7 +24,7 @@ export class Deadlines {
     this.#clock = clock;
   }
 
-  /** As {@link Clock.after}; a delay beyond the reach of timers ends there. */
+  /** Like {@link Clock.after}. The delay is clamped to the maximum that timers support. */
   after(delayMs: number, passed: () => void): Cancel {
     if (delayMs <= lookAfterMs) return this.#clock.after(delayMs, passed);
     const dueMs = this.#clock.monotonicMs() + delayMs;
@@ -38,7 +38,7 @@ export class Deadlines {
     };
   }
 
-  /** Gives each deadline a timer of its own: no other is left that would keep a process alive. */
+  /** Gives every deadline its own timer, so that no sweep timer keeps the process alive. */
   setTimers(): void {
     this.#cancelLook?.();
     this.#cancelLook = undefined;

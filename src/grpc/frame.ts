@@ -8,7 +8,7 @@
 
 export const prefixBytes = 5;
 
-/** A message with its prefix, uncompressed. */
+/** Prepends the prefix of an uncompressed message. */
 export function frame(message: Uint8Array): Uint8Array {
   const framed = new Uint8Array(prefixBytes + message.length);
   const { length } = message;
@@ -20,7 +20,7 @@ export function frame(message: Uint8Array): Uint8Array {
   return framed;
 }
 
-/** The message, if the bytes are just one, uncompressed and not too large; a view. */
+/** A view of the message, if the bytes are exactly one uncompressed message within the limit. */
 export function wholeMessage(bytes: Uint8Array, bytesMax: number): Uint8Array | undefined {
   if (bytes.length < prefixBytes || bytes[0] !== 0) return undefined;
   const length = bytes[1]! * 2 ** 24 + ((bytes[2]! << 16) | (bytes[3]! << 8) | bytes[4]!);
@@ -28,7 +28,7 @@ export function wholeMessage(bytes: Uint8Array, bytesMax: number): Uint8Array | 
   return bytes.subarray(prefixBytes);
 }
 
-/** The same without a copy, for a message with {@link prefixBytes} of its own buffer before it. */
+/** Frames a message without copying. Its buffer must have {@link prefixBytes} free before it. */
 export function frameInPlace(message: Uint8Array): Uint8Array {
   const { buffer, byteOffset, length } = message;
   const framed = new Uint8Array(buffer, byteOffset - prefixBytes, prefixBytes + length);
@@ -40,20 +40,20 @@ export function frameInPlace(message: Uint8Array): Uint8Array {
   return framed;
 }
 
-/** Who takes what the reader finds. */
+/** Receives the reader's messages and errors. */
 export interface FrameSink {
   message(bytes: Uint8Array, compressed: boolean): void;
-  /** A message announces more than the limit; the reader takes nothing more. */
+  /** A message's declared length exceeds the limit. The reader stops. */
   tooLarge(lengthBytes: number): void;
-  /** The first byte of a message is neither 0 nor 1; the reader takes nothing more. */
+  /** A message's compression flag is neither 0 nor 1. The reader stops. */
   badFlag(flag: number): void;
 }
 
-/** Cuts chunks into messages. */
+/** Splits a byte stream into messages. */
 export class FrameReader {
   readonly #bytesMax: number;
   readonly #sink: FrameSink;
-  /** What has arrived of a message, its prefix included; room for more behind `#held`. */
+  /** The partial message, including its prefix. Bytes after `#held` are spare capacity. */
   #buffer = new Uint8Array(0);
   #held = 0;
   #over = false;
@@ -63,7 +63,7 @@ export class FrameReader {
     this.#sink = sink;
   }
 
-  /** Bytes of a message that is not whole yet. */
+  /** The buffered bytes of an incomplete message. */
   get heldBytes(): number {
     return this.#held;
   }
@@ -75,14 +75,14 @@ export class FrameReader {
     }
   }
 
-  /** Takes nothing more, and holds nothing any longer. */
+  /** Ignores further input and releases the buffer. */
   stop(): void {
     this.#over = true;
     this.#held = 0;
     this.#buffer = new Uint8Array(0);
   }
 
-  /** A message that lies wholly in the chunk leaves as a view of it. */
+  /** A message contained in one chunk is delivered as a view, without copying. */
   #fromChunk(chunk: Uint8Array): Uint8Array {
     if (chunk.length < prefixBytes) return this.#hold(chunk);
     const length = this.#lengthOf(chunk);
@@ -108,7 +108,7 @@ export class FrameReader {
     if (this.#held === prefixBytes + length) {
       const message = this.#buffer.subarray(prefixBytes, this.#held);
       const compressed = this.#buffer[0] === 1;
-      // The message is its receiver's own from now on.
+      // The receiver now owns the buffer.
       this.#buffer = new Uint8Array(0);
       this.#held = 0;
       this.#sink.message(message, compressed);
@@ -116,7 +116,7 @@ export class FrameReader {
     return rest.subarray(missing);
   }
 
-  /** The length in a prefix that is whole; undefined if it cannot be taken. */
+  /** Reads the length from a complete prefix. Returns undefined if the prefix is rejected. */
   #lengthOf(bytes: Uint8Array): number | undefined {
     const flag = bytes[0]!;
     const length = bytes[1]! * 2 ** 24 + ((bytes[2]! << 16) | (bytes[3]! << 8) | bytes[4]!);
@@ -127,7 +127,7 @@ export class FrameReader {
     return undefined;
   }
 
-  /** Answers what is left of the chunk: nothing. */
+  /** Buffers the bytes, and returns the rest of the chunk, which is empty. */
   #hold(bytes: Uint8Array): Uint8Array {
     const needed = this.#held + bytes.length;
     if (needed > this.#buffer.length) {

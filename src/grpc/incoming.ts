@@ -7,23 +7,23 @@ import type { Compression } from '../ports/compression.ts';
 import { FrameReader } from './frame.ts';
 import { type Status, statusOf } from './status.ts';
 
-/** What the messages of a call need. */
+/** Options for reading a call's messages. */
 export interface IncomingOptions {
   readonly compression: Compression;
-  /** The most that one message may have, before and after inflation. */
+  /** The maximum message size, both before and after decompression. */
   readonly messageBytesMax: number;
-  /** `grpc-encoding` of the other side; `identity` if it said nothing. */
+  /** The sender's `grpc-encoding`, or `identity` if it sent none. */
   readonly encoding: string;
-  /** Stops and resumes the bytes. */
+  /** Pauses and resumes the byte stream. */
   readonly source: { pause(): void; resume(): void };
 }
 
-/** Who takes the messages. */
+/** Receives the decoded messages. */
 export interface IncomingSink {
   message(bytes: Uint8Array): void;
-  /** All messages have been handed over, and no more come. */
+  /** The stream has ended and all messages were delivered. */
   ended(): void;
-  /** The body is none that can be understood; nothing more comes. */
+  /** The body is invalid. No further events follow. */
   failed(status: Status): void;
 }
 
@@ -53,7 +53,7 @@ export class IncomingMessages {
     });
   }
 
-  /** Bytes of messages that are not whole yet. */
+  /** The buffered bytes of incomplete messages. */
   get heldBytes(): number {
     return this.#reader.heldBytes;
   }

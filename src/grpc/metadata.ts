@@ -8,15 +8,15 @@ import { base64Decode, base64Encode } from '@bufbuild/protobuf/wire';
 import { QuorateError } from '../base/errors.ts';
 import type { HttpHeaders } from '../ports/http.ts';
 
-/** Names in lower case; values of names that end in `-bin` are bytes. */
+/** Names are lower-case. Names that end in `-bin` have binary values. */
 export type Metadata = Readonly<Record<string, string | Uint8Array | undefined>>;
 
 const nameForm = /^[0-9a-z_.-]+$/;
 
-/** Fields of HTTP and gRPC itself, which are nobody's metadata. */
+/** Headers reserved by HTTP and gRPC, which are not metadata. */
 const reserved = new Set(['content-type', 'te', 'user-agent', 'connection', 'transfer-encoding']);
 
-/** Header fields for metadata. Throws `malformed-message` for names and values that cannot be sent. */
+/** Converts metadata to headers. Throws `malformed-message` for an invalid name or value. */
 export function metadataToHeaders(metadata: Metadata): Record<string, string> {
   const headers: Record<string, string> = {};
   for (const [name, value] of Object.entries(metadata)) {
@@ -30,19 +30,19 @@ export function metadataToHeaders(metadata: Metadata): Record<string, string> {
       }
       headers[name] = value;
     } else {
-      // Padding may be left out, and is.
+      // Padding is optional, so omit it.
       headers[name] = base64Encode(value, 'std_raw');
     }
   }
   return headers;
 }
 
-/** Header fields that come again and again as the same object are looked at once. */
+/** Caches parsed metadata, because repeated headers arrive as the same object. */
 const known = new WeakMap<HttpHeaders, Metadata>();
 
-/** The metadata among header fields; values of `-bin` that are no base64 are left out. */
+/** Extracts metadata from headers. `-bin` values that are not valid base64 are dropped. */
 export function metadataFromHeaders(headers: HttpHeaders): Metadata {
-  // With a deadline they come once, and to remember costs more than to read.
+  // Headers with a deadline never repeat, so caching would cost more than parsing.
   if (headers['grpc-timeout'] !== undefined) return readMetadata(headers);
   let metadata = known.get(headers);
   if (metadata === undefined) {
@@ -54,7 +54,7 @@ export function metadataFromHeaders(headers: HttpHeaders): Metadata {
 
 function readMetadata(headers: HttpHeaders): Metadata {
   const metadata: Record<string, string | Uint8Array> = Object.create(null);
-  for (const name in headers) {
+  for (const name of Object.keys(headers)) {
     if (name.startsWith(':') || name.startsWith('grpc-') || reserved.has(name)) continue;
     const value = headers[name];
     if (value === undefined) continue;
@@ -63,7 +63,7 @@ function readMetadata(headers: HttpHeaders): Metadata {
       metadata[name] = text;
       continue;
     }
-    // Several values arrive as one, joined by commas; the first is what is meant.
+    // Repeated values arrive joined by commas. Use the first.
     const bytes = decoded(text.split(',', 1)[0]!.trim());
     if (bytes !== undefined) metadata[name] = bytes;
   }
@@ -87,13 +87,13 @@ const unitMs: Readonly<Record<string, number>> = {
   H: 3_600_000,
 };
 
-/** Milliseconds of a `grpc-timeout`; undefined if it is malformed. */
+/** Parses a `grpc-timeout` to milliseconds. Returns undefined if it is malformed. */
 export function timeoutMs(text: string): number | undefined {
   const match = /^(\d{1,8})([HMSmun])$/.exec(text);
   return match === null ? undefined : Number(match[1]) * unitMs[match[2]!]!;
 }
 
-/** A `grpc-timeout` for so many milliseconds, rounded up. */
+/** Formats milliseconds as a `grpc-timeout`, rounding up. */
 export function timeoutText(ms: number): string {
   const micros = Math.max(0, Math.ceil(ms * 1_000));
   if (micros < 1e8) return `${micros}u`;
@@ -101,7 +101,7 @@ export function timeoutText(ms: number): string {
   return `${Math.min(Math.ceil(ms / 1_000), 99_999_999)}S`;
 }
 
-/** A status text as it travels in `grpc-message`. */
+/** Percent-encodes a status message for `grpc-message`. */
 export function encodeMessage(text: string): string {
   if (/^[\x20-\x24\x26-\x7e]*$/.test(text)) return text;
   let encoded = '';
@@ -114,7 +114,7 @@ export function encodeMessage(text: string): string {
   return encoded;
 }
 
-/** A status text from `grpc-message`; what is not encoded as it should be is kept as it is. */
+/** Decodes a `grpc-message`. Invalid escapes are kept as they are. */
 export function decodeMessage(text: string): string {
   if (!text.includes('%')) return text;
   const bytes: number[] = [];

@@ -1,15 +1,15 @@
 /** Describes a gRPC method: its path, streaming mode and codecs, whether generated or custom. */
 
-/** One direction of a method. */
+/** Encodes and decodes a method's requests or responses. */
 export interface Codec<Message> {
   encode(message: Message): Uint8Array;
-  /** Whether what is encoded has `prefixBytes` of its own buffer before it, for the prefix. */
+  /** Whether encoded messages have `prefixBytes` free before them, for framing in place. */
   readonly prefixRoom?: boolean;
-  /** Throws anything where the bytes are no such message. */
+  /** May throw any error if the bytes are not a valid message. */
   decode(bytes: Uint8Array): Message;
 }
 
-/** What both ends know of a method. */
+/** A method definition, shared by client and server. */
 export interface Method<Request, Response> {
   /** `/package.Service/Method`. */
   readonly path: string;

@@ -22,55 +22,55 @@ import {
 import type { Method } from './method.ts';
 import { okStatus, type Status, statusCodes, statusOf } from './status.ts';
 
-/** What handlers see of a call. */
+/** The handler's view of a call. */
 export interface ServerCall<Response = unknown> {
   readonly path: string;
   readonly metadata: Metadata;
   readonly remote: Address;
   readonly certificate: PeerCertificate | null;
-  /** Fires when nobody waits for the answer any more: cancelled, past its deadline, or ended. */
+  /** Fires when the call is cancelled, exceeds its deadline, or ends. */
   readonly signal: CancelSignal;
   /** Whether the call has ended. */
   readonly over: boolean;
-  /** Bytes of answers that have not left yet: the client is slow. */
+  /** Response bytes that are queued because the client is reading slowly. */
   readonly bufferedBytes: number;
-  /** Sent before the first answer. */
+  /** Sends initial metadata, before the first response. */
   sendMetadata(metadata: Metadata): void;
-  /** Sends an answer of a stream; false where it is better to wait for `drained`. */
+  /** Sends a stream response. Returns false if the caller should wait for `drained`. */
   send(response: Response): boolean;
-  /** Ends the call. Once; later ones are ignored, for a call may end from several sides. */
+  /** Ends the call. Repeats are ignored, because several events can race to end it. */
   finish(status?: Status): void;
-  /** Stops and resumes `received`. */
+  /** Pauses and resumes delivery to `received`. */
   pause(): void;
   resume(): void;
 }
 
-/** A handler's side of a call that streams. */
+/** The handler's callbacks for a streaming call. */
 export interface StreamHandler<Request> {
   received(request: Request): void;
-  /** The client will send no more; it still listens. */
+  /** The client has half-closed: it sends no more requests, but still reads responses. */
   ended(): void;
   drained?(): void;
-  /** The call has ended, however that came. */
+  /** The call has ended, for any reason. */
   over?(): void;
 }
 
-/** What a call shares with all of its server. */
+/** State shared by all calls of a server. */
 export interface CallHost extends Pick<IncomingOptions, 'compression' | 'messageBytesMax'> {
   after(delayMs: number, callback: () => void): Cancel;
   nowMs(): number;
   statusOfError(error: unknown): Status;
-  /** What requests take that are not whole yet. */
+  /** The memory budget for incomplete requests. */
   readonly unfinished: MemoryBudget;
-  /** What large answers take that have not left yet. */
+  /** The memory budget for large unsent responses. */
   readonly unsent: MemoryBudget;
-  /** Counts what comes and leaves. */
+  /** Traffic counters. */
   readonly traffic: { receivedBytes: number; sentBytes: number };
-  /** The call has ended with this status; `cancelled` where the client broke it off. */
+  /** Reports a call's final status code, which is `cancelled` if the client aborted it. */
   ended(call: OpenCall, code: number): void;
 }
 
-/** A call for whoever does not care what it asks and answers. */
+/** A call, regardless of its request and response types. */
 export type OpenCall = Pick<Call<never, never>, 'number' | 'path' | 'beganMs' | 'finish'>;
 
 const answerHeaders = {
@@ -88,33 +88,35 @@ function trailersOf(status: Status): Record<string, string> {
   };
 }
 
-/** Smaller answers are not counted: there is a limit to how many calls are under way. */
+/** Smaller responses are not budgeted, because the limit on concurrent calls bounds them. */
 const largeAnswerBytes = 1024 * 1024;
-/** The most that gRPC's implementations take as one message. */
+/** The largest message that gRPC implementations accept. */
 const answerBytesMax = 2 ** 31 - 1;
 
 const callHasEnded = new QuorateError('aborted', 'the call has ended');
 
 export class Call<Request, Response> implements ServerCall<Response>, ExchangeEvents, RoomHolder {
-  /** Which of its server's calls it is. */
+  /** The call's sequence number within its server. */
   readonly number: number;
   readonly metadata: Metadata;
-  /** When it began, of the monotonic clock. */
+  /** The start time, on the monotonic clock. */
   readonly beganMs: number;
   readonly #method: Method<Request, Response>;
   readonly #exchange: HttpExchange;
   readonly #host: CallHost;
   readonly #encoding: string;
-  /** Made for what is not simply one whole message after the other. */
+  /** Created lazily, for input that does not arrive as one complete message per chunk. */
   #incoming: IncomingMessages | undefined;
   #handler: StreamHandler<Request> | undefined;
   #signal: CancelController | undefined;
   #cancelTimer: Cancel | undefined;
   #initial: Metadata | undefined;
   #responded = false;
-  /** An answer of it is counted among the large ones. */
+  /** Whether this call has a response in the budget for large responses. */
   #isLarge = false;
-  /** How it ends if the exchange is over; the exchange may say so while the status is being sent. */
+  /**
+   * The code to report when the exchange closes, which can happen while the status is being sent.
+   */
   #code: number = statusCodes.cancelled;
   #abort = true;
   over = false;
@@ -156,7 +158,7 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
     return this.#signal;
   }
 
-  /** Begins: from now on the handler hears of the call. */
+  /** Starts delivering the call's events to the handler. */
   start(handler: StreamHandler<Request>, deadlineMs: number | undefined): void {
     this.#handler = handler;
     this.#exchange.subscribe(this);
@@ -166,12 +168,12 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
     });
   }
 
-  // What the exchange tells: see ExchangeEvents.
+  // The ExchangeEvents callbacks.
 
   received(bytes: Uint8Array): void {
     if (this.over) return;
     this.#host.traffic.receivedBytes += bytes.length;
-    // Most requests are one message in one piece, and need nothing to put them together.
+    // Fast path: most requests are one message in one chunk, and need no reassembly.
     if (this.#incoming === undefined) {
       const whole = wholeMessage(bytes, this.#host.messageBytesMax);
       if (whole !== undefined) return this.#received(whole);
@@ -198,7 +200,7 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
     this.#close();
   }
 
-  /** Its request, while that comes, or its answer, while that leaves, has no room any more. */
+  /** The call's partial request or unsent response was evicted from its memory budget. */
   onEvicted(): void {
     if (this.#isLarge) this.#exchange.reset('calm');
     else
@@ -227,7 +229,7 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
     return this.#exchange.write(codec.prefixRoom === true ? frameInPlace(bytes) : frame(bytes));
   }
 
-  /** False where the answer cannot be sent. */
+  /** Adds a large response to the budget. Returns false if it cannot be sent. */
   #holdLarge({ length }: Uint8Array): boolean {
     if (length > answerBytesMax) {
       const text = `grpc: trying to send message larger than max (${length} vs. ${answerBytesMax})`;
@@ -243,7 +245,7 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
     if (!this.over) this.#finish(status, true);
   }
 
-  /** The handler of a unary call is done: nobody listens to its signal any more. */
+  /** Completes a unary call. Its handler has returned, so the signal need not fire. */
   settle(response: Response): void {
     this.send(response);
     if (!this.over) this.#finish(okStatus, false);
@@ -263,7 +265,7 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
     this.#close();
   }
 
-  /** Ends the call with what an error means. */
+  /** Ends the call with the status that corresponds to the error. */
   fail(error: unknown): void {
     if (!this.over) this.#finish(this.#host.statusOfError(error), false);
   }
@@ -282,7 +284,7 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
     this.#exchange.respond(200, this.#headers());
   }
 
-  /** Almost all answers have the same ones: one object for all of these. */
+  /** Almost all responses have the same headers, so they share one object. */
   #headers(): Record<string, string> {
     if (this.#initial === undefined) return answerHeaders;
     return { ...metadataToHeaders(this.#initial), ...answerHeaders };
@@ -308,7 +310,7 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
       const reason = (error as Error).message;
       return this.finish(statusOf('internal', `grpc: error unmarshalling request: ${reason}`));
     }
-    // What a handler throws ends its call, and nothing else.
+    // An error thrown by a handler ends only its own call.
     try {
       this.#handler?.received(request);
     } catch (error) {

@@ -22,34 +22,34 @@ import {
 } from './server-call.ts';
 import { type Status, statusFrom, statusOf } from './status.ts';
 
-/** Answers one request; what it throws becomes the status. */
+/** Handles a unary call. A thrown error becomes the call's status. */
 export type UnaryHandler<Request, Response> = (
   request: Request,
   call: ServerCall<Response>,
 ) => Promise<Response>;
 
-/** Takes part in a call that streams in one or both directions. */
+/** Handles a call that streams in one or both directions. */
 export type StreamingHandler<Request, Response> = (
   call: ServerCall<Response>,
 ) => StreamHandler<Request>;
 
-/** How a server is made. */
+/** Options of {@link GrpcServer}. */
 export interface GrpcServerOptions {
   readonly clock: Clock;
   readonly compression: Compression;
-  /** The most that a request may have, compressed or not. */
+  /** The maximum request size, both compressed and decompressed. */
   readonly messageBytesMax: number;
-  /** Bytes of requests that are not whole yet, on all connections: 256 MiB by default. */
+  /** The budget for incomplete requests across all connections. Default 256 MiB. */
   readonly assemblyBytesMax?: number;
-  /** Bytes of large answers that have not left yet, on all connections: 1 GiB by default. */
+  /** The budget for large unsent responses across all connections. Default 1 GiB. */
   readonly unsentBytesMax?: number;
-  /** What an error means that a handler threw, if it is no status of its own. */
+  /** Maps a handler's error to a status, unless the error carries one. */
   readonly statusOfError: (error: unknown) => Status;
-  /** For those who count: a call has ended. */
+  /** Called when a call ends, for metrics. */
   readonly ended?: (call: EndedCall) => void;
 }
 
-/** What is left to say of a call when it has ended. */
+/** A summary of a finished call. */
 export interface EndedCall {
   readonly path: string;
   readonly type: 'unary' | 'client_stream' | 'server_stream' | 'bidi_stream';
@@ -67,7 +67,7 @@ interface Route {
   readonly begin: (exchange: HttpExchange, encoding: string, deadlineMs?: number) => void;
 }
 
-/** Whether an exchange speaks gRPC: by its content type, `application/grpc` or `…+proto`. */
+/** Whether a request is gRPC: its content type is `application/grpc` or `…+proto`. */
 export function isGrpc({ request }: HttpExchange): boolean {
   return request.version === 2 && isGrpcType(request.headers['content-type']);
 }
@@ -76,7 +76,7 @@ function isGrpcType(type: HttpHeaders[string]): boolean {
   return typeof type === 'string' && /^application\/grpc(\+proto)?($|;)/.test(type);
 }
 
-/** Serves methods. */
+/** Dispatches gRPC calls to registered handlers. */
 export class GrpcServer {
   readonly #routes = new Map<string, Route>();
   readonly #services = new Set<string>();
@@ -84,11 +84,11 @@ export class GrpcServer {
   #nextCall = 0;
   readonly #deadlines: Deadlines;
   readonly #host: CallHost;
-  /** What requests take that are not whole yet; others that take requests may share it. */
+  /** The memory budget for incomplete requests. Other protocols may share it. */
   readonly unfinished: MemoryBudget;
-  /** What large answers take that have not left yet. */
+  /** The memory budget for large unsent responses. */
   readonly unsent: MemoryBudget;
-  /** Bytes of messages that came, and left. */
+  /** Message bytes received and sent. */
   readonly traffic = { receivedBytes: 0, sentBytes: 0 };
   #draining: Status | undefined;
 
@@ -116,17 +116,17 @@ export class GrpcServer {
     };
   }
 
-  /** What is served, and how it streams. */
+  /** The registered methods and their streaming modes. */
   get methods(): readonly Pick<EndedCall, 'path' | 'type'>[] {
     return Array.from(this.#routes, ([path, { method }]) => ({ path, type: typeOf(method) }));
   }
 
-  /** Calls under way. */
+  /** The number of calls in flight. */
   get calls(): number {
     return this.#calls.size;
   }
 
-  /** The same, by what they ask for. */
+  /** The number of calls in flight, by method path. */
   get callsByPath(): ReadonlyMap<string, number> {
     const calls = new Map<string, number>();
     for (const { path } of this.#calls.values()) calls.set(path, (calls.get(path) ?? 0) + 1);
@@ -138,7 +138,7 @@ export class GrpcServer {
     return [...this.#services].sort();
   }
 
-  /** Serves a method of one request and one answer. */
+  /** Registers a unary method. */
   unary<Request, Response>(
     method: Method<Request, Response>,
     handler: UnaryHandler<Request, Response>,
@@ -147,7 +147,7 @@ export class GrpcServer {
     this.#add(method, (call) => unaryCall(call, handler));
   }
 
-  /** Serves a method that streams; of one whose requests do not, exactly one is received. */
+  /** Registers a streaming method. Unless it is client-streaming, it gets exactly one request. */
   stream<Request, Response>(
     method: Method<Request, Response>,
     handler: StreamingHandler<Request, Response>,
@@ -159,7 +159,7 @@ export class GrpcServer {
     this.#add(method, (call) => (method.requestStream ? handler(call) : single(call, handler)));
   }
 
-  /** Answers an exchange that speaks gRPC. */
+  /** Handles a gRPC request. */
   handle(exchange: HttpExchange): void {
     const { request } = exchange;
     if (request.method !== 'POST') {
@@ -181,7 +181,7 @@ export class GrpcServer {
     route.begin(exchange, known, deadlineMs);
   }
 
-  /** Takes no more calls, and ends those that stream with this status; unary ones finish. */
+  /** Rejects new calls and ends streaming calls with this status. Unary calls run to completion. */
   drain(status: Status): void {
     this.#draining = status;
     this.#deadlines.setTimers();
@@ -225,7 +225,7 @@ function typeOf({ requestStream, responseStream }: MethodFacts): EndedCall['type
   return responseStream ? 'server_stream' : 'unary';
 }
 
-/** Answers an exchange that becomes no call. */
+/** Rejects a request before a call is created for it. */
 function refuse(exchange: HttpExchange, http: number, status: Status): void {
   exchange.subscribe({ received: () => {}, ended: () => {}, closed: () => {} });
   exchange.respondOnly(http, {
@@ -242,7 +242,7 @@ function unaryCall<Request, Response>(
   return new UnaryCall(call, handler);
 }
 
-/** One request and its answer. A class, since there is one for each of very many calls. */
+/** Handles one unary call. A class is cheaper than closures to allocate for every call. */
 class UnaryCall<Request, Response> implements StreamHandler<Request> {
   readonly #call: Call<Request, Response>;
   readonly #handler: UnaryHandler<Request, Response>;
@@ -260,7 +260,7 @@ class UnaryCall<Request, Response> implements StreamHandler<Request> {
     this.#request = request;
   }
 
-  /** No more can follow. */
+  /** The request stream has ended. */
   ended(): void {
     if (!this.#taken) return this.#call.finish(noRequest);
     const call = this.#call;
@@ -274,7 +274,7 @@ class UnaryCall<Request, Response> implements StreamHandler<Request> {
 const moreThanOne = statusOf('internal', 'cardinality violation: more than one request');
 const noRequest = statusOf('internal', 'cardinality violation: no request');
 
-/** A method that answers one request with a stream. */
+/** Wraps a server-streaming handler, which takes a single request. */
 function single<Request, Response>(
   call: Call<Request, Response>,
   handler: StreamingHandler<Request, Response>,
@@ -292,7 +292,7 @@ function single<Request, Response>(
   };
 }
 
-/** Takes exactly one request, and passes it on when no more can follow. */
+/** Requires exactly one request, and delivers it when the request stream ends. */
 function one<Request, Response>(
   call: Call<Request, Response>,
   take: (request: Request) => void,

@@ -7,7 +7,7 @@
 import { QuorateError } from '../base/errors.ts';
 import type { Metadata } from './metadata.ts';
 
-/** The codes, by their names in gRPC's documents. */
+/** The status codes, by their names in the gRPC specification. */
 export const statusCodes = {
   ok: 0,
   cancelled: 1,
@@ -31,23 +31,23 @@ export const statusCodes = {
 /** A code's name. */
 export type StatusName = keyof typeof statusCodes;
 
-/** How a call has ended. */
+/** The outcome of a call. */
 export interface Status {
-  /** 0 … 16; later codes than these are passed on as they are. */
+  /** 0 … 16. Higher codes are passed through unchanged. */
   readonly code: number;
   readonly message: string;
-  /** Sent along with the status, as trailers. */
+  /** Trailing metadata. */
   readonly metadata?: Metadata;
 }
 
 export const okStatus: Status = { code: statusCodes.ok, message: '' };
 
-/** A status by its code's name. */
+/** Creates a status from a code name. */
 export function statusOf(name: StatusName, message: string): Status {
   return { code: statusCodes[name], message };
 }
 
-/** The error for a call that ended so. `unavailable` may be tried again. */
+/** Creates the error for a failed call. `unavailable` is retryable. */
 export function rpcError(status: Status, facts: { readonly cause?: unknown } = {}): QuorateError {
   return new QuorateError(
     status.code === statusCodes.unavailable ? 'rpc-unavailable' : 'rpc-failed',
@@ -63,7 +63,7 @@ export function statusFrom(error: unknown): Status | undefined {
   return error.details.status as Status;
 }
 
-/** What an answer without a gRPC status means, by its HTTP status. */
+/** Maps an HTTP status to a gRPC status, for a response that has none. */
 export function statusOfHttp(http: number): Status {
   const message = `the server responded with HTTP status ${http} and no gRPC status`;
   switch (http) {

@@ -8,25 +8,25 @@
  * former is far higher.
  */
 
-/** Streams that may end by an error, or at once: as many, and as many a second from then on. */
+/** The burst size and rate per second for streams that fail or are reset immediately. */
 const brokenMax = 800;
 const brokenPerSecond = 30;
-/** Streams that may be given up early, or not be taken for want of room. */
+/** The burst size for streams that are cancelled early or refused at the concurrency limit. */
 const givenUpMax = 20_000;
 const givenUpPerSecond = 4_000;
-/** Who waited for so long has given up for a reason. */
+/** Cancelling a stream after this long is always legitimate. */
 const patienceMs = 50;
-/** With so many streams begun in between, a stream was not begun only to be broken off. */
+/** If this many streams were opened before a stream's reset, it is not a rapid reset. */
 const streamsBetween = 16;
-/** Strikes before a client that pings too often is sent away; what gRPC's servers grant. */
+/** Strikes allowed before a client that pings too often is disconnected, as in gRPC servers. */
 const pingStrikesMax = 2;
-/** Without any call under way, a ping in so long is enough. */
+/** The minimum ping interval when no call is in flight. */
 const idlePingIntervalMs = 7_200_000;
-/** Frames that bring nothing, since anything was sent or came last; and as many a second besides. */
+/** The burst size and rate for frames without effect. Any useful traffic resets the count. */
 const idleFramesMax = 10_000;
 const idleFramesPerSecond = 100;
 
-/** So many at once, and so many a second from then on. */
+/** Allows a burst of `max` events, then `perSecond` events per second. */
 class TokenBucket {
   readonly #max: number;
   readonly #perSecond: number;
@@ -39,7 +39,7 @@ class TokenBucket {
     this.#left = max;
   }
 
-  /** Whether one more is too many. */
+  /** Takes a token, and returns whether the limit is exceeded. */
   exceeded(nowMs: number): boolean {
     const gained = ((nowMs - this.#lastMs) / 1_000) * this.#perSecond;
     this.#lastMs = nowMs;
@@ -64,23 +64,23 @@ export class Abuse {
     this.#pingIntervalMsMin = pingIntervalMsMin;
   }
 
-  /** Whoever gets answers may measure the round trip by pings. */
+  /** Resets the ping limit: a client that receives responses may ping to measure round trips. */
   answered(): void {
     this.#strikes = 0;
     this.#lastPingMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Something of a request has come, or of an answer has left. */
+  /** Records that request data was received or response data was sent. */
   useful(): void {
     this.#idle.renew();
   }
 
-  /** Whether one more frame that brings nothing is too many. */
+  /** Counts a frame without effect. Returns true if the limit is exceeded. */
   idle(nowMs: number): boolean {
     return this.#idle.exceeded(nowMs);
   }
 
-  /** Whether a ping is one too many. */
+  /** Counts a ping. Returns true if the limit is exceeded. */
   pinged(nowMs: number, streams: number): boolean {
     const apartMs = streams === 0 ? idlePingIntervalMs : this.#pingIntervalMsMin;
     if (nowMs - this.#lastPingMs < apartMs) this.#strikes++;
@@ -88,19 +88,19 @@ export class Abuse {
     return this.#strikes > pingStrikesMax;
   }
 
-  /** Whether a stream that ended by the client's error is one too many. */
+  /** Counts a stream that ended with a client error. Returns true if the limit is exceeded. */
   broken(nowMs: number): boolean {
     return this.#broken.exceeded(nowMs);
   }
 
-  /** Whether a stream that was not taken, for there were enough, is one too many. */
+  /** Counts a stream refused at the concurrency limit. Returns true if there were too many. */
   refused(nowMs: number): boolean {
     return this.#givenUp.exceeded(nowMs);
   }
 
   /**
-   * Whether a stream that the client broke off is one too many.
-   * @param stream when it was begun, and how many were begun since
+   * Counts a stream that the client reset. Returns true if the limit is exceeded.
+   * @param stream when it was opened, and how many streams were opened after it
    */
   brokenOff(nowMs: number, stream: { readonly beganMs: number; readonly later: number }): boolean {
     if (nowMs - stream.beganMs >= patienceMs) return false;

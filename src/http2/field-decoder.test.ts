@@ -17,7 +17,7 @@ describe('the examples of RFC 7541', () => {
   const third =
     ':method=GET|:scheme=https|:path=/index.html|:authority=www.example.com|custom-key=custom-value';
 
-  test('C.3: requests without the Huffman code', () => {
+  test('C.3: requests without Huffman coding', () => {
     const decoder = new FieldDecoder(4096);
     expect(shown(decoder, '828684410f7777772e6578616d706c652e636f6d')).toBe(first);
     expect(shown(decoder, '828684be58086e6f2d6361636865')).toBe(second);
@@ -25,7 +25,7 @@ describe('the examples of RFC 7541', () => {
     expect(shown(decoder, last)).toBe(third);
   });
 
-  test('C.4: requests with it', () => {
+  test('C.4: requests with Huffman coding', () => {
     const decoder = new FieldDecoder(4096);
     expect(shown(decoder, '828684418cf1e3c2e5f23a6ba0ab90f4ff')).toBe(first);
     expect(shown(decoder, '828684be5886a8eb10649cbf')).toBe(second);
@@ -33,7 +33,7 @@ describe('the examples of RFC 7541', () => {
   });
 });
 
-test('what a block means follows the table, also for bytes that were seen before', () => {
+test('decodes a cached block again after the table changes', () => {
   const decoder = new FieldDecoder(4096);
   shown(decoder, '400161013140016201324001630133'); // a=1, b=2, c=3: c is the newest
   const same = decoder.decode(bytes('bebf'));
@@ -44,12 +44,12 @@ test('what a block means follows the table, also for bytes that were seen before
   expect(decoder.decode(bytes('bebf'))).toBe(same);
   shown(decoder, '4001640134');
   expect(shown(decoder, 'bebf')).toBe('d=4|c=3');
-  // The table emptied: the index leads nowhere.
+  // The table is now empty, so the index is invalid.
   shown(decoder, '20');
   expect(() => shown(decoder, 'bebf')).toThrow(QuorateError);
 });
 
-test('a short index that repeats a long field is not kept more often than the list may be long', () => {
+test('enforces the list size limit when a short index repeats a long field', () => {
   const decoder = new FieldDecoder(10_000);
   const long = '7f'.repeat(3000);
   shown(decoder, `400161${'7fb916'}${long}`);
@@ -68,13 +68,13 @@ test.each([
   ['Huffman padding of eight bits', '400161821fff'],
   ['Huffman padding of zeros', '4001618100'],
   ['the end symbol within a text', '40016184ffffffff'],
-])('%s is refused', (_what, hex) => {
+])('rejects %s', (_what, hex) => {
   expect(() => new FieldDecoder(4096).decode(bytes(hex))).toThrow(
     expect.objectContaining({ code: 'malformed-message' }),
   );
 });
 
-test('whatever comes is read or refused, and nothing else', () => {
+test('arbitrary input is either decoded or rejected cleanly', () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 5 }), (blocks) => {
       const decoder = new FieldDecoder(4096);
@@ -88,7 +88,7 @@ test('whatever comes is read or refused, and nothing else', () => {
   );
 });
 
-test('what is written is read again', () => {
+test('round-trips encoded fields', () => {
   const text = fc.stringMatching(/^[!-~]{0,300}$/);
   const name = fc.stringMatching(/^[a-z][a-z0-9-]{0,20}$/);
   fc.assert(

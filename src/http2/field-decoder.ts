@@ -1,13 +1,13 @@
 /**
- * Decodes header fields (HPACK, RFC 7541). A block is a list of fields, most of them indexes into a
- * table that both sides keep in sync. So every block must be decoded, even if its request is refused,
+ * Decodes header fields (HPACK, RFC 7541). A block is a list of fields, mostly indexes into a table
+ * that both sides keep in sync. So every block must be decoded, even if its request is rejected,
  * and a block that cannot be decoded ends the connection.
  *
- * Clients send the same block again and again. While the table does not change, the same bytes mean the
- * same fields, which are then taken from a cache.
+ * Clients often repeat the same block. While the table is unchanged, the same bytes decode to the
+ * same fields, so they are cached.
  *
- * Invariants: the table's size is at most `tableBytesMax`; of the fields of a block no more are kept
- * than `listBytesMax` says, however often a short index repeats a long field.
+ * Invariants: the table's size is at most `tableBytesMax`. A block's retained fields never exceed
+ * `listBytesMax`, however often a short index repeats a long field.
  */
 import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -15,29 +15,29 @@ import { latin1 } from '../base/latin1.ts';
 import { decodeHuffman } from './huffman.ts';
 import { type Field, staticTable } from './static-table.ts';
 
-/** What we let clients keep in their table: the default, which needs no word. */
+/** The dynamic table's size limit. It is the protocol default, so it need not be announced. */
 export const tableBytesMax = 4_096;
-/** RFC 7541, section 4.1: what a field counts beside its letters. */
+/** The per-field overhead in table size calculations (RFC 7541, section 4.1). */
 const fieldBytes = 32;
-/** Blocks that are remembered, and how long they may be. */
+/** The maximum number and size of cached blocks. */
 const rememberedMax = 64;
 const rememberedBytesMax = 512;
 
 /** The fields of one block, in order. */
 export interface FieldBlock {
   readonly fields: readonly Field[];
-  /** There were more than may be: the rest was read and left out. */
+  /** The block exceeded the size limit. The remaining fields were decoded and dropped. */
   readonly tooMany: boolean;
 }
 
 export class FieldDecoder {
   readonly #listBytesMax: number;
-  /** The newest first. */
+  /** The dynamic table, newest first. */
   readonly #table: Field[] = [];
   #tableBytes = 0;
   #tableBytesMax = tableBytesMax;
   readonly #remembered = new Map<string, FieldBlock>();
-  /** The remembered block that came last: the next one is often the same. */
+  /** The most recently used cached block. The next block is often the same. */
   #last: { readonly bytes: Uint8Array; readonly block: FieldBlock } | undefined;
   #bytes: Uint8Array = new Uint8Array(0);
   #at = 0;
@@ -47,13 +47,13 @@ export class FieldDecoder {
   }
 
   /**
-   * @returns the same object for the same bytes, where that is right
-   * @throws QuorateError `malformed-message`: the table is not to be trusted any more
+   * @returns the same object for the same bytes, while the table is unchanged
+   * @throws QuorateError `malformed-message`, after which the table is unusable
    */
   decode(bytes: Uint8Array): FieldBlock {
     if (bytes.length > rememberedBytesMax) return this.#read(bytes).block;
     if (this.#last !== undefined && equalBytes(this.#last.bytes, bytes)) return this.#last.block;
-    // Nothing is ever remembered of clients that put each deadline into the table.
+    // The cache stays empty for clients that add every deadline to the table.
     const known = this.#remembered.size === 0 ? undefined : this.#remembered.get(latin1(bytes));
     if (known !== undefined) {
       this.#last = { bytes: bytes.slice(), block: known };
@@ -73,7 +73,7 @@ export class FieldDecoder {
     let changed = false;
     while (this.#at < bytes.length) {
       const first = bytes[this.#at]!;
-      // Changes of the table's size come before all fields.
+      // Table size updates must precede all fields.
       if (first >>> 5 === 1) {
         if (fields.length > 0) throw malformed('table size update after a header field');
         this.#resize(this.#integer(5));
@@ -97,7 +97,7 @@ export class FieldDecoder {
 
   #field(first: number): Field {
     if (first >= 0x80) return this.#indexed(this.#integer(7));
-    // With a place in the table; else without one, or never with one.
+    // A literal with incremental indexing, or else one without indexing or never indexed.
     const index = this.#integer(first >= 0x40 ? 6 : 4);
     const name = index === 0 ? this.#text() : this.#indexed(index).name;
     return { name, value: this.#text() };
@@ -115,7 +115,7 @@ export class FieldDecoder {
   #add(field: Field): void {
     const bytes = sizeOf(field);
     this.#shrink(this.#tableBytesMax - bytes);
-    // One that is larger than the whole table empties it, and is no error.
+    // A field larger than the table empties it, which is not an error.
     if (bytes > this.#tableBytesMax) return;
     this.#table.unshift(field);
     this.#tableBytes += bytes;
@@ -133,7 +133,7 @@ export class FieldDecoder {
     }
   }
 
-  /** Section 5.1: the lower bits of the first byte, and if all are set, seven more a byte. */
+  /** Section 5.1: the first byte's low bits and, if all are set, seven more bits per byte. */
   #integer(bits: number): number {
     const mask = 2 ** bits - 1;
     let value = this.#byte() & mask;

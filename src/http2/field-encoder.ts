@@ -1,11 +1,12 @@
 /**
- * Encodes header fields (HPACK, RFC 7541). Answers differ little, so the encoded block of an object is
- * cached. Nothing is added to the client's table, so a block never depends on earlier ones.
+ * Encodes header fields (HPACK, RFC 7541). Response headers vary little, so each object's encoded
+ * block is cached. Nothing is added to the client's table, so a block never depends on earlier
+ * ones.
  */
 import type { HttpHeaders } from '../ports/http.ts';
 import { staticTable } from './static-table.ts';
 
-/** Places in the static table, by name, and by name and value. */
+/** Static table indexes, by name and by name and value. */
 const nameIndex = new Map<string, number>();
 const fieldIndex = new Map<string, number>();
 for (const [at, { name, value }] of staticTable.entries()) {
@@ -13,7 +14,7 @@ for (const [at, { name, value }] of staticTable.entries()) {
   if (value !== '') fieldIndex.set(`${name}=${value}`, at + 1);
 }
 
-/** Fields of HTTP/1.1 that mean nothing here, and may not be sent (RFC 9113, section 8.2.2). */
+/** Connection-specific HTTP/1.1 headers, which HTTP/2 forbids (RFC 9113, section 8.2.2). */
 export const connectionFields: ReadonlySet<string> = new Set([
   'connection',
   'keep-alive',
@@ -24,7 +25,7 @@ export const connectionFields: ReadonlySet<string> = new Set([
 
 const known = new WeakMap<HttpHeaders, { readonly status: number; readonly block: Uint8Array }>();
 
-/** @param status 0: trailers have none */
+/** @param status 0 for trailers, which have no status */
 export function encodeFields(status: number, headers: HttpHeaders): Uint8Array {
   const before = known.get(headers);
   if (before !== undefined && before.status === status) return before.block;

@@ -1,6 +1,4 @@
-/**
- * The frames of HTTP/2 (RFC 9113, sections 4, 6 and 7): their numbers, and how they are written.
- */
+/** HTTP/2 frame constants and serialization (RFC 9113, sections 4, 6 and 7). */
 
 export const frameTypes = {
   data: 0,
@@ -16,16 +14,16 @@ export const frameTypes = {
 } as const;
 
 export const frameFlags = {
-  /** Of DATA and HEADERS. */
+  /** For DATA and HEADERS. */
   endStream: 0x1,
-  /** Of SETTINGS and PING: the same bit. */
+  /** For SETTINGS and PING, which reuse the same bit. */
   ack: 0x1,
   endHeaders: 0x4,
   padded: 0x8,
   priority: 0x20,
 } as const;
 
-/** Why a stream or a connection ends (section 7). */
+/** Error codes for ending a stream or a connection (section 7). */
 export const reasons = {
   none: 0,
   protocol: 1,
@@ -54,12 +52,12 @@ export const settingIds = {
 export const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 
 export const frameHeadBytes = 9;
-/** What either side may send before it has heard of the other's settings, and we never ask for more. */
+/** The default maximum frame size, which we never raise. */
 export const frameBytesMax = 16_384;
 export const windowBytesDefault = 65_535;
 export const windowBytesMax = 2 ** 31 - 1;
 
-/** Writes the nine bytes that begin a frame. */
+/** Writes the nine-byte frame header. */
 export function writeFrameHead(
   into: Uint8Array,
   at: number,
@@ -89,7 +87,7 @@ export function readUint32(from: Uint8Array, at: number): number {
   return ((from[at]! << 24) | (from[at + 1]! << 16) | (from[at + 2]! << 8) | from[at + 3]!) >>> 0;
 }
 
-/** Of streams and windows, whose uppermost bit says nothing. */
+/** Reads a stream id or window increment, ignoring the reserved top bit. */
 export function readUint31(from: Uint8Array, at: number): number {
   return readUint32(from, at) & 0x7fff_ffff;
 }

@@ -11,7 +11,7 @@ const post = (path: string, more: readonly Field[] = []): Field[] => [
   ...more,
 ];
 
-test('a head is what its own fields say, whatever came before it', () => {
+test("a request's headers do not depend on earlier requests", () => {
   const field = fc.record({
     name: fc.constantFrom('grpc-timeout', 'grpc-timeout', 'token', 'content-length', '__proto__'),
     value: fc.constantFrom('1', '2', '5S', ' 1'),
@@ -26,7 +26,7 @@ test('a head is what its own fields say, whatever came before it', () => {
   );
 });
 
-test('only the latest heads are kept, and no long one', () => {
+test('caches only recent header lists, and no long ones', () => {
   const heads = new HeaderCache();
   const first = heads.read(post('/'));
   expect(heads.read(post('/'))).toBe(first);

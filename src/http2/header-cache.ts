@@ -6,14 +6,14 @@ import { isSound, type RequestHead, requestHead } from './request-head.ts';
 import type { Field } from './static-table.ts';
 
 const deadlineName = 'grpc-timeout';
-/** Heads that are remembered, and the letters that each may have. */
+/** The maximum number of cached header lists, and the maximum characters in each. */
 const headsMax = 16;
 const headLettersMax = 2_048;
 
 interface Known {
   readonly fields: readonly Field[];
   readonly head: RequestHead;
-  /** Which of the fields is the one deadline; −1 if there is none, or several. */
+  /** The index of the deadline field, or −1 unless there is exactly one. */
   readonly deadlineAt: number;
 }
 
@@ -21,7 +21,7 @@ export class HeaderCache {
   /** The newest first. */
   readonly #known: Known[] = [];
 
-  /** As {@link requestHead}. */
+  /** Like {@link requestHead}, but cached. */
   read(fields: readonly Field[]): RequestHead | undefined {
     for (const known of this.#known) {
       if (known.fields === fields) return known.head;

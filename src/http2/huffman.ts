@@ -5,7 +5,7 @@
  */
 import { QuorateError } from '../base/errors.ts';
 
-/** The bits of each byte's code, a digit of base 36 each; the code that ends it all has 30. */
+/** The code length of each byte, as one base-36 digit. The EOS symbol has 30 bits. */
 const lengths = [
   'dnsssssssoussussssssssusssssssss6aacd68baa8b8666555666666678f6ca',
   'd67777777777777777777777878djde6f56565666577666567655677777fbeds',
@@ -19,23 +19,24 @@ const bitsOf = [...lengths].map((digit) => Number.parseInt(digit, 36)).concat(co
 /** All symbols, in the order of their codes. */
 const symbols = Uint16Array.from(bitsOf.keys()).sort((a, b) => bitsOf[a]! - bitsOf[b]! || a - b);
 
-/** Of the codes with so many bits: how many there are. */
+/** The number of codes of each length. */
 const counts = new Uint16Array(codeBitsMax + 1);
 for (const bits of bitsOf) counts[bits]!++;
 
 /**
- * Decodes a text of single bytes.
+ * Decodes a string of single-byte characters.
  *
- * @throws QuorateError `malformed-message` where a code is not whole, or what fills the last byte is
- *   not the beginning of the symbol that ends it all
+ *
+ * @throws QuorateError `malformed-message` if a code is incomplete, or the padding is not a prefix
+ * of the EOS symbol
  */
 export function decodeHuffman(bytes: Uint8Array): string {
   let text = '';
-  /** Bits since the last symbol, how many they are, and whether all of them were ones. */
+  /** The bits read since the last symbol, their count, and whether all were ones. */
   let code = 0;
   let open = 0;
   let ones = true;
-  /** The first code of this length, and where its symbol stands. */
+  /** The first code of this length, and the index of its symbol. */
   let first = 0;
   let at = 0;
   for (const byte of bytes) {

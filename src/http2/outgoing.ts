@@ -1,20 +1,20 @@
 /**
- * The frames that a connection sends next, joined so that everything from one turn of the event loop is
- * a single write. Small frames are copied together, large ones are not copied.
+ * Queues a connection's outgoing frames, so that each event loop turn makes a single write. Small
+ * frames are copied into one buffer; large ones are not copied.
  */
 import { frameFlags, frameHeadBytes, frameTypes, writeFrameHead, writeUint32 } from './frame.ts';
 
 const slabBytes = 65_536;
-/** Copying more than this costs more than a piece of its own. */
+/** Above this size, a separate chunk is cheaper than a copy. */
 const copiedBytesMax = 4_096;
 
 export class Outgoing {
   #slab = new Uint8Array(slabBytes);
-  /** From here on the slab has not been taken. */
+  /** The start of the slab's bytes that have not been handed out yet. */
   #from = 0;
   #at = 0;
   #pieces: Uint8Array[] = [];
-  /** Not taken yet. */
+  /** The number of queued bytes. */
   bytes = 0;
 
   frame(type: number, flags: number, stream: number, payload: Uint8Array): void {
@@ -63,7 +63,7 @@ export class Outgoing {
     this.frame(frameTypes.goAway, 0, 0, payload);
   }
 
-  /** All of it, the taker's own from now on. */
+  /** Returns all queued bytes and transfers ownership to the caller. */
   take(): Uint8Array[] {
     this.#cut();
     const pieces = this.#pieces;
@@ -72,7 +72,7 @@ export class Outgoing {
     return pieces;
   }
 
-  /** A frame that says one number. */
+  /** Queues a frame whose payload is a single integer. */
   #short(type: number, stream: number, value: number): void {
     this.#room(frameHeadBytes + 4);
     writeFrameHead(this.#slab, this.#at, { length: 4, type, flags: 0, stream });

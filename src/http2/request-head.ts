@@ -6,25 +6,25 @@ import type { HttpRequest } from '../ports/http.ts';
 import { connectionFields } from './field-encoder.ts';
 import type { Field } from './static-table.ts';
 
-/** A request's head, and how long its body is said to be; −1 if it is not said. */
+/** A request's headers and declared body length, which is −1 if absent. */
 export interface RequestHead {
   readonly request: HttpRequest;
   readonly bodyBytes: number;
 }
 
 const pseudoFields: ReadonlySet<string> = new Set([':method', ':scheme', ':authority', ':path']);
-/** A token, RFC 9110, section 5.6.2, without upper case. */
+/** A lower-case token (RFC 9110, section 5.6.2). */
 const nameRule = /^:?[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 const valueRule = /[\0\r\n]|^[ \t]|[ \t]$/;
 
-/** Undefined where the fields make no request. */
+/** Parses request headers. Returns undefined if they are malformed. */
 export function requestHead(fields: readonly Field[]): RequestHead | undefined {
   const headers: Record<string, string> = {};
   let pseudo = true;
   for (const { name, value } of fields) {
     if (!isSound(name, value)) return undefined;
     if (name.startsWith(':')) {
-      // They come before all others, and once.
+      // Pseudo-headers must come first and must not repeat.
       if (!pseudo || !pseudoFields.has(name) || headers[name] !== undefined) return undefined;
     } else pseudo = false;
     if (Object.hasOwn(headers, name)) headers[name] += (name === 'cookie' ? '; ' : ', ') + value;
@@ -45,18 +45,18 @@ export function requestHead(fields: readonly Field[]): RequestHead | undefined {
   };
 }
 
-/** Whether these may stand behind a body. Nobody here asks what they say. */
+/** Whether the fields are valid trailers. Their values are never used. */
 export function areTrailers(fields: readonly Field[]): boolean {
   return fields.every(({ name, value }) => !name.startsWith(':') && isSound(name, value));
 }
 
-/** Whether a request may have such a field. */
+/** Whether a field is valid in a request. */
 export function isSound(name: string, value: string): boolean {
   if (!nameRule.test(name) || valueRule.test(value) || connectionFields.has(name)) return false;
   return name !== 'te' || value === 'trailers';
 }
 
-/** As a property of its own, whatever its name. */
+/** Defines an own property, even for a name such as `__proto__`. */
 function define(headers: Record<string, string>, name: string, value: string): void {
   if (name !== '__proto__') headers[name] = value;
   else

@@ -16,16 +16,16 @@ import {
 import type { Outgoing } from './outgoing.ts';
 import type { ServerStream } from './server-stream.ts';
 
-/** With so much on its way, bodies wait in their streams. */
+/** Above this many queued bytes, body data stays buffered in its stream. */
 const outgoingBytesHigh = 4 * 1024 * 1024;
 
 const nothing = new Uint8Array(0);
 
-/** What answers need of their connection. */
+/** What the sender needs from its connection. */
 export interface SenderHost {
-  /** There is something to be written. */
+  /** Signals that there is output to write. */
   wake(): void;
-  /** An answer has been sent to its end. */
+  /** Called when a response has been sent completely. */
   answered(stream: ServerStream): void;
 }
 
@@ -33,14 +33,14 @@ export class ResponseSender {
   readonly #host: SenderHost;
   readonly #out: Outgoing;
   readonly #abuse: Abuse;
-  /** Streams with bytes that wait for the connection's window, or for the socket. */
+  /** Streams blocked on the connection window or the socket. */
   readonly #waiting = new Set<ServerStream>();
-  /** Those that wait are having their turns. */
+  /** Whether a round-robin pass over the blocked streams is in progress. */
   #inTurns = false;
-  /** What the client has room for, on all streams together. */
+  /** The connection-level send window. */
   #windowBytes = windowBytesDefault;
   #congested = false;
-  /** The client has made its table smaller: the next block must say that it was heard. */
+  /** The client shrank its HPACK table, so the next block must start with a size update. */
   #tableToEmpty = false;
 
   constructor(host: SenderHost, { out, abuse }: { readonly out: Outgoing; readonly abuse: Abuse }) {
@@ -49,18 +49,18 @@ export class ResponseSender {
     this.#abuse = abuse;
   }
 
-  /** Whether the socket has taken what was written. While it has not, bodies wait. */
+  /** Sets whether the socket has backpressure, during which body data is held back. */
   congested(is: boolean): void {
     this.#congested = is;
     if (!is) this.pumpAll();
   }
 
-  /** The client has changed the size of its table of fields. */
+  /** Called when the client changes its HPACK table size. */
   tableChanged(): void {
     this.#tableToEmpty = true;
   }
 
-  /** The client has room for more, on all streams together; false where that is more than may be. */
+  /** Grows the connection window. Returns false if it would overflow. */
   widen(bytes: number): boolean {
     this.#windowBytes += bytes;
     if (this.#windowBytes > windowBytesMax) return false;
@@ -68,7 +68,7 @@ export class ResponseSender {
     return true;
   }
 
-  /** Sends header fields; with `last` they end the answer. */
+  /** Sends a header block. With `last`, it ends the response. */
   fields(stream: ServerStream, status: number, headers: HttpHeaders, last: boolean): void {
     this.#abuse.answered();
     let block = encodeFields(status, headers);
@@ -88,9 +88,9 @@ export class ResponseSender {
     if (last) this.#host.answered(stream);
   }
 
-  /** Sends what there is room for of what a stream has waiting, and then the end if it was said. */
+  /** Sends as much queued data as the windows allow, then ends the response if it is complete. */
   pump(stream: ServerStream): void {
-    // While others have their turns, this one waits for its own.
+    // During a round-robin pass, the stream waits for its turn.
     if (this.#inTurns && stream.waits) {
       this.#waiting.add(stream);
       return;
@@ -99,7 +99,7 @@ export class ResponseSender {
     this.#sent(stream);
   }
 
-  /** What waits goes on. Who has had a turn stands behind the others, now and the next time. */
+  /** Resumes blocked streams. Each moves to the back of the queue after its turn. */
   pumpAll(): void {
     if (this.#waiting.size === 0 || this.#inTurns) return;
     this.#inTurns = true;
@@ -117,17 +117,17 @@ export class ResponseSender {
     }
   }
 
-  /** The stream is over: nothing more of it is sent. */
+  /** Removes a closed stream from the queue. */
   forget(stream: ServerStream): void {
     this.#waiting.delete(stream);
   }
 
-  /** For any stream. */
+  /** Whether the connection can send any body data. */
   get #hasRoom(): boolean {
     return !this.#congested && this.#windowBytes > 0 && this.#out.bytes < outgoingBytesHigh;
   }
 
-  /** One frame of what waits. */
+  /** Sends one DATA frame from the stream's queue. */
   #sendData(stream: ServerStream): void {
     const room = Math.min(this.#windowBytes, stream.sendWindowBytes, frameBytesMax);
     const bytes = stream.next(room);
@@ -139,7 +139,7 @@ export class ResponseSender {
     this.#host.wake();
   }
 
-  /** As much as could be sent has been: what is left waits, or else the end is sent. */
+  /** After sending, requeues a stream that has data left, or else ends its response if complete. */
   #sent(stream: ServerStream): void {
     if (stream.waits) this.#waiting.add(stream);
     else this.#waiting.delete(stream);

@@ -1,5 +1,7 @@
 /**
- * The rules of RFC 9113 for a server, one broken at a time; and windows, limits and ends.
+ * Tests the server rules of RFC 9113, violating one at a time, and flow control, limits and
+ * shutdown.
+ *
  *
  * Length: one table of rules, a line each.
  */
@@ -10,7 +12,7 @@ import { preface, readUint31, readUint32, reasons, frameTypes as types } from '.
 import { ServerConnection } from './server-connection.ts';
 import type { ServerStream } from './server-stream.ts';
 
-/** A client that writes frames by hand, and reads what comes back. */
+/** A client that writes raw frames and parses the replies. */
 class Client {
   readonly streams: ServerStream[] = [];
   readonly bodies = new Map<number, string>();
@@ -54,7 +56,7 @@ class Client {
     return this;
   }
 
-  /** Says the preface, and settings. */
+  /** Sends the preface and settings. */
   greet(settings = ''): this {
     this.connection.receive(Buffer.from(preface, 'latin1'));
     this.send(types.settings, 0, 0, settings);
@@ -74,7 +76,7 @@ class Client {
     return this;
   }
 
-  /** What has come back: `type stream flags payload`. */
+  /** The received frames, each as `type stream flags payload`. */
   replies(): string[] {
     const all = Buffer.concat(this.connection.take());
     const found: string[] = [];
@@ -109,7 +111,7 @@ const field = (name: string, value: string): string => `00${text(name)}${text(va
 const text = (of: string): string =>
   Buffer.concat([Buffer.of(of.length), Buffer.from(of)]).toString('hex');
 
-describe('a client that breaks a rule hears which, and where', () => {
+describe('protocol violations get the right error code on the stream or connection', () => {
   const open = (client: Client) => client.send(types.headers, head, 1, post);
   const done = (client: Client) => client.send(types.headers, whole, 1, post);
   test.each<[string, string, (client: Client) => unknown]>([
@@ -304,12 +306,12 @@ describe('a client that breaks a rule hears which, and where', () => {
     expect(client.replies()).toContain(expected);
     expect(client.over).toBe(expected.startsWith('goAway'));
     if (!client.over) {
-      // The connection is none the worse for it.
+      // The connection still works.
       expect(client.send(types.headers, whole, 7, post).streams.at(-1)?.id).toBe(7);
     }
   });
 
-  test('what comes before settings', () => {
+  test('an invalid preface, or a frame before SETTINGS', () => {
     const client = new Client();
     client.connection.receive(Buffer.from(preface, 'latin1'));
     client.send(types.headers, whole, 1, post);
@@ -319,7 +321,7 @@ describe('a client that breaks a rule hears which, and where', () => {
     expect(other.replies()).toContain('goAway protocol');
   });
 
-  test('more than the window of a stream', () => {
+  test("data that exceeds a stream's window", () => {
     const client = new Client().greet();
     client.onExchange = (stream) => stream.pause();
     client.send(types.headers, head, 1, post);
@@ -328,8 +330,8 @@ describe('a client that breaks a rule hears which, and where', () => {
   });
 });
 
-describe('requests and answers', () => {
-  test('a body and its end; the answer waits for room', () => {
+describe('requests and responses', () => {
+  test('delivers a request body, and holds the response until the window allows it', () => {
     const client = new Client().greet();
     client.send(types.headers, head, 1, post).send(types.data, 0, 1, '6162');
     client.send(types.data, 9, 1, '016300');
@@ -359,8 +361,8 @@ describe('requests and answers', () => {
     expect(client.bodies.get(1)).toBe('abc.!');
   });
 
-  test('a long answer holds up no short one, and long ones share what room there is', () => {
-    // Streams have all the room they could want, the connection 65,535 bytes.
+  test('a long response does not delay a short one, and long ones share the window', () => {
+    // Stream windows are huge, but the connection window is 65,535 bytes.
     const client = new Client().greet('000400ffffff');
     for (const id of [1, 3, 5]) client.send(types.headers, whole, id, post);
     const [first, second, third] = client.streams;
@@ -379,17 +381,17 @@ describe('requests and answers', () => {
       'headers 5',
       'data 1 16374',
     ]);
-    // Who was served last is served last.
+    // The stream that was served last goes to the back of the queue.
     client.send(types.windowUpdate, 0, 0, '00008000');
     expect(client.replies()).toEqual(['data 3 16384', 'data 1 16384']);
-    // One that has no room of its own is passed over.
+    // A stream whose own window is empty is skipped.
     client.send(types.settings, 0, 0, '000400000000').send(types.windowUpdate, 0, 3, '00ffffff');
     expect(client.replies()).toEqual(['settings 0']);
     client.send(types.windowUpdate, 0, 0, '00008000');
     expect(client.replies()).toEqual(['data 3 16384', 'data 3 16384']);
   });
 
-  test('a writer that goes on when it is relieved waits for its turn', () => {
+  test('a writer that resumes on drain waits for its turn', () => {
     const client = new Client();
     client.drained = (stream) => {
       if (stream.id === 1) stream.write(new Uint8Array(65_536));
@@ -403,7 +405,7 @@ describe('requests and answers', () => {
     client.replies();
     client.send(types.windowUpdate, 0, 0, '00100000');
     const order = client.replies().map((reply) => Number(reply.split(' ')[1]));
-    // Without turns all of the first would come before the second.
+    // Without round-robin, all of the first stream would precede the second.
     expect(order.slice(0, 6)).toEqual([1, 3, 1, 3, 1, 3]);
     expect(order.length).toBeGreaterThan(12);
   });
@@ -411,7 +413,7 @@ describe('requests and answers', () => {
   test.each([
     ['after a while', 100],
     ['while this process stood still, so that all is read at once', 0],
-  ])('thousands of requests may be given up: %s', (_when, waitedMs) => {
+  ])('allows thousands of requests to be cancelled: %s', (_when, waitedMs) => {
     const client = new Client({ streamsMax: 20_000 }).greet();
     client.send(types.headers, whole, 1, post);
     for (let i = 1; i <= 12_000; i++) client.send(types.headers, whole, 2 * i + 1, post);
@@ -423,7 +425,7 @@ describe('requests and answers', () => {
     expect(client.over).toBe(false);
   });
 
-  test('requests beyond the number of streams are refused, and nothing else happens', () => {
+  test('refuses requests beyond the stream limit without affecting the connection', () => {
     const client = new Client({ streamsMax: 1 }).greet();
     for (let i = 0; i < 2_000; i++) client.send(types.headers, whole, 2 * i + 1, post);
     expect(new Set(client.replies().map((reply) => reply.split(' ')[2]))).toEqual(
@@ -432,7 +434,7 @@ describe('requests and answers', () => {
     expect(client.over).toBe(false);
   });
 
-  test('a client may ping for each piece of an answer, as those of Go do, and not without', () => {
+  test('allows a ping per response chunk, as Go clients send, but not without responses', () => {
     const client = new Client().greet();
     client.send(types.headers, whole, 1, post);
     const [stream] = client.streams;
@@ -447,7 +449,7 @@ describe('requests and answers', () => {
     expect(ping()).toEqual(['ping 0', 'goAway calm']);
   });
 
-  test('a request that is not read is answered, and told to stop', () => {
+  test('responds to an unread request, and tells the client to stop sending', () => {
     const client = new Client().greet();
     client.onExchange = (stream) => {
       stream.respond(200, {});
@@ -458,7 +460,7 @@ describe('requests and answers', () => {
     expect(client.send(types.data, endStream, 1, '00').replies()).toEqual([]);
   });
 
-  test('windows grow again as bodies are taken', () => {
+  test('replenishes windows as bodies are consumed', () => {
     const client = new Client().greet();
     client.send(types.headers, head, 1, post);
     for (let i = 0; i < 200; i++) client.send(types.data, 0, 1, '00'.repeat(16_384));
@@ -468,7 +470,7 @@ describe('requests and answers', () => {
     expect(client.over).toBe(false);
   });
 
-  test('more streams than may be are refused, and too long a head is answered as such', () => {
+  test('refuses excess streams, and responds with 431 to oversized headers', () => {
     const client = new Client({ streamsMax: 1, headerBytesMax: 200 }).greet();
     client.send(types.headers, head, 1, post).send(types.headers, whole, 3, post);
     expect(client.replies()).toEqual(['reset 3 refused']);
@@ -484,7 +486,7 @@ describe('requests and answers', () => {
     expect(client.streams.length).toBe(1);
   });
 
-  test('a client that makes its table smaller hears that this was heard', () => {
+  test('acknowledges that the client shrank its HPACK table', () => {
     const client = new Client().greet('000100000000');
     client.onExchange = (stream) => stream.respondOnly(204, {});
     client.send(types.headers, whole, 1, post).send(types.headers, whole, 3, post);
@@ -492,7 +494,7 @@ describe('requests and answers', () => {
     expect([...all.subarray(9, 11), all.length]).toEqual([0x20, 0x89, 9 + 2 + 9 + 1]);
   });
 
-  test('draining: streams under way end, later ones are refused', () => {
+  test('draining: in-flight streams finish, and later ones are refused', () => {
     const client = new Client().greet();
     client.send(types.headers, whole, 1, post);
     client.connection.announceEnd();
@@ -508,7 +510,7 @@ describe('requests and answers', () => {
   });
 });
 
-test('whatever comes, in whatever pieces, ends in frames of ours', () => {
+test('arbitrary input in arbitrary chunks produces only well-formed frames', () => {
   const frame = fc.record({
     type: fc.nat(10),
     flags: fc.constantFrom(0, 1, 4, 5, 8, 0x20, 0x2d),

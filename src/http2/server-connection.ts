@@ -1,14 +1,16 @@
 /**
- * The server's side of an HTTP/2 connection (RFC 9113): it turns bytes into requests, and answers into
- * bytes. It has no socket and no timer; its driver provides both.
+ * The server side of an HTTP/2 connection (RFC 9113): it turns bytes into requests, and responses
+ * into bytes. It has no socket and no timer; its driver provides both.
  *
- * It is written for gRPC, that is for many short requests with similar headers. Headers are therefore
- * cached by their bytes, and everything from one turn of the event loop leaves in one write.
+ * It is optimized for gRPC, which means many short requests with similar headers. Headers are
+ * therefore cached by their bytes, and each event loop turn makes one write.
  *
- * A stream error ends that stream. An error that leaves the two sides with different tables, windows or
- * streams ends the connection (section 5.4), and everything received after it is ignored.
+ * A stream error ends that stream. An error that leaves the two sides with different tables,
+ * windows or streams ends the connection (section 5.4), and everything received after it is
+ * ignored.
  *
- * Length: one dispatch with a method for each type of frame, read beside section 6.
+ *
+ * Length: one dispatch with a method for each frame type, meant to be read alongside section 6.
  */
 import { joinBytes } from '../base/join-bytes.ts';
 import { RecentTable } from '../base/recent-table.ts';
@@ -35,28 +37,28 @@ import { areTrailers } from './request-head.ts';
 import { ResponseSender } from './response-sender.ts';
 import { ServerStream, type StreamOwner, type StreamPeer } from './server-stream.ts';
 
-/** What one client may have sent that nobody has taken. */
+/** The connection's receive window: the most unconsumed data that one client may send. */
 const connectionWindowBytes = 4 * 1024 * 1024;
 const streamWindowBytes = 1024 * 1024;
-/** Streams that we broke off, and of which the client may not have heard yet. */
+/** How many reset streams to track, since the client may not have seen the reset yet. */
 const brokenOffMax = 10_000;
-/** A compressed block, against what its fields may have together; Huffman's code may stretch. */
+/** The size limit of an encoded block relative to the header limit. Huffman coding can expand. */
 const blockBytesPerHeaderByte = 2;
-/** The compressed fields of one request, beside what they may be decoded. */
+/** The most frames that one header block may span. */
 const blockFramesMax = 32;
 
 const nothing = new Uint8Array(0);
 
-/** Who drives a connection. */
+/** The driver of a connection. */
 export interface ConnectionHost {
-  /** A request has come; its events must be asked for before this returns. */
+  /** Delivers a request. The host must subscribe to its events before returning. */
   exchange(stream: ServerStream): void;
-  /** There is something to `take`. */
+  /** Signals that `take` has output. */
   wake(): void;
   nowMs(): number;
-  /** A client has answered the ping that was sent. */
+  /** The client has acknowledged our ping. */
   pinged(): void;
-  /** Nothing more is to come: what is to be taken leaves, and then the connection ends. */
+  /** The connection is finished: write the remaining output, then close the socket. */
   over(): void;
 }
 
@@ -69,11 +71,11 @@ export class ServerConnection implements StreamOwner {
   readonly #out = new Outgoing();
   readonly #sender: ResponseSender;
   readonly #heads = new HeaderCache();
-  /** By what {@link streamNumber} makes of their ids. */
+  /** Keyed by {@link streamNumber}. */
   readonly #streams = new RecentTable<ServerStream>();
   readonly #brokenOff = new Set<number>();
   #state: 'preface' | 'settings' | 'open' | 'over' = 'preface';
-  /** What has come of a frame that is not whole. */
+  /** The buffered bytes of an incomplete frame. */
   #rest: Uint8Array = nothing;
   #lastStream = 0;
   #initialWindowBytes = windowBytesDefault;
@@ -103,7 +105,7 @@ export class ServerConnection implements StreamOwner {
     this.#tell();
   }
 
-  /** Requests under way. */
+  /** The number of requests in flight. */
   get streams(): number {
     return this.#streams.size;
   }
@@ -112,7 +114,7 @@ export class ServerConnection implements StreamOwner {
     return this.#limits.bufferedBytesMax;
   }
 
-  /** Takes what has come; the bytes are the connection's own from now on. */
+  /** Processes received bytes and takes ownership of them. */
   receive(bytes: Uint8Array): void {
     let all = bytes;
     if (this.#rest.length > 0) {
@@ -139,12 +141,12 @@ export class ServerConnection implements StreamOwner {
     this.#rest = this.#state === 'over' ? nothing : all.subarray(at);
   }
 
-  /** What is to be written now. */
+  /** Returns the pending output. */
   take(): Uint8Array[] {
     return this.#out.take();
   }
 
-  /** Whether the socket has taken what was written. While it has not, bodies wait. */
+  /** Sets whether the socket has backpressure, during which body data is held back. */
   congested(is: boolean): void {
     this.#sender.congested(is);
   }
@@ -155,8 +157,8 @@ export class ServerConnection implements StreamOwner {
   }
 
   /**
-   * Tells the client to begin nothing more. Streams that it began before it knew are served still:
-   * they are known to have come once it answers a ping sent behind the notice (section 6.8).
+   * Sends a graceful GOAWAY. Streams that the client opened before seeing it are still served. All
+   * of them have arrived once it acknowledges the ping sent after the GOAWAY (section 6.8).
    */
   announceEnd(): void {
     if (this.#state === 'over') return;
@@ -164,7 +166,7 @@ export class ServerConnection implements StreamOwner {
     this.ping();
   }
 
-  /** Serves what has begun, and ends when that is done. */
+  /** Finishes the open streams, then ends the connection. */
   finish(): void {
     if (this.#goingAway || this.#state === 'over') return;
     this.#goingAway = true;
@@ -173,7 +175,7 @@ export class ServerConnection implements StreamOwner {
     this.#endIfDone();
   }
 
-  /** The socket is gone. */
+  /** Called when the socket has closed. */
   lost(): void {
     this.#state = 'over';
     for (const stream of this.#streams.values()) {
@@ -183,7 +185,7 @@ export class ServerConnection implements StreamOwner {
     this.#streams.clear();
   }
 
-  // What streams ask for.
+  // Methods called by streams.
 
   sendFields(stream: ServerStream, status: number, headers: HttpHeaders, last: boolean): void {
     this.#sender.fields(stream, status, headers, last);
@@ -209,7 +211,7 @@ export class ServerConnection implements StreamOwner {
     this.#close(stream, false);
   }
 
-  // What the client sends.
+  // Incoming frames.
 
   #preface(bytes: Uint8Array): number {
     const { length } = preface;
@@ -225,7 +227,7 @@ export class ServerConnection implements StreamOwner {
     return length;
   }
 
-  /** One that is under way. */
+  /** Looks up an open stream. */
   #stream(id: number): ServerStream | undefined {
     return id % 2 === 0 ? undefined : this.#streams.get(streamNumber(id));
   }
@@ -237,7 +239,7 @@ export class ServerConnection implements StreamOwner {
       }
       this.#state = 'open';
     }
-    // A block of fields is not interrupted (section 4.3).
+    // No other frame may interrupt a header block (section 4.3).
     if (this.#block !== undefined) {
       const goesOn = type === frameTypes.continuation && id === this.#block.stream;
       if (!goesOn) return this.#fail(reasons.protocol, 'expected a CONTINUATION frame');
@@ -263,7 +265,7 @@ export class ServerConnection implements StreamOwner {
     else if (type === frameTypes.continuation) {
       this.#fail(reasons.protocol, 'CONTINUATION without a preceding HEADERS frame');
     }
-    // Types that nobody knows are passed over (section 5.5).
+    // Unknown frame types are ignored (section 5.5).
   }
 
   #data(flags: number, id: number, payload: Uint8Array): void {
@@ -283,7 +285,7 @@ export class ServerConnection implements StreamOwner {
     if ((flags & frameFlags.endStream) !== 0 && !stream.closed) this.#ended(stream);
   }
 
-  /** What comes for a stream that was broken off is of no use, and no error. */
+  /** Data for a stream that we reset is discarded without an error. */
   #strayData(id: number, { length }: Uint8Array): void {
     this.#takenOf(length);
     if (id === 0 || id > this.#lastStream) {
@@ -299,11 +301,11 @@ export class ServerConnection implements StreamOwner {
     const block = unpadded(flags, payload, priorityBytes);
     if (block === undefined)
       return this.#fail(reasons.protocol, 'padding exceeds the frame length');
-    // A stream that waits for itself would wait for ever.
+    // A stream must not depend on itself.
     const selfish = priorityBytes > 0 && dependency(flags, payload) === id;
     if (selfish) return this.#fail(reasons.protocol, 'a stream must not depend on itself');
     const endStream = (flags & frameFlags.endStream) !== 0;
-    // One frame is what nearly all blocks have.
+    // Fast path: nearly all header blocks fit in one frame.
     if ((flags & frameFlags.endHeaders) !== 0) return this.#wholeBlock(id, block, endStream);
     this.#block = { stream: id, endStream, frames: 0, parts: [] };
     this.#continuation(flags, block);
@@ -345,7 +347,7 @@ export class ServerConnection implements StreamOwner {
 
   #request(id: number, fields: FieldBlock, endStream: boolean): void {
     this.#lastStream = id;
-    // The client has been told; it may have begun before it heard.
+    // The client may have opened the stream before it saw our GOAWAY.
     if (this.#goingAway) return this.#resetId(id, reasons.refused);
     if (this.#streams.size >= this.#limits.streamsMax) {
       this.#resetId(id, reasons.refused);
@@ -367,7 +369,7 @@ export class ServerConnection implements StreamOwner {
       receiveWindowBytes: streamWindowBytes,
     });
     this.#streams.add(streamNumber(id), stream);
-    // Whoever answers at once need not tell the client to stop.
+    // Set first, so that an immediate response does not reset an already complete request.
     stream.ended = endStream;
     if (fields.tooMany) stream.respondOnly(431, tooLongAnswer);
     else this.#host.exchange(stream);
@@ -389,7 +391,7 @@ export class ServerConnection implements StreamOwner {
     if (payload.length === 5 && !selfish) return;
     const reason = selfish ? reasons.protocol : reasons.frameSize;
     if (stream !== undefined) return this.#reject(stream, reason, nothing);
-    // No stream could be reset that the client has not begun.
+    // An idle stream cannot be reset, so this is a connection error.
     if (id > this.#lastStream) this.#fail(reason, 'invalid PRIORITY frame');
     else this.#resetId(id, reason);
   }
@@ -455,7 +457,7 @@ export class ServerConnection implements StreamOwner {
     }
   }
 
-  /** The client begins nothing more, which it could as well leave unsaid. */
+  /** A client's GOAWAY needs no action: it just opens no more streams. */
   #goAway(id: number, payload: Uint8Array): void {
     if (id !== 0) this.#fail(reasons.protocol, 'GOAWAY must be sent on stream 0');
     else if (payload.length < 8) this.#fail(reasons.frameSize, 'GOAWAY frame is too short');
@@ -484,7 +486,7 @@ export class ServerConnection implements StreamOwner {
     stream.relieve();
   }
 
-  // How streams and the connection end.
+  // Closing streams and the connection.
 
   #ended(stream: ServerStream): void {
     if (!stream.receiveEnd()) return this.#reject(stream, reasons.protocol, nothing);
@@ -493,7 +495,7 @@ export class ServerConnection implements StreamOwner {
 
   readonly #answered = (stream: ServerStream): void => {
     stream.answered = true;
-    // What the client still sends is of no use, and it is told so.
+    // The rest of the request is not needed, so tell the client to stop sending.
     if (!stream.ended) this.#resetId(stream.id, reasons.none);
     this.#close(stream, true);
   };
@@ -505,7 +507,7 @@ export class ServerConnection implements StreamOwner {
     this.#endIfDone();
   }
 
-  /** An error that is the client's, and that its stream alone suffers from. */
+  /** Handles a client error that affects only this stream. */
   #reject(stream: ServerStream, reason: Reason, unread: Uint8Array): void {
     this.#takenOf(unread.length);
     this.reset(stream, reason);
@@ -561,12 +563,12 @@ export class ServerConnection implements StreamOwner {
 const tooLong = { version: 2, method: '', path: '', authority: '', headers: {} } as const;
 const tooLongAnswer = {};
 
-/** Clients begin odd streams, in ascending order: these numbers leave nothing out. */
+/** Maps client stream ids, which are odd and ascending, to consecutive numbers. */
 function streamNumber(id: number): number {
   return (id - 1) / 2;
 }
 
-/** What a frame holds beside its padding and priority; undefined where these are more than it. */
+/** Strips padding and priority from a payload. Returns undefined if they exceed its length. */
 function unpadded(flags: number, payload: Uint8Array, skip: number): Uint8Array | undefined {
   const padded = (flags & frameFlags.padded) !== 0;
   const from = skip + (padded ? 1 : 0);
@@ -575,7 +577,7 @@ function unpadded(flags: number, payload: Uint8Array, skip: number): Uint8Array 
   return from === 0 && to === payload.length ? payload : payload.subarray(from, to);
 }
 
-/** The stream on which one depends. */
+/** Reads the id of the stream that this one depends on. */
 function dependency(flags: number, payload: Uint8Array): number {
   return readUint31(payload, (flags & frameFlags.padded) !== 0 ? 1 : 0);
 }

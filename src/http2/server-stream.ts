@@ -1,9 +1,9 @@
 /**
- * One stream of a connection: a request, and the answer to it (RFC 9113, sections 5.1 and 5.2).
+ * One stream of a connection: a request and its response (RFC 9113, sections 5.1 and 5.2).
  *
- * Invariants: nothing is sent beyond the client's window, and nothing after the end of the answer. The
- * client's window is replenished only once its data has been consumed, so at most one window of data
- * can wait here. `closed` is called exactly once, and nothing after it.
+ * Invariants: nothing is sent beyond the client's window, or after the end of the response. The
+ * client's window is replenished only once its data has been consumed, so at most one window of
+ * data is buffered here. `closed` is called exactly once, as the last event.
  */
 import { assert } from '../base/assert.ts';
 import type {
@@ -16,10 +16,10 @@ import type {
 import type { Address, PeerCertificate } from '../ports/streams.ts';
 import { type Reason, reasons } from './frame.ts';
 
-/** What a stream may have waiting before its writer is asked to wait. */
+/** The high-water mark, above which the writer is asked to wait. */
 const writtenBytesHigh = 65_536;
 
-/** The other end of the connection. */
+/** The remote end of the connection. */
 export interface StreamPeer {
   readonly remote: Address;
   readonly secure: boolean;
@@ -31,11 +31,11 @@ export interface StreamOwner {
   readonly peer: StreamPeer;
   /** A client that leaves more than this unread is too slow: its stream is reset. */
   readonly bufferedBytesMax: number;
-  /** Sends header fields; with `last` they end the answer. */
+  /** Sends a header block. With `last`, it ends the response. */
   sendFields(stream: ServerStream, status: number, headers: HttpHeaders, last: boolean): void;
-  /** Sends what the windows allow of what waits, and then the end if it was said. */
+  /** Sends as much queued data as the windows allow, then ends the response if it is complete. */
   pump(stream: ServerStream): void;
-  /** So many bytes of a body have been handed on, or will not be asked for any more. */
+  /** Reports request body bytes as consumed or discarded. */
   taken(stream: ServerStream, bytes: number): void;
   /** Resets a stream. */
   reset(stream: ServerStream, reason: Reason): void;
@@ -48,30 +48,30 @@ export class ServerStream implements HttpExchange {
   readonly #host: StreamOwner;
   #events: ExchangeEvents | undefined;
 
-  // The answer.
-  /** What the client has room for; below 0 after it took back some of it. */
+  // Response state.
+  /** The send window. It can be negative after the client lowers the initial window size. */
   sendWindowBytes: number;
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
-  /** How the answer ends, once that is said. */
+  /** The trailers, set once the handler has ended the response. */
   #end: { readonly trailers: HttpHeaders | undefined } | undefined;
   #responded = false;
   #full = false;
-  /** The end of the answer has been sent. */
+  /** Whether the response has been sent completely. */
   answered = false;
 
-  // The request.
+  // Request state.
   receiveWindowBytes: number;
-  /** Taken, and the client has not been told. */
+  /** Bytes consumed but not yet acknowledged with WINDOW_UPDATE. */
   untoldBytes = 0;
-  /** Said and not yet come; −1: not said. */
+  /** Declared body bytes that have not arrived yet, or −1 if no length was declared. */
   #bodyBytesLeft: number;
   #paused = false;
   #delivering = false;
   #held: Uint8Array[] = [];
   #heldBytes = 0;
   #endToTell = false;
-  /** The client has ended its side. */
+  /** Whether the client has half-closed the stream. */
   ended = false;
   closed = false;
 
@@ -133,13 +133,13 @@ export class ServerStream implements HttpExchange {
 
   write(bytes: Uint8Array): boolean {
     if (this.closed || this.#end !== undefined) return false;
-    // One answer may be as large as it is; what counts is that the client takes it before the next.
+    // A single write may have any size. The limit applies to the backlog from earlier writes.
     if (this.#waitingBytes > this.#host.bufferedBytesMax) {
       this.reset('calm');
       return false;
     }
     if (bytes.length > 0) {
-      // An array that something is pushed to gets room for many, and most answers are one piece.
+      // Pushing to an empty array over-allocates, and most responses are a single chunk.
       if (this.#waitingBytes === 0) this.#waiting = [bytes];
       else this.#waiting.push(bytes);
       this.#waitingBytes += bytes.length;
@@ -166,19 +166,19 @@ export class ServerStream implements HttpExchange {
     if (!this.closed) this.#host.reset(this, reasons[reason]);
   }
 
-  // What follows is for the connection.
+  // Methods called by the connection.
 
-  /** Bytes of the answer wait to be sent. */
+  /** Whether response data is queued. */
   get waits(): boolean {
     return this.#waitingBytes > 0;
   }
 
-  /** The end of the answer was said, and is all that is left to send. */
+  /** Set if the response has ended and no body data remains to be sent. */
   get endToSend(): { readonly trailers: HttpHeaders | undefined } | undefined {
     return this.#waitingBytes === 0 && !this.answered ? this.#end : undefined;
   }
 
-  /** The next bytes of the answer. */
+  /** Dequeues the next bytes of the response. */
   next(bytesMax: number): Uint8Array {
     const [first] = this.#waiting;
     assert(first !== undefined, 'expected queued data on the stream');
@@ -189,14 +189,14 @@ export class ServerStream implements HttpExchange {
     return sent;
   }
 
-  /** Asks for more once a writer that had to wait may go on. */
+  /** Signals `drained` once a blocked writer may continue. */
   relieve(): void {
     if (!this.#full || this.#waitingBytes > 0 || this.closed) return;
     this.#full = false;
     this.#events?.drained?.();
   }
 
-  /** False where the request is longer than it said. */
+  /** Returns false if the body exceeds its declared length. */
   receive(bytes: Uint8Array): boolean {
     if (this.#bodyBytesLeft >= 0) {
       this.#bodyBytesLeft -= bytes.length;
@@ -204,7 +204,7 @@ export class ServerStream implements HttpExchange {
     }
     if (bytes.length === 0) return true;
     if (!this.#paused && !this.#delivering && this.#held.length === 0) {
-      // Nothing waits, and nobody lets it wait: it need not be held.
+      // Nothing is queued and the stream is not paused, so deliver without buffering.
       this.#delivering = true;
       this.#host.taken(this, bytes.length);
       this.#events?.received(bytes);
@@ -217,7 +217,7 @@ export class ServerStream implements HttpExchange {
     return true;
   }
 
-  /** False where the request is shorter than it said. */
+  /** Returns false if the body is shorter than its declared length. */
   receiveEnd(): boolean {
     if (this.#bodyBytesLeft > 0) return false;
     this.ended = true;
@@ -226,7 +226,7 @@ export class ServerStream implements HttpExchange {
     return true;
   }
 
-  /** It is over. */
+  /** Closes the stream and notifies its listener. */
   close(whole: boolean): void {
     if (this.closed) return;
     this.closed = true;

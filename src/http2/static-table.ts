@@ -1,4 +1,4 @@
-/** The header fields that both sides know from the start (RFC 7541, appendix A), from index 1 on. */
+/** HPACK's static table (RFC 7541, appendix A), starting at index 1. */
 
 /** `name`, or `name=value`. */
 const fields = `:authority|:method=GET|:method=POST|:path=/|:path=/index.html|:scheme=http|:scheme=https
@@ -11,7 +11,7 @@ if-unmodified-since|last-modified|link|location|max-forwards|proxy-authenticate
 proxy-authorization|range|referer|refresh|retry-after|server|set-cookie
 strict-transport-security|transfer-encoding|user-agent|vary|via|www-authenticate`;
 
-/** A header field: its name in lower case. */
+/** A header field. Its name is lower-case. */
 export interface Field {
   readonly name: string;
   readonly value: string;

@@ -31,14 +31,14 @@ import type {
   TxnResponse,
 } from '../mvcc/request.ts';
 
-/** Who asks, as {@link Kv.identify} found out. */
+/** An authenticated user, as returned by {@link Kv.identify}. */
 export interface Caller {
   readonly user: string;
-  /** The revision of the access rules when the token was given; 0: whatever it is now. */
+  /** The auth revision at which the token was issued; 0 means the current one. */
   readonly revision: number;
 }
 
-/** What a request brings to prove who sends it. */
+/** The credentials of a request. */
 export interface Credentials {
   /** From the metadata `token` or `authorization`, without `Bearer `. */
   readonly token?: string | undefined;
@@ -65,42 +65,42 @@ export interface ReadOptions extends CallOptions {
   readonly serializable?: boolean | undefined;
 }
 
-/** What etcd's response headers say beside the revision of the response itself. */
+/** The fields of etcd's response header. */
 export interface HeaderFacts {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly raftTerm: number;
-  /** The current revision of this member: for headers whose response has none of its own. */
+  /** This member's current revision, for responses that have none of their own. */
   readonly revision: number;
 }
 
 export interface LeaseStatus {
   readonly id: bigint;
-  /** Seconds left; −1 for a lease that is not there. */
+  /** The remaining seconds; −1 if the lease does not exist. */
   readonly ttlSeconds: number;
   readonly grantedTtlSeconds: number;
-  /** Empty unless asked for. */
+  /** Empty unless requested. */
   readonly keys: readonly Uint8Array[];
 }
 
 export interface LeaseGranted {
   readonly id: bigint;
-  /** What was granted, which may be more than was asked for. */
+  /** The granted TTL, which may exceed the requested one. */
   readonly ttlSeconds: number;
 }
 
 export interface WatchCreateRequest {
-  /** Empty means the single byte 0, the first of all keys. */
+  /** Empty means the single byte 0, the smallest key. */
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
-  /** 0: from now on; else the first revision to be told of. */
+  /** The first revision to deliver; 0 means future changes only. */
   readonly startRevision: number;
-  /** Tell now and then how far this watch has come, if nothing happens. */
+  /** Sends periodic progress notifications while there are no events. */
   readonly progressNotify: boolean;
   readonly noPut: boolean;
   readonly noDelete: boolean;
   readonly prevKv: boolean;
-  /** 0n: the service chooses. */
+  /** 0n lets the service assign an id. */
   readonly watchId: bigint;
   /** Events of one revision may be split over several responses. */
   readonly fragment: boolean;
@@ -108,29 +108,29 @@ export interface WatchCreateRequest {
 
 /** One message to a watching client. */
 export interface WatchResponse {
-  /** For the header: the revision up to which this watch has been told everything; may be 0. */
+  /** The header's revision: the watch has received all events up to it. May be 0. */
   readonly revision: number;
-  /** −1n: speaks of the whole stream, or of a watch that was refused. */
+  /** −1n if the response is for the whole stream, or for a rejected watch. */
   readonly watchId: bigint;
   readonly created: boolean;
   readonly canceled: boolean;
-  /** Why it was canceled, where there is something to say: etcd's text is in its code. */
+  /** The reason for cancellation, if any. Its code maps to etcd's message. */
   readonly cancelReason: QuorateError | undefined;
-  /** Not 0 where the watch asked for revisions below this one, which are gone. */
+  /** Nonzero if the watch needed revisions below this one, which have been compacted. */
   readonly compactRevision: number;
   /** More events of the same revision follow in the next response. */
   readonly fragment: boolean;
   readonly events: readonly KeyEvent[];
 }
 
-/** Takes what a stream of watches says. */
+/** Receives the responses of a watch stream. */
 export interface WatchSink {
   /**
-   * Takes one message. False asks to wait until {@link WatchStream.resume}; the message is taken
-   * all the same.
+   * Delivers a response. Returning false accepts it, but pauses the stream until {@link
+   * WatchStream.resume}.
    */
   send(response: WatchResponse): boolean;
-  /** The stream is over for a reason of the service's: `no-leader`, `server-stopped`. */
+  /** The service has ended the stream, with `no-leader` or `server-stopped`. */
   ended(error: QuorateError): void;
 }
 
@@ -146,14 +146,14 @@ export interface WatchStreamOptions {
   readonly fragmentBytesMax?: number | undefined;
 }
 
-/** A client's stream of watches. None of its calls throws: answers, refusals too, go to the sink. */
+/** A client's watch stream. Its methods never throw: responses and errors go to the sink. */
 export interface WatchStream {
   create(request: WatchCreateRequest): void;
-  /** An unknown id is passed over. */
+  /** Ignores an unknown id. */
   cancel(watchId: bigint): void;
-  /** Answered once every watch of the stream has been told everything. */
+  /** Requests a progress notification, which is sent once all watches have caught up. */
   progress(): void;
-  /** The sink takes messages again. */
+  /** Resumes delivery after the sink returned false. */
   resume(): void;
   close(): void;
 }
@@ -201,17 +201,19 @@ export interface KvStatus {
   readonly members?: readonly MemberState[];
   readonly dbSizeBytes: number;
   readonly dbSizeInUseBytes: number;
-  /** Infinity: there is none. */
+  /** Infinity if there is no quota. */
   readonly dbSizeQuotaBytes: number;
-  /** 0n: none is known. */
+  /** 0n if no leader is known. */
   readonly leader: bigint;
   readonly raftIndex: number;
   readonly raftTerm: number;
   readonly raftAppliedIndex: number;
   readonly isLearner: boolean;
-  /** What is wrong: no leader, alarms. */
+  /** Current problems: a missing leader, and active alarms. */
   readonly errors: readonly ('no-leader' | 'no-space' | 'corrupt')[];
-  /** The alarms among them, as far as this member knows. */
+  /** Names the groups whose replica on this member has diverged. */
+  readonly quarantines?: readonly string[];
+  /** The active alarms known to this member. */
   readonly alarms: readonly Alarm[];
 }
 
@@ -224,24 +226,24 @@ export interface Alarm {
 
 export interface AlarmRequest {
   readonly action: 'get' | 'activate' | 'deactivate';
-  /** 0n: this member's to activate; any to get or deactivate. */
+  /** 0n means this member for `activate`, and any member for `get` and `deactivate`. */
   readonly memberId: bigint;
-  /** Undefined: any. */
+  /** Undefined matches any alarm. */
   readonly alarm: AlarmType | undefined;
 }
 
 export interface HashKvResponse {
-  /** 32 bits without sign. */
+  /** An unsigned 32-bit integer. */
   readonly hash: number;
   readonly compactRevision: number;
   readonly hashRevision: number;
 }
 
-/** A snapshot on its way: the bytes of a bbolt file, then 32 bytes of its SHA-256. */
+/** A streamed snapshot: a bbolt file, followed by its 32-byte SHA-256. */
 export interface SnapshotStream {
-  /** All bytes of {@link SnapshotStream.chunks} together. */
+  /** The total size of {@link SnapshotStream.chunks}. */
   readonly sizeBytes: number;
-  /** Of at most 32 KiB; the last one is the checksum. Ending the walk early frees what it holds. */
+  /** Chunks of up to 32 KiB; the last is the checksum. Stopping early releases the snapshot. */
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
@@ -250,7 +252,7 @@ export type PermissionType = 'read' | 'write' | 'read-write';
 export interface Permission {
   readonly type: PermissionType;
   readonly key: Uint8Array;
-  /** As in ranges: empty for the one key, a zero byte for all from it on. */
+  /** Empty for a single key; a zero byte for all keys from `key` on. */
   readonly rangeEnd: Uint8Array;
 }
 
@@ -259,7 +261,7 @@ export interface UserAddRequest {
   readonly password: string;
   /** The user cannot log in by password. */
   readonly noPassword: boolean;
-  /** In base64, hashed by the client; replaces `password`. Etcd's bcrypt. */
+  /** A bcrypt hash in base64, as in etcd. Takes precedence over `password`. */
   readonly hashedPassword: string;
 }
 
@@ -403,7 +405,11 @@ export interface KvCluster {
     request: { readonly peerUrls: readonly string[]; readonly isLearner: boolean },
     options?: CallOptions,
   ): Promise<MemberAdded>;
-  memberRemove(id: bigint, options?: CallOptions): Promise<readonly ClusterMember[]>;
+  /** @param options `force` skips the check that the other voters have a live majority */
+  memberRemove(
+    id: bigint,
+    options?: CallOptions & { readonly force?: boolean },
+  ): Promise<readonly ClusterMember[]>;
   memberUpdate(
     request: { readonly id: bigint; readonly peerUrls: readonly string[] },
     options?: CallOptions,
@@ -433,7 +439,10 @@ export interface KvMaintenance {
     target: bigint,
     options?: CallOptions & { readonly passOn?: boolean | undefined },
   ): Promise<void>;
-  /** @returns the cluster's version. @throws `invalid-downgrade-version`, `wrong-downgrade-version-format` */
+  /**
+   * @returns the cluster's version.
+   * @throws `invalid-downgrade-version`, `wrong-downgrade-version-format`
+   */
   downgrade(
     request: { readonly action: 'validate' | 'enable' | 'cancel'; readonly version: string },
     options?: CallOptions,
@@ -480,27 +489,27 @@ export interface KvLocal {
   close(): Promise<void>;
 }
 
-/** How this member stands with another one. */
+/** Statistics of the connection to one peer. */
 export interface PeerFigures {
   readonly id: bigint;
   readonly connected: boolean;
   readonly receivedBytes: number;
   readonly sentBytes: number;
-  /** Of the last time it was asked whether it lives. */
+  /** The round-trip time of the latest liveness probe. */
   readonly roundTripMs: number | undefined;
 }
 
-/** Since the start of the process, except sizes, which are as of now. */
+/** Counters are cumulative since the process started; sizes are current values. */
 export interface KvFigures {
   readonly currentRevision: number;
   readonly compactRevision: number;
   readonly keys: number;
-  /** Operations that were applied here. One that deletes a range, or nothing, is one deletion. */
+  /** Operations applied on this member. A delete counts once, however many keys it removes. */
   readonly puts: number;
   readonly deletions: number;
   readonly dbSizeBytes: number;
   readonly dbSizeInUseBytes: number;
-  /** Infinity: there is none. */
+  /** Infinity if there is no quota. */
   readonly dbSizeQuotaBytes: number;
   readonly leases: number;
   readonly leasesGranted: number;
@@ -512,10 +521,10 @@ export interface KvFigures {
   readonly eventsSent: number;
   readonly pendingEvents: number;
   readonly proposalsPending: number;
-  /** Indices of the log, which are equal at rest. */
+  /** The applied and commit indexes, which are equal when the member is idle. */
   readonly proposalsApplied: number;
   readonly proposalsCommitted: number;
-  /** Those of which it is not known that they were committed; what was refused is none of them. */
+  /** Proposals not known to have been committed. Excludes commands that were rejected. */
   readonly proposalsFailed: number;
   readonly leaderChanges: number;
   readonly hasLeader: boolean;

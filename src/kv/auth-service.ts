@@ -25,9 +25,9 @@ import {
   tokenSecretLetters,
 } from './tokens.ts';
 
-/** How users prove who they are, once they have given their password. */
+/** Configures the tokens that are issued after a password login. */
 export interface TokenOptions {
-  /** Seconds. Default 300. */
+  /** The token's lifetime in seconds. Default 300. */
   readonly ttlSeconds?: number | undefined;
   /** Makes JWTs instead of simple tokens. */
   readonly signer?: TokenSigner | undefined;
@@ -150,7 +150,7 @@ export class AuthService implements KvAuth {
   async userGet(name: string, options: CallOptions = {}): Promise<readonly string[]> {
     await this.#proposer.readIndex(options);
     const { rules } = this.#machine;
-    // Everybody may know what they may do.
+    // Users may read their own roles.
     if (options.caller?.user === name) rules.checkUser(options.caller);
     else rules.checkAdmin(options.caller);
     const user = rules.user(name);
@@ -238,7 +238,7 @@ export class AuthService implements KvAuth {
     await this.#proposer.propose({ type: 'auth', command }, options);
   }
 
-  /** Hashing costs much: nobody makes us do it who would be refused anyway. */
+  /** Checks authorization first, so that unauthorized callers cannot trigger expensive hashing. */
   async #refuseEarly(options: CallOptions): Promise<void> {
     if (!this.#machine.rules.enabled) return;
     await this.#proposer.readIndex(options);
@@ -247,7 +247,7 @@ export class AuthService implements KvAuth {
 
   async #hash(request: Omit<UserAddRequest, 'noPassword' | 'name'>): Promise<Uint8Array> {
     if (request.hashedPassword === '') return this.#passwords.hash(request.password);
-    // Kept as it is; what it was hashed with decides whether it can ever be checked here.
+    // Stored unchanged. Logins work only if this member supports the hash's algorithm.
     try {
       return Uint8Array.from(atob(request.hashedPassword), (character) => character.charCodeAt(0));
     } catch {
@@ -270,7 +270,7 @@ export class AuthService implements KvAuth {
     return this.#awaitToken(token);
   }
 
-  /** Another member gave this token a moment ago. */
+  /** Waits for a token that another member has just issued and this one has not applied yet. */
   async #awaitToken(token: string): Promise<Caller> {
     await this.#proposer.readIndex();
     const user = this.#tokens.user(token);

@@ -15,7 +15,8 @@ export async function caughtUp(member: Member): Promise<void> {
 }
 
 function isCaughtUp({ engine, id }: Member): boolean {
-  const staysLearner = engine.system.member(id)?.awaitsPromotion === true;
+  const staysLearner =
+    engine.system.member(id)?.awaitsPromotion === true || engine.system.roles?.voters !== undefined;
   return [...engine.replicas()].every(
     ({ configuration: { voters, learners }, isInstalling }) =>
       !isInstalling && (voters.includes(id) || (staysLearner && learners.includes(id))),

@@ -1,12 +1,13 @@
 /**
- * The members as etcd presents them. The system group decides who is a member; this service adds 64-bit
- * ids and URLs. A member that was announced does not count for any quorum until it has started and
- * caught up, so adding one never endangers the cluster.
+ * The members as etcd presents them. The system group decides who is a member; this service adds
+ * 64-bit ids and URLs. A member that was announced does not count for any quorum until it has
+ * started and caught up, so adding one never endangers the cluster.
  */
 
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
 import { SYSTEM_GROUP } from '../engine/ids.ts';
+import { memberIdFor } from '../member/cluster/member-ids.ts';
 import type { MemberInfo } from '../member/cluster/member-info.ts';
 import { untilMembership } from '../member/cluster/until-membership.ts';
 import type { Member } from '../member/member.ts';
@@ -16,19 +17,18 @@ import type { Random } from '../ports/random.ts';
 import type { CallOptions, ClusterMember, KvCluster, MemberAdded, MemberState } from './api.ts';
 import type { ClusterCommand, ClusterRow } from './cluster-table.ts';
 import type { KvMachine } from './machine.ts';
-import { memberIdFor } from './member-ids.ts';
 import { addressIn, checkUrls, sameUrls } from './member-urls.ts';
 import { leaderQuestions, type Proposer } from './proposer.ts';
 import { StrictChanges } from './strict-changes.ts';
 
 const PUBLISH_AGAIN_MS = 500;
-/** etcd's: so much of the leader's log a learner must have to be promoted. */
+/** The fraction of the leader's log that a learner needs to be promoted, as in etcd. */
 const IN_SYNC = 0.9;
 
 export class ClusterService implements KvCluster {
   readonly clusterId: bigint;
   readonly #member: Member;
-  /** Known for ever, also when the member has closed. */
+  /** Cached, so that it is still available after the member closes. */
   readonly #self: number;
   readonly #proposer: Proposer;
   readonly #machine: KvMachine;
@@ -39,6 +39,7 @@ export class ClusterService implements KvCluster {
   readonly #peerUrls: readonly string[] | undefined;
   readonly #learnersMax: number;
   readonly #strict: StrictChanges | undefined;
+  readonly #isServer: boolean;
   #isLearner = false;
   readonly #stop: () => void;
   #publishing: Promise<void> | undefined;
@@ -53,10 +54,13 @@ export class ClusterService implements KvCluster {
     readonly logger: Logger;
     readonly clientUrls: readonly string[];
     readonly peerUrls: readonly string[] | undefined;
-    /** How many learners there may be at a time. */
+    /** The maximum number of learners. */
     readonly learnersMax: number;
-    /** Whether changes are refused while too many members are away. */
-    readonly strict: boolean;
+    /**
+     * A server's `--strict-reconfig-check`. Undefined for an embedded member, which checks removals
+     * itself.
+     */
+    readonly strict: boolean | undefined;
   }) {
     this.#member = init.member;
     this.#self = init.member.id;
@@ -68,6 +72,7 @@ export class ClusterService implements KvCluster {
     this.#clientUrls = init.clientUrls;
     this.#peerUrls = init.peerUrls;
     this.#learnersMax = init.learnersMax;
+    this.#isServer = init.strict !== undefined;
     if (init.strict) {
       const { clock, member } = init;
       this.#strict = new StrictChanges({
@@ -78,7 +83,7 @@ export class ClusterService implements KvCluster {
     }
     init.proposer.onLeaderCall(leaderQuestions.isInSync, (payload) => this.#isInSync(payload));
     this.clusterId = memberIdFor(0n, init.member.engine.system.state.clusterId);
-    // Every request asks for it, so it is looked up when it may have changed only.
+    // Every request reads this, so cache it and refresh it on membership changes.
     const look = (): void => {
       this.#isLearner = this.#info(this.#self)?.awaitsPromotion === true;
     };
@@ -96,36 +101,41 @@ export class ClusterService implements KvCluster {
     return this.idOf(this.#self);
   }
 
-  /** The 64-bit id of a member; 0n for nobody. */
+  /** The 64-bit id of a member; 0n for member 0, which means none. */
   idOf(member: number): bigint {
     if (member === 0) return 0n;
     return this.#rowOf(member)?.id ?? memberIdFor(this.clusterId, member);
   }
 
-  /** The row of a member, which is the announced one until the member has told its URLs itself. */
+  /** A member's row. Until it publishes its URLs, this is the row that `memberAdd` created. */
   #rowOf(member: number): ClusterRow | undefined {
     const known = this.#machine.cluster.ofMember(member);
     if (known !== undefined) return known;
-    // One that was removed has no row any more, and is asked for its id until the service has closed.
+    // A removed member has no row, but its id is still requested until the service closes.
     const address = this.#member.isClosing ? undefined : this.#info(member)?.address;
     const announced = this.#machine.cluster.rows.filter((row) => row.member === 0);
     return announced.find(({ peerUrls }) => peerUrls.some((url) => addressIn(url) === address));
   }
 
-  /** Settles when the cluster knows it, or the service closes. */
+  /** Resolves once the URLs are replicated, or the service closes. */
   setClientUrls(urls: readonly string[]): Promise<void> {
     this.#clientUrls = urls;
     return this.#publish();
   }
 
-  /** Whether this member is a learner that nobody has promoted yet. */
+  /** Names the groups whose replica on this member has diverged. */
+  get quarantines(): readonly string[] {
+    return this.#member.isClosing ? [] : this.#member.engine.quarantines;
+  }
+
+  /** Whether this member is a learner awaiting promotion. */
   get isLearner(): boolean {
     return this.#isLearner;
   }
 
   /**
-   * Settles when this member finds itself among the members, as its cluster sees it: a newcomer has
-   * first to hear that far. Throws `request-timed-out`, `request-canceled`.
+   * Resolves once this member appears in its own copy of the membership; a joining member must
+   * first catch up that far. Throws `request-timed-out`, `request-canceled`.
    */
   async known(options: CallOptions): Promise<void> {
     await this.#until(() => this.#info(this.#self) !== undefined, options);
@@ -172,12 +182,21 @@ export class ClusterService implements KvCluster {
     return { member, members: this.#members() };
   }
 
-  async memberRemove(id: bigint, options: CallOptions = {}): Promise<readonly ClusterMember[]> {
+  async memberRemove(
+    id: bigint,
+    options: CallOptions & { readonly force?: boolean } = {},
+  ): Promise<readonly ClusterMember[]> {
     await this.#admin(options);
     const info = this.#known(id);
-    if (info !== undefined) this.#strict?.checkRemoving(this.#voters(), info.id);
+    if (info !== undefined && options.force !== true)
+      this.#strict?.checkRemoving(this.#voters(), info.id);
+    const force = options.force === true || this.#isServer;
     if (info === undefined) await this.#retract(id, options);
-    else await this.#system((waiting) => this.#member.removeMember(info.id, waiting), options);
+    else
+      await this.#system(
+        (waiting) => this.#member.removeMember(info.id, { ...waiting, force }),
+        options,
+      );
     if (this.#machine.cluster.row(id) !== undefined) {
       await this.#change({ type: 'remove', id }, options);
     }
@@ -231,7 +250,7 @@ export class ClusterService implements KvCluster {
     return this.#members();
   }
 
-  /** For the leader: whether it has sent a member so much that this could vote. */
+  /** Runs on the leader: reports whether a learner has caught up enough to be promoted. */
   async #isInSync(payload: Uint8Array): Promise<Uint8Array> {
     const reader = new ByteReader(payload);
     reader.byte();
@@ -241,18 +260,20 @@ export class ClusterService implements KvCluster {
     return Uint8Array.of(active && match > lastIndex * IN_SYNC ? 1 : 0);
   }
 
-  /** Whether somebody has said that a member is to come that is reached there, and it has not yet. */
+  /** Whether a member with this address was added but has not joined yet. */
   isAnnounced(address: string): boolean {
     const announced = this.#machine.cluster.rows.filter(({ member }) => member === 0);
     return announced.some(({ peerUrls }) => peerUrls.some((url) => addressIn(url) === address));
   }
 
-  /** Settles when a member votes in the key-value group, as this one sees it. Throws `timeout`. */
+  /** Resolves once local state shows `member` as a voter. Throws `request-timed-out`. */
   async votes(member: number, options: CallOptions): Promise<void> {
     await this.#until(() => this.isVoter(member), options);
   }
 
-  /** Whether a member votes, by all that this one knows, and no change of that is under way. */
+  /**
+   * Whether `member` votes in this group and the system group, with no joint change pending here.
+   */
   isVoter(member = this.#self): boolean {
     const { voters, votersOutgoing } = this.#proposer.group.status().configuration;
     const isSettled = votersOutgoing.length === 0;
@@ -260,7 +281,7 @@ export class ClusterService implements KvCluster {
     return this.#member.engine.replica(SYSTEM_GROUP)!.configuration.voters.includes(member);
   }
 
-  /** Settles when a condition holds, which is asked after each change of members or voters. */
+  /** Resolves once `condition` holds. It is checked after each change of members or voters. */
   async #until(condition: () => boolean, { timeoutMs, signal }: CallOptions): Promise<void> {
     const limitMs = timeoutMs ?? this.#proposer.requestTimeoutMs;
     const outcome = await untilMembership(this.#member, condition, { limitMs, signal });
@@ -272,7 +293,7 @@ export class ClusterService implements KvCluster {
     );
   }
 
-  /** Says of these URLs that a learner is to come from there. */
+  /** Records that a member joining from these URLs must stay a learner. */
   async #announce(peerUrls: readonly string[], options: CallOptions): Promise<void> {
     for (const url of peerUrls) {
       const address = addressIn(url);
@@ -288,7 +309,7 @@ export class ClusterService implements KvCluster {
     }
   }
 
-  /** Changes the system group, with etcd's words for what goes wrong. */
+  /** Changes the system group, and converts errors to etcd's codes. */
   async #system(
     change: (waiting: { readonly timeoutMs: number }) => Promise<void>,
     { timeoutMs }: CallOptions,
@@ -309,7 +330,7 @@ export class ClusterService implements KvCluster {
     await this.#proposer.propose({ type: 'cluster', command }, options);
   }
 
-  /** The member of an id; undefined for one that is announced. @throws `member-not-found` */
+  /** Looks up a member; undefined if it was added but has not joined. @throws `member-not-found` */
   #known(id: bigint): MemberInfo | undefined {
     const info = this.#infos().find((member) => this.idOf(member.id) === id);
     if (info === undefined && this.#machine.cluster.row(id)?.member !== 0) {
@@ -350,7 +371,7 @@ export class ClusterService implements KvCluster {
     return [...started, ...announced.map(asMember)].sort((a, b) => (a.id < b.id ? -1 : 1));
   }
 
-  /** Tells the others who this member is, again and again until it is known. */
+  /** Publishes this member's name and URLs, retrying until they are replicated. */
   #publish(): Promise<void> {
     this.#publishing ??= this.#publishUntilKnown().finally(() => {
       this.#publishing = undefined;
@@ -380,11 +401,11 @@ export class ClusterService implements KvCluster {
     clientUrls?: readonly string[],
     peerUrls?: readonly string[],
   ): Promise<void> {
-    // A member that was just started may not have applied yet what it has told before.
+    // A restarted member may not have applied its earlier publication yet.
     await this.#proposer.readIndex();
     const row = this.#machine.cluster.ofMember(member);
     const wanted = {
-      // What it was started with counts once: then `member update` says where it is.
+      // The configured peer URLs apply only at first; afterwards `member update` changes them.
       peerUrls: row?.peerUrls ?? peerUrls ?? [`http://${address}`],
       clientUrls: clientUrls ?? row?.clientUrls ?? [],
     };

@@ -1,23 +1,26 @@
 /**
- * The members as etcd's clients know them: 64-bit ids, URLs of peers and of clients, and members
- * that were added but have not started yet. The system group decides who is a member and who votes;
- * this table only maps them to etcd's ids and URLs.
+ * The members as etcd's clients know them: 64-bit ids, peer and client URLs, and members that were
+ * added but have not started yet. The system group decides who is a member and who votes; this
+ * table only maps them to etcd's ids and URLs.
  *
- * A member that starts tells its name and URLs. If one of its peer URLs was announced with
- * `member-add`, it is that one and takes its id; else its id follows from the cluster's and its own.
+ * A member publishes its name and URLs when it starts. If one of its peer URLs was announced with
+ * `member-add`, it takes that row's id. Otherwise its id is derived from the cluster id and its
+ * internal id.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import { parseJson, stringifyJson } from '../base/json.ts';
 import type { AuthTable } from '../mvcc/auth-table.ts';
 
 /** A row of the table. */
 export interface ClusterRow {
   readonly id: bigint;
-  /** The id of the member that this is; 0 while it has not started. */
+  /** The internal member id; 0 until the member has started. */
   readonly member: number;
   readonly name: string;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
-  /** As it was announced. */
+  /** Whether it was added as a learner and has not been promoted. */
   readonly isLearner: boolean;
 }
 
@@ -31,7 +34,7 @@ export type ClusterCommand =
   | { readonly type: 'remove'; readonly id: bigint }
   | { readonly type: 'update'; readonly id: bigint; readonly peerUrls: readonly string[] }
   | { readonly type: 'promote'; readonly id: bigint }
-  /** A member has started: `id` is the one that it has if it was not announced. */
+  /** A member has started. `id` is used only if it has no row yet. */
   | {
       readonly type: 'publish';
       readonly id: bigint;
@@ -41,7 +44,7 @@ export type ClusterCommand =
       readonly clientUrls: readonly string[];
     };
 
-/** As many as a cluster has members, and as many announced. */
+/** Room for a cluster of maximum size, plus as many announced members. */
 const rowsMax = 128;
 const urlsMax = 16;
 /** The first byte of the keys of this table. */
@@ -69,7 +72,7 @@ export class ClusterTable {
     return this.#rows.find((row) => row.member === member);
   }
 
-  /** Takes the rows from the table anew, which was replaced. */
+  /** Reloads the rows after the underlying table has been replaced. */
   load(): void {
     this.#rows = [];
     const from = Uint8Array.of(clusterKeyPrefix);
@@ -160,12 +163,12 @@ function rowKey(id: bigint): Uint8Array {
   return key;
 }
 
-/** Rows are few and rarely read: JSON, which people can read in a dump. */
+/** Rows are few and rarely read, so they are JSON, which is readable in a dump. */
 function encodeRow(row: ClusterRow): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify({ ...row, id: String(row.id) }));
+  return new TextEncoder().encode(stringifyJson({ ...row, id: String(row.id) }));
 }
 
 function decodeRow(bytes: Uint8Array): ClusterRow {
-  const row = JSON.parse(new TextDecoder().decode(bytes)) as ClusterRow & { readonly id: string };
+  const row = parseJson(new TextDecoder().decode(bytes)) as ClusterRow & { readonly id: string };
   return { ...row, id: BigInt(row.id) };
 }

@@ -2,8 +2,11 @@
  * Additional commands of the key-value machine: tokens, access rules and member URLs. The first
  * byte distinguishes them from the model's commands in the log.
  */
+
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
+import { parseJson, stringifyJson } from '../base/json.ts';
+import { has } from '../base/prototypes.ts';
 import type { AuthCommand, AuthIdentity } from '../mvcc/auth-store.ts';
 import {
   commandKind,
@@ -21,12 +24,12 @@ import {
 } from '../primitives/native/store-machine.ts';
 import type { ClusterCommand } from './cluster-table.ts';
 
-/** A user has proven who it is: every member learns the token. */
+/** Replicates the token of a successful login to every member. */
 export interface TokenCommand {
   readonly type: 'token';
   readonly user: string;
   readonly secret: string;
-  /** The password hash that was proven: the token is only given if it still holds. */
+  /** The hash that the password matched. No token is issued if it has changed since. */
   readonly passwordHash: Uint8Array;
 }
 
@@ -38,12 +41,12 @@ export type Command =
   | { readonly type: 'cluster'; readonly command: ClusterCommand };
 
 export interface IdentifiedCommand {
-  /** Undefined: nobody, or the members themselves for what only they propose. */
+  /** The proposer's identity; undefined if anonymous, or if the command needs none. */
   readonly identity: AuthIdentity | undefined;
   readonly command: Command;
 }
 
-/** Whether a command may be one that deletes many keys. */
+/** Whether a command might delete many keys. */
 export function mayTakeLong(bytes: Uint8Array): boolean {
   const kind = commandKind(bytes);
   const { txn, 'delete-range': deletion, 'lease-revoke': revocation } = commandKinds;
@@ -56,8 +59,15 @@ const kinds = {
   cluster: foreignKinds + 2,
   store: foreignKinds + 3,
 } as const;
-/** As in the model's commands: somebody asked for it. */
+/** Set if an identity follows the kind byte, as in the model's commands. */
 const identityFlag = 0x80;
+
+/** Whether a command is a tick of the store or a checkpoint of leases. */
+export function onlyKeepsTime(bytes: Uint8Array): boolean {
+  const [first = 0, second = 0] = bytes;
+  if (first === kinds.store) return storeActions[second & 15] === 'tick';
+  return (first & ~identityFlag) === commandKinds['lease-checkpoint'];
+}
 
 export function encodeCommand(command: Command, identity: AuthIdentity | undefined): Uint8Array {
   if (
@@ -136,20 +146,25 @@ function readText(reader: ByteReader): string {
   return new TextDecoder().decode(reader.bytes());
 }
 
-/** Rules and members change rarely: they are JSON, which people can read in a dump. */
+/** Auth and membership commands are rare, so they are JSON, which is readable in a dump. */
 function toJson(command: AuthCommand | ClusterCommand): string {
-  return JSON.stringify(command, (_, value: unknown) => {
-    if (value instanceof Uint8Array) return { bytes: [...value] };
-    if (typeof value === 'bigint') return { bigint: String(value) };
-    return value;
-  });
+  return stringifyJson(tagged(command));
+}
+
+/** Tags bytes and bigints. A JSON replacer would only see them after any `toJSON` had run. */
+function tagged(value: unknown): unknown {
+  if (value instanceof Uint8Array) return { bytes: [...value] };
+  if (typeof value === 'bigint') return { bigint: String(value) };
+  if (Array.isArray(value)) return value.map(tagged);
+  if (typeof value !== 'object' || value === null) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, tagged(part)]));
 }
 
 function fromJson(json: string): unknown {
-  return JSON.parse(json, (_, value: unknown) => {
+  return parseJson(json, (_, value: unknown) => {
     if (typeof value !== 'object' || value === null) return value;
-    if ('bytes' in value && Array.isArray(value.bytes)) return Uint8Array.from(value.bytes);
-    if ('bigint' in value && typeof value.bigint === 'string') return BigInt(value.bigint);
+    if (has(value, 'bytes') && Array.isArray(value.bytes)) return Uint8Array.from(value.bytes);
+    if (has(value, 'bigint') && typeof value.bigint === 'string') return BigInt(value.bigint);
     return value;
   });
 }

@@ -1,8 +1,10 @@
-/** Decides when history is dropped ahead of its retention, so that churn does not fill the store. */
+/**
+ * Decides when history is dropped ahead of its retention, so that churn does not fill the store.
+ */
 
-/** From this fraction of the quota on, the older half of the history goes; */
+/** At this fraction of the quota, the older half of the history is compacted. */
 const HALF_FROM = 0.8;
-/** from this one on, all of it. */
+/** At this fraction of the quota, all history is compacted. */
 const ALL_FROM = 0.9;
 /** Time for a compaction to show in the store's size. */
 const EVERY_MS = 1_000;

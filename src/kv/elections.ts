@@ -33,7 +33,7 @@ import type {
 import type { LongLivedCallers } from './long-lived-callers.ts';
 
 const nothing = new Uint8Array();
-/** What a slow observer may leave unread; then it is told the newest only. */
+/** The number of responses buffered for a slow observer before its watch is paused. */
 const OBSERVED_MAX = 1024;
 
 type LastingOptions = CallOptions & Pick<WatchStreamOptions, 'requireLeader'>;
@@ -76,7 +76,7 @@ export class Elections implements KvElections {
   ): Promise<{ leader: LeaderKey; revision: number }> {
     const options = this.#lasting(given);
     const { name, lease } = request;
-    // As in etcd, the answer's revision is the one at which the candidate stood, not won.
+    // As in etcd, the response has the revision at which the campaign began, not at which it won.
     const { key, createRevision, revision } = await this.#stand(request, options);
     return { leader: { name, key, revision: createRevision, lease }, revision };
   }
@@ -147,18 +147,18 @@ export class Elections implements KvElections {
     return { revision };
   }
 
-  /** For what waits, perhaps for longer than the rules of access stay as they are. */
+  /** Options for a long wait, during which the access rules may change. */
   #lasting({ caller, signal, timeoutMs, requireLeader }: LastingOptions): LastingOptions {
     return { caller: this.#callers.lasting(caller), signal, timeoutMs, requireLeader };
   }
 
-  /** Puts a key below the name, and waits until no older one is left. */
+  /** Creates the contender's key under the name, and waits until it is the oldest. */
   async #stand(
     request: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array },
     options: CallOptions,
   ): Promise<{ key: Uint8Array; createRevision: number; revision: number }> {
     let { lease } = request;
-    // Without a lease etcd makes one of a minute, which nobody keeps alive.
+    // Without a lease, etcd grants one for 60 seconds that is never renewed.
     if (lease === 0n)
       ({ id: lease } = await this.#leases.leaseGrant({ id: 0n, ttlSeconds: 60 }, options));
     const prefix = below(request.name);
@@ -180,7 +180,7 @@ export class Elections implements KvElections {
     try {
       await this.#waitForOlder(prefix, createRevision, options);
     } catch (error) {
-      // Who gives up waiting must not be in the way of those behind.
+      // A canceled waiter must not block those queued after it.
       if (options.signal?.aborted === true) await this.#withdraw(key, options);
       throw error;
     }
@@ -228,7 +228,7 @@ export class Elections implements KvElections {
     return kvs[0];
   }
 
-  /** Responses with events; a watch of a key, or of everything below it. */
+  /** Watches a prefix, or one key if `single`, and yields the responses that have events. */
   async *#watch(
     key: Uint8Array,
     startRevision: number,
@@ -282,7 +282,7 @@ function leaderMissing(): QuorateError {
   return new QuorateError('election-leader-missing', 'the request has no leader key');
 }
 
-/** All keys of a name begin with this. */
+/** The key prefix of a lock or election. */
 function below(name: Uint8Array): Uint8Array {
   return joinBytes([name, text('/')]);
 }
@@ -303,13 +303,13 @@ function putOf(key: Uint8Array, value: Uint8Array, lease: bigint): PutRequest {
   return putRequest(key, value, { lease });
 }
 
-/** The youngest key with that prefix. */
+/** A request for the most recently created key with this prefix. */
 function last(prefix: Uint8Array): RangeRequest {
   const newest = { limit: 1, sortOrder: 'descend', sortTarget: 'create' } as const;
   return rangeRequest(prefix, { prefix: true, ...newest });
 }
 
-/** The oldest key of a name: whose it is now. */
+/** A request for the oldest key under a name, which is the current holder's. */
 function firstBelow(name: Uint8Array): RangeRequest {
   return { ...last(below(name)), sortOrder: 'ascend' };
 }

@@ -6,7 +6,7 @@ import { Housekeeping } from './housekeeping.ts';
 
 type Init = ConstructorParameters<typeof Housekeeping>[0];
 
-/** The housekeeping of a member whose volume has 200 MiB, and a clock in hand. */
+/** Creates housekeeping for a fake member with a 200 MiB volume and a manual clock. */
 function keeping(more: Partial<Init> = {}) {
   const volume = { freeBytes: 100 * 2 ** 20, totalBytes: 200 * 2 ** 20 };
   const alarms: { memberId: bigint; alarm: string }[] = [];
@@ -65,7 +65,7 @@ function keeping(more: Partial<Init> = {}) {
     autoCompaction: { mode: 'periodic', retention: 0 },
     ...more,
   };
-  // Of the machine and the rest there is only what housekeeping asks for.
+  // The fakes implement only what housekeeping uses.
   const housekeeping = new Housekeeping(init as unknown as Init);
   const pass = async (ms: number): Promise<void> => {
     for (const endMs = nowMs + ms; nowMs < endMs; nowMs += 250) {
@@ -76,7 +76,7 @@ function keeping(more: Partial<Init> = {}) {
   return { housekeeping, size, log, model, volume, alarms, lines, pass };
 }
 
-test('a disk that fills raises the alarm before it is full, with a line in the log, until there is room', async () => {
+test('raises and logs the alarm when the disk is nearly full, and clears it once space is freed', async () => {
   const { housekeeping, volume, alarms, lines, pass } = keeping();
   await pass(1_000);
   expect([housekeeping.hasRoom, alarms]).toEqual([true, []]);

@@ -14,26 +14,29 @@ import type { KvMachine } from './machine.ts';
 import type { Proposer } from './proposer.ts';
 import { VolumeSpace } from './volume-space.ts';
 
-/** Compacts history by itself. */
+/** Automatic compaction of history. */
 export interface AutoCompaction {
-  /** By time (`retention` in ms), or by the count of revisions that are kept. */
+  /** Whether `retention` is a duration in ms (`periodic`) or a number of revisions. */
   readonly mode: 'periodic' | 'revision';
-  /** 0: never. */
+  /** 0 disables automatic compaction. */
   readonly retention: number;
 }
 
 const LOOK_EVERY_MS = 250;
-/** How often, and how far apart, it is looked whether removing something has made room. */
+/** The number of polls, and their interval, while waiting for freed space to show. */
 const STORE_TURNS_MAX = 20;
 const STORE_TURN_MS = 25;
-/** How often it is looked whether the store has taken in what waits in memory: for some seconds. */
+/** The number of polls while waiting for the store to flush: a few seconds in total. */
 const WRITING_TURNS_MAX = 200;
 const COMPACTION_RECORDS_A_STEP = 500;
-/** The alarm ends when so much of the quota is free again, */
+/** The fraction of the quota that must be free for the alarm to clear. */
 const FREE_AGAIN = 0.1;
-/** and has been for so long: an operator who ends it by hand, as etcd wants it, still finds it. */
+/**
+ * How long space must stay free first, so that an operator who disarms the alarm manually, as etcd
+ * requires, still finds it active.
+ */
 const FREE_MS = 5_000;
-/** As etcd: revisions are counted every five minutes. */
+/** As in etcd, revision-based compaction runs every five minutes. */
 const REVISION_MODE_EVERY_MS = 300_000;
 
 export class Housekeeping {
@@ -50,18 +53,18 @@ export class Housekeeping {
   readonly #early: EarlyCompaction | undefined;
   /** Whether the store's size reflects the last compaction. */
   #isCompactionWritten = (): boolean => true;
-  /** Since when there has been room again while the alarm is raised. */
+  /** When enough space became free during the current alarm. */
   #roomSinceMs: number | undefined;
-  /** The change of the alarm that is under way. */
+  /** The alarm change in flight. */
   #raising: Promise<void> | undefined;
-  /** Whether an operator has raised the alarm for this member: then only one ends it. */
+  /** Whether an operator raised this member's alarm. If so, it is not cleared automatically. */
   #raisedByHand = false;
   #cancel: Cancel = () => {};
   #closed = false;
   #sweeping = false;
   #waiting: (() => void)[] = [];
   readonly #stop: () => void;
-  /** Revisions at past moments, for compaction by time; the oldest first. */
+  /** Past revisions with their times, oldest first, for periodic compaction. */
   #marks: { readonly atMs: number; readonly revision: number }[] = [];
   #compactedMs: number;
 
@@ -73,7 +76,7 @@ export class Housekeeping {
     readonly logger: Logger;
     readonly disk: Pick<Disk, 'space'>;
     readonly memberId: () => bigint;
-    /** Infinity: none. */
+    /** Infinity for no quota. */
     readonly quotaBytes: number;
     readonly autoCompaction: AutoCompaction;
     /** Compacts history ahead of its retention when the quota is near or the disk is full. */
@@ -118,14 +121,14 @@ export class Housekeeping {
   }
 
   /**
-   * Settles when all that was compacted is removed on this member, and, where space was short, what
-   * that has given back is counted: whoever waited for it may write at once.
+   * Resolves once this member has removed all compacted revisions. If space is low, it also waits
+   * briefly for the freed space to be counted, so that the caller can write at once.
    */
   async compacted(): Promise<void> {
     if (this.#machine.model.compacting && !this.#closed) {
       await new Promise<void>((resolve) => void this.#waiting.push(resolve));
     }
-    // The store writes what was removed a moment later, in turns of the group's.
+    // The store flushes the removals a little later, in the group's next turns.
     for (let turn = 0; turn < STORE_TURNS_MAX && !this.#closed; turn++) {
       this.#usedBytes = this.#machine.model.size().usedBytes;
       if (this.#usedBytes <= this.#quotaBytes * (1 - FREE_AGAIN)) return;
@@ -134,14 +137,13 @@ export class Housekeeping {
   }
 
   /**
-   * Gives back to the disk what this member's store holds for nothing, which is also what was removed
-   * just now.
-   * @throws QuorateError `disk-full`: there is no room for the copy that this takes
+   * Returns the store's unused space to the file system, including space that was just freed.
+   * @throws QuorateError `disk-full` if the disk cannot hold the temporary copy
    */
   async defragment(): Promise<void> {
     await this.compacted();
     const isWritten = this.#machine.writeSoon();
-    // Without a leader the store stays as it is, and what it held before is given back all the same.
+    // Without a leader the store cannot flush, but space that was freed earlier is still reclaimed.
     for (let turn = 0; turn < WRITING_TURNS_MAX && !this.#closed && !isWritten(); turn++) {
       if (this.#proposer.leadership.leader === 0) break;
       await this.#turn();
@@ -169,18 +171,18 @@ export class Housekeeping {
     return new Promise((resolve) => this.#machine.shrink(resolve));
   }
 
-  /** A turn of the group's, in which its store is brought up to date, and a moment for that. */
+  /** Triggers a turn of the group, which flushes its store, and gives the flush time to finish. */
   async #turn(): Promise<void> {
     await this.#proposer.readIndex().catch(() => {});
     await new Promise<void>((resolve) => void this.#clock.after(STORE_TURN_MS, resolve));
   }
 
-  /** Whether what takes room may be written. */
+  /** Whether writes that need more space are allowed. */
   get hasRoom(): boolean {
     return this.#usedBytes <= this.#quotaBytes && !this.#volume.isFull;
   }
 
-  /** Whether there is so much room again that the alarm may end. */
+  /** Whether enough space is free to clear the alarm. */
   get #hasRoomAgain(): boolean {
     const isUnderQuota = this.#usedBytes <= this.#quotaBytes * (1 - FREE_AGAIN);
     return isUnderQuota && this.#volume.hasRecovered;
@@ -191,7 +193,7 @@ export class Housekeeping {
     void this.#alarm('activate');
   }
 
-  /** Refuses what takes room with `no-space`, once the alarm is there for everybody to see. */
+  /** Raises the alarm and then rejects with `no-space`, so that the caller can see the alarm. */
   async refuse(): Promise<never> {
     await this.#alarm('activate');
     throw new QuorateError('no-space', this.#shortage);
@@ -230,7 +232,7 @@ export class Housekeeping {
     );
     if (raised && !this.#raisedByHand) this.#lookForRoom();
     else this.#roomSinceMs = undefined;
-    // Puts that come to other members end on this disk too.
+    // Writes through other members are replicated to this disk too.
     if (!raised && this.#volume.isFull) void this.#alarm('activate');
     this.#compactByItself();
     if (this.#early !== undefined) this.#compactEarly(this.#early);
@@ -239,7 +241,7 @@ export class Housekeeping {
   #lookForRoom(): void {
     if (!this.#hasRoomAgain) {
       this.#roomSinceMs = undefined;
-      // A turn of the group's, in which its store is brought up to date.
+      // Trigger a turn of the group, which flushes its store.
       void this.#proposer.readIndex().catch(() => {});
       return;
     }
@@ -248,7 +250,7 @@ export class Housekeeping {
     if (nowMs - this.#roomSinceMs >= FREE_MS) void this.#alarm('deactivate');
   }
 
-  /** Settles when the one that is under way has come to its end; never rejects. */
+  /** Proposes an alarm change, or waits for the one already in flight. Never rejects. */
   #alarm(action: 'activate' | 'deactivate'): Promise<void> {
     this.#raising ??= this.#propose(action).finally(() => {
       this.#raising = undefined;
@@ -280,9 +282,9 @@ export class Housekeeping {
     }
   }
 
-  /** Removes what was compacted, a little at a time, so that nobody has to wait. */
+  /** Removes compacted revisions in small steps, so that requests are not blocked. */
   #sweep(): void {
-    // While a snapshot takes the state's place there is none to remove anything from.
+    // The state is unavailable while a snapshot is being installed.
     if (this.#sweeping || this.#closed || !this.#machine.isWhole) return;
     if (!this.#machine.model.compacting) {
       for (const done of this.#waiting.splice(0)) done();
@@ -297,7 +299,7 @@ export class Housekeeping {
     });
   }
 
-  /** What was removed counts as used until the store has taken that in, which may be long if nobody writes. */
+  /** Forces a flush. Removed records count as used until then, and an idle store flushes rarely. */
   #letGo(): void {
     this.#isCompactionWritten = this.#machine.writeSoon();
     void this.#proposer.readIndex().catch(() => {});
@@ -338,7 +340,7 @@ export class Housekeeping {
     });
   }
 
-  /** The leader does it for all. */
+  /** Proposes a compaction for the whole cluster. Does nothing on a follower. */
   #compactTo(
     revision: number,
     report = () => this.#logger.info({ revision }, 'history was compacted'),

@@ -33,7 +33,7 @@ import type { Proposer } from './proposer.ts';
 import { coversRecords, withRecords } from './store/record-range.ts';
 import type { WatchHub } from './watch/watch-hub.ts';
 
-/** Keys in one part of a streamed range, and how large they may become together. */
+/** The number of keys in one chunk of a streamed range. */
 const STREAMED_KEYS = 1000;
 
 export class Keys implements KvKeys {
@@ -69,30 +69,32 @@ export class Keys implements KvKeys {
     checkRequest(request);
     await this.#readable(options);
     this.#machine.checkOperation(options.caller, request);
+    if (coversRecords(this.#machine, request)) {
+      while (this.#machine.saveSome()) await this.#pause(options);
+      while (!this.#machine.isWhole) await this.#proposer.whole(options);
+    }
     const promoted = this.#promoteLocks(request, options);
     if (promoted !== undefined) await promoted;
     const { model } = this.#machine;
-    if (coversRecords(this.#machine, request)) {
-      return withRecords(this.#machine, request, model.range(request), async () => {
-        await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
-        this.#refuseIfOver(options);
-      });
-    }
+    if (coversRecords(this.#machine, request))
+      return withRecords(this.#machine, request, model.range(request), () => this.#pause(options));
     const long = model.longRange(request);
     if (long === undefined) return model.range(request);
     const answer = await this.#longReads.read(long, () => this.#refuseIfOver(options));
     return answer ?? this.range(request, options);
   }
 
-  /** Waits until what is read here is what was asked for. */
+  /** Waits until local state is complete and, unless the read is serializable, up to date. */
   async #readable(options: ReadOptions): Promise<void> {
     if (options.serializable !== true) await this.#proposer.readIndex(options);
-    // Another state may be on its way into the store, which is no older than what was there.
+    // A snapshot may be being installed. It is at least as new as the state that it replaces.
     while (!this.#machine.isWhole) await this.#proposer.whole(options);
     if (options.serializable === true) refuseIfGone(options);
   }
 
-  /** Usually undefined. A serializable read must work without a quorum, so it misses such holders. */
+  /**
+   * Usually undefined. A serializable read must work without a quorum, so it misses such holders.
+   */
   #promoteLocks(
     request: RangeRequest | TxnRequest,
     options: ReadOptions,
@@ -103,6 +105,11 @@ export class Keys implements KvKeys {
     return this.#proposer
       .propose(promotion, { signal, timeoutMs, asMember: true })
       .then(() => this.#readable({ ...options, serializable: true }));
+  }
+
+  async #pause(options: ReadOptions): Promise<void> {
+    await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
+    this.#refuseIfOver(options);
   }
 
   #refuseIfOver(options: ReadOptions): void {
@@ -121,7 +128,7 @@ export class Keys implements KvKeys {
       request.maxModRevision > 0 ||
       request.minCreateRevision > 0 ||
       request.maxCreateRevision > 0;
-    // What has to be sorted or sieved as a whole is in memory as a whole anyway.
+    // These queries need the whole result in memory anyway, so they are sent as one chunk.
     if (!inKeyOrder || filtered || request.countOnly || request.rangeEnd.length === 0) {
       yield await this.range(request, options);
       return;
@@ -191,7 +198,7 @@ export class Keys implements KvKeys {
     { revision, physical }: CompactRequest & { readonly physical: boolean },
     options: CallOptions = {},
   ): Promise<{ revision: number }> {
-    // Members of the first release ask less when it is applied: so it is asked here.
+    // Release 0.1 checks less strictly when it applies the entry, so check for root here.
     this.#machine.rules.checkAdmin(options.caller);
     const command = { type: 'compact', revision } as const;
     const outcome = await this.#proposer.propose<{ revision: number }>(command, options);
@@ -204,14 +211,14 @@ export class Keys implements KvKeys {
     return this.#hub.open(sink, { ...options, caller });
   }
 
-  /** Not `async`, which would be one promise more for each write. */
+  /** Not `async`, which would cost an extra promise per write. */
   #write<Response>(
     request: Exclude<TxnOperation, RangeRequest>,
     options: CallOptions,
   ): Promise<Response> {
     try {
       checkRequest(request, this.#operationsMax);
-      // Again when it is applied: here it only spares the log what would be refused.
+      // Checked again on apply. This check only keeps denied requests out of the log.
       this.#machine.checkOperation(options.caller, request);
       if (takesRoom(request) && !this.#housekeeping.hasRoom) return this.#housekeeping.refuse();
       return this.#proposer.propose<Response>(request, options);
@@ -227,7 +234,7 @@ function refuseIfGone({ signal }: ReadOptions): void {
   }
 }
 
-/** The first key after this one. */
+/** The smallest key greater than this one. */
 function after({ key }: KeyValue): Uint8Array {
   const next = new Uint8Array(key.length + 1);
   next.set(key);

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LeaseClock } from './lease-clock.ts';
 
-describe('the clock of leases', () => {
-  it('ends each at its time, and not before, whatever was kept alive', () => {
+describe('LeaseClock', () => {
+  it('expires every lease, never early, under any sequence of renewals', () => {
     const acts = fc.array(
       fc.record({
         passMs: fc.nat(2500),
@@ -38,7 +38,7 @@ describe('the clock of leases', () => {
             }
           }
         }
-        // In the end all are gone.
+        // Eventually every lease expires.
         nowMs += 4000;
         const found = new Set(clock.expired(nowMs, 100));
         expect([...ends.keys()].filter((id) => !found.has(id))).toEqual([]);
@@ -46,7 +46,7 @@ describe('the clock of leases', () => {
     );
   });
 
-  it('gives so many at once, and the others the next time', () => {
+  it('returns expired leases in limited batches, and the rest on the next call', () => {
     const clock = new LeaseClock();
     clock.clear(0);
     for (let id = 1n; id <= 10n; id++) clock.set(id, 1, 1000);
@@ -56,7 +56,7 @@ describe('the clock of leases', () => {
     expect(new Set([...first, ...second]).size).toBe(10);
   });
 
-  it('gives one again that is still there', () => {
+  it('reports an expired lease again a second later unless it was removed', () => {
     const clock = new LeaseClock();
     clock.clear(0);
     clock.set(1n, 1, 1000);

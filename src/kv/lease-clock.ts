@@ -1,8 +1,8 @@
 /**
- * Decides when leases expire. Only a leader does this, from the moment it is sure that it leads. It then
- * gives every lease its full time, or the remaining time that was last recorded, plus an election
- * timeout, so that no lease expires early because the leader changed. Keeping a lease alive needs no
- * entry in the log.
+ * Decides when leases expire. Only a leader does this, from the moment it is sure that it leads. It
+ * then gives every lease its full time, or the remaining time that was last recorded, plus an
+ * election timeout, so that no lease expires early because the leader changed. Keeping a lease
+ * alive needs no entry in the log.
  *
  * Leases are bucketed by their earliest expiry, in one-second slots. A renewed lease is moved only
  * when its old slot is due.
@@ -11,7 +11,7 @@
 interface Term {
   ttlSeconds: number;
   endsMs: number;
-  /** The one slot that it lies in. */
+  /** The slot that currently holds this lease. */
   slot: number;
 }
 
@@ -20,21 +20,21 @@ const SLOT_MS = 1000;
 export class LeaseClock {
   readonly #leases = new Map<bigint, Term>();
   readonly #slots = new Map<number, Set<bigint>>();
-  /** All slots before this one have been looked at. */
+  /** All earlier slots have been processed. */
   #nextSlot = 0;
 
   get size(): number {
     return this.#leases.size;
   }
 
-  /** Forgets all: this member does not lead any more, or begins to. */
+  /** Drops all leases. Called when this member gains or loses leadership. */
   clear(nowMs: number): void {
     this.#leases.clear();
     this.#slots.clear();
     this.#nextSlot = Math.floor(nowMs / SLOT_MS);
   }
 
-  /** @param ttlSeconds from each renewal on */
+  /** @param ttlSeconds the TTL that each renewal restores */
   set(id: bigint, ttlSeconds: number, endsMs: number): void {
     this.remove(id);
     this.#leases.set(id, { ttlSeconds, endsMs, slot: this.#place(id, endsMs) });
@@ -44,16 +44,18 @@ export class LeaseClock {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     this.#leases.delete(id);
-    // Its slot may come up only in years.
+    // Clean up now, since the slot may not be due for years.
     const slot = this.#slots.get(lease.slot);
     slot?.delete(id);
     if (slot?.size === 0) this.#slots.delete(lease.slot);
   }
 
-  /** The lease has its whole time again; returns that, or undefined where there is no such lease. */
+  /**
+   * Restores a lease's full TTL and returns it. Undefined if the lease is unknown or has expired.
+   */
   renew(id: bigint, nowMs: number): number | undefined {
     const lease = this.#leases.get(id);
-    // One whose time is up is as good as revoked, though the log does not say so yet.
+    // An expired lease cannot be renewed, even if its revocation is not committed yet.
     if (lease === undefined || lease.endsMs <= nowMs) return undefined;
     lease.endsMs = nowMs + lease.ttlSeconds * 1000;
     return lease.ttlSeconds;
@@ -65,7 +67,7 @@ export class LeaseClock {
     return lease === undefined ? undefined : Math.max(0, Math.ceil((lease.endsMs - nowMs) / 1000));
   }
 
-  /** Leases whose time is up, at most so many; each is given again a second later if it remains. */
+  /** Returns up to `countMax` expired leases. Each is returned again every second until removed. */
   expired(nowMs: number, countMax: number): readonly bigint[] {
     const ended: bigint[] = [];
     const current = Math.floor(nowMs / SLOT_MS);
@@ -79,14 +81,14 @@ export class LeaseClock {
         if (isUp) ended.push(id);
         lease.slot = this.#place(id, isUp ? nowMs + SLOT_MS : lease.endsMs);
       }
-      // The slot of this second may still get some.
+      // More leases may still be added to the current slot.
       if (this.#nextSlot === current) break;
       this.#slots.delete(this.#nextSlot++);
     }
     return ended;
   }
 
-  /** Leases that have long to go: how much of it is left, to be noted for the next leader. */
+  /** Yields the remaining time of leases with long TTLs, to checkpoint for the next leader. */
   *longTerms(nowMs: number, atLeastSeconds: number): Generator<{ id: bigint; seconds: number }> {
     for (const [id, { ttlSeconds, endsMs }] of this.#leases) {
       if (ttlSeconds < atLeastSeconds) continue;
@@ -94,7 +96,7 @@ export class LeaseClock {
     }
   }
 
-  /** Answers the slot. */
+  /** Adds a lease to the slot of `endsMs`, and returns that slot. */
   #place(id: bigint, endsMs: number): number {
     const at = Math.max(Math.floor(endsMs / SLOT_MS), this.#nextSlot);
     const slot = this.#slots.get(at);

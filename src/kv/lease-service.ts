@@ -1,8 +1,8 @@
 /**
- * The calls for leases. Granting and revoking go through the log. Keeping a lease alive does not: the
- * leader records it in its own clock, after a quorum has confirmed that it still leads. It also asks
- * for that confirmation before it lets leases expire; otherwise a leader that was replaced without
- * noticing would end leases that are still alive.
+ * The calls for leases. Granting and revoking go through the log. Keeping a lease alive does not:
+ * the leader records it in its own clock, after a quorum has confirmed that it still leads. It also
+ * asks for that confirmation before it lets leases expire; otherwise a leader that was replaced
+ * without noticing would end leases that are still alive.
  */
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -19,9 +19,9 @@ import type { KvMachine } from './machine.ts';
 import { leaderQuestions, type Proposer } from './proposer.ts';
 
 const LOOK_EVERY_MS = 500;
-/** Leases that one look lets expire; the others wait for the next one. */
+/** The maximum number of leases that expire per poll; the rest wait for the next. */
 const EXPIRED_A_LOOK = 500;
-/** Leases of five minutes and more are noted every five minutes, so many in one entry. */
+/** Leases with a TTL of five minutes or more are checkpointed every five minutes, in batches. */
 const NOTED_FROM_SECONDS = 300;
 const NOTE_EVERY_MS = 300_000;
 const NOTED_AT_ONCE = 1000;
@@ -41,9 +41,9 @@ export class LeaseService implements KvLeases {
   readonly #random: Random;
   readonly #logger: Logger;
   readonly #times = new LeaseClock();
-  /** Leases of which the log may say that less than their whole time is left. */
+  /** Leases that may have a checkpoint in the log with less than their full TTL. */
   readonly #noted = new Set<bigint>();
-  /** The term in which this member keeps the time of leases; 0: it does not. */
+  /** The term in which this member, as leader, tracks lease expiry; 0 if it does not. */
   #term = 0;
   #looking = false;
   #notedMs = 0;
@@ -76,14 +76,14 @@ export class LeaseService implements KvLeases {
     for (const stop of this.#stop.splice(0)) stop();
   }
 
-  /** How many leases there are: asked rarely, for they are counted one by one. */
+  /** The number of leases. It scans them all, so call it rarely. */
   get count(): number {
     let count = 0;
     for (const _ of this.#machine.model.leases()) count++;
     return count;
   }
 
-  /** The shortest time that is granted: whatever is asked for, a change of leader must fit in. */
+  /** The minimum TTL, which lets a lease survive a leader election. */
   get #ttlSecondsMin(): number {
     return Math.ceil((1.5 * this.#proposer.electionTimeoutMs) / 1000);
   }
@@ -102,6 +102,10 @@ export class LeaseService implements KvLeases {
   }
 
   async leaseRevoke(id: bigint, options: CallOptions = {}): Promise<{ revision: number }> {
+    // Until every member checks this when it applies the entry, sessions are protected here.
+    const machine = this.#machine;
+    if (machine.isWhole && machine.store.sessionKeys(id, options.caller?.user).length > 0)
+      machine.access(options.caller).lease(id);
     return this.#revoke(id, options);
   }
 
@@ -144,7 +148,7 @@ export class LeaseService implements KvLeases {
     }
   }
 
-  /** One with many keys ends in several steps, so that it holds up nobody. */
+  /** Revokes a lease. One with many keys takes several entries, so that it blocks no other work. */
   async #revoke(
     id: bigint,
     options: CallOptions & { readonly requiredTerm?: number; readonly asMember?: boolean },
@@ -156,7 +160,9 @@ export class LeaseService implements KvLeases {
     }
   }
 
-  /** Seconds, −1 where there is no such lease. Asked again while leaders change. */
+  /**
+   * Gets the TTL in seconds from the leader; −1 for an unknown lease. Retries on leader changes.
+   */
   async #ask(question: number, id: bigint, options: CallOptions): Promise<number> {
     const payload = new ByteWriter(16).byte(question).raw(leaseBytes(id)).finish();
     const untilMs = this.#clock.monotonicMs() + this.#proposer.requestTimeoutMs;
@@ -178,7 +184,7 @@ export class LeaseService implements KvLeases {
     }
   }
 
-  /** For the leader: answers one question with seconds + 1. */
+  /** Runs on the leader. Encodes the seconds plus 1, so that 0 means an unknown lease. */
   async #answer(payload: Uint8Array): Promise<Uint8Array> {
     const reader = new ByteReader(payload);
     const question = reader.byte();
@@ -198,27 +204,27 @@ export class LeaseService implements KvLeases {
   #renew(id: bigint, nowMs: number): number | undefined {
     const seconds = this.#times.renew(id, nowMs);
     if (seconds !== undefined && this.#noted.delete(id)) {
-      // What was noted of it holds no longer: the next leader must not go by that.
+      // Overwrite the stale checkpoint, or the next leader would expire the lease early.
       this.#note([{ id, remainingSeconds: seconds }], this.#term, () => this.#noted.add(id));
     }
     return seconds;
   }
 
-  /** Makes sure that this member still leads, in this term. */
+  /** Confirms with a quorum that this member is still the leader in `term`. */
   async #confirm(term: number): Promise<void> {
     await this.#proposer.readIndex({ timeoutMs: this.#proposer.electionTimeoutMs });
     if (this.#term === term) return;
     throw new QuorateError('leader-changed', 'this member lost leadership during the request');
   }
 
-  /** This member begins or ceases to lead. */
+  /** Starts tracking lease expiry as the leader of `term`, or stops if `term` is 0. */
   async #lead(term: number): Promise<void> {
     this.#term = 0;
     this.#noted.clear();
     if (term === 0) return this.#times.clear(this.#clock.monotonicMs());
     while (this.#leads(term)) {
       try {
-        // Only then all that earlier leaders granted is known here.
+        // Wait until all leases granted by earlier leaders have been applied here.
         await this.#proposer.readIndex({ timeoutMs: 10 * this.#proposer.electionTimeoutMs });
         break;
       } catch (error) {
@@ -256,7 +262,8 @@ export class LeaseService implements KvLeases {
 
   #revoked(id: bigint): void {
     this.#noted.delete(id);
-    // One with many keys goes on being revoked, by the next leader if need be.
+    // The lease still has keys. Mark it expired so that revocation continues, if necessary on the
+    // next leader.
     if (this.#machine.model.lease(id) !== undefined) {
       return this.#times.set(id, 0, this.#clock.monotonicMs());
     }
@@ -271,7 +278,7 @@ export class LeaseService implements KvLeases {
     });
   }
 
-  /** Lets leases end whose time is up, and notes the time of long ones. */
+  /** Revokes expired leases, and checkpoints the remaining time of long ones. */
   async #look(): Promise<void> {
     const term = this.#term;
     if (term === 0 || this.#looking) return;
@@ -295,7 +302,7 @@ export class LeaseService implements KvLeases {
     const ended = this.#times.expired(nowMs, EXPIRED_A_LOOK);
     if (ended.length === 0) return;
     await this.#confirm(term);
-    // Who was kept alive while that was asked lives on.
+    // Skip leases that were renewed during the confirmation.
     const dead = ended.filter((id) => this.#times.secondsLeft(id, nowMs) === 0);
     const revoked = dead.map((id) => this.#revoke(id, { requiredTerm: term, asMember: true }));
     for (const outcome of await Promise.allSettled(revoked)) {
@@ -335,7 +342,7 @@ export class LeaseService implements KvLeases {
   }
 }
 
-/** Another leader, or this one a moment later, may answer. */
+/** Errors after which a retry may succeed, with the same leader or a new one. */
 const againCodes: ReadonlySet<string> = new Set([
   'no-leader',
   'leader-changed',

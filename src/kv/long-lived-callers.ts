@@ -1,21 +1,22 @@
 /**
  * The callers of long-lived requests: watches, and waiting for locks and elections. A caller is
- * identified when the request starts. Later changes of users and roles must not end requests that they
- * do not concern, so permissions are checked against the current rules as long as the user exists.
+ * identified when the request starts. Later changes of users and roles must not end requests that
+ * they do not concern, so permissions are checked against the current rules as long as the user
+ * exists.
  */
 import type { AuthStore } from '../mvcc/auth-store.ts';
 import type { Caller } from './api.ts';
 
 export class LongLivedCallers {
   readonly #rules: AuthStore;
-  /** One for each user that was asked for: its revision follows the rules. */
+  /** One shared caller per user, whose revision is updated whenever the rules change. */
   readonly #known = new Map<string, { readonly user: string; revision: number }>();
 
   constructor(rules: AuthStore) {
     this.#rules = rules;
   }
 
-  /** The caller, for something that lasts; one that was let in under older rules stays that. */
+  /** Returns a caller that tracks rule changes. A stale or unknown caller is returned unchanged. */
   lasting(caller: Caller | undefined): Caller | undefined {
     const { revision } = this.#rules;
     if (caller === undefined || caller.revision !== revision) return caller;
@@ -29,10 +30,10 @@ export class LongLivedCallers {
     return known;
   }
 
-  /** To be called before anybody is judged by the new rules. */
+  /** Must be called before any permission check against the new rules. */
   rulesChanged(): void {
     for (const caller of this.#known.values()) {
-      // Somebody who gets this name later is somebody else.
+      // A user who is later created with the same name must not inherit these requests.
       if (this.#rules.user(caller.user) === undefined) this.#known.delete(caller.user);
       else caller.revision = this.#rules.revision;
     }

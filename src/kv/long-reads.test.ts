@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { LongReads } from './long-reads.ts';
 
-/** Reads that take three steps each, and how many of them are open at once. */
+/** Creates reads that take three steps each, and tracks how many run concurrently. */
 function reading() {
   const reads = new LongReads({
     after(_ms, callback) {
@@ -27,7 +27,7 @@ function reading() {
   return { open, read };
 }
 
-test('a crowd of long reads waits for its turn, and all are answered', async () => {
+test('runs at most 64 long reads at once, and completes the queued ones', async () => {
   const { open, read } = reading();
   const all = Array.from({ length: 200 }, (_, n) => n);
   const answers = await Promise.all(all.map((n) => read(n)));
@@ -35,7 +35,7 @@ test('a crowd of long reads waits for its turn, and all are answered', async () 
   expect(open).toEqual({ now: 0, most: 64 });
 });
 
-test('who has gone meanwhile holds up nobody', async () => {
+test('canceled reads do not block the rest of the queue', async () => {
   const { read } = reading();
   const all = Array.from({ length: 200 }, (_, n) => n);
   const answers = await Promise.allSettled(

@@ -5,15 +5,15 @@
 import { QuorateError } from '../base/errors.ts';
 import type { Clock } from '../ports/clock.ts';
 
-/** Keys that are read in one turn: some ten milliseconds. */
-const stepKeys = 2000;
+/** The number of keys read per event-loop turn, which takes a few milliseconds. */
+const stepKeys = 1000;
 const atOnceMax = 64;
-/** Beyond it `too-many-requests`. */
+/** Further reads are rejected with `too-many-requests`. */
 const waitingMax = 10_000;
 
-/** What is read in steps; to be closed. */
+/** An incremental read. It must be closed. */
 export interface LongRead<Response> {
-  /** Answers whether there is more to read. */
+  /** Returns whether there is more to read. */
   step(keysMax: number): boolean;
   answer(): Response;
   close(): void;
@@ -29,9 +29,9 @@ export class LongReads {
   }
 
   /**
-   * The answer; or undefined, once there is a place, where there was none: what waits holds nothing, so
-   * that the read has to begin anew.
-   * @param check throws when nobody needs the answer any more
+   * Returns the response. At the concurrency limit, it closes the read, waits for a free slot and
+   * returns undefined. The caller must then start again, so that queued reads pin no snapshot.
+   * @param check throws if the response is no longer needed
    */
   async read<Response>(long: LongRead<Response>, check: () => void): Promise<Response | undefined> {
     if (this.#count < atOnceMax) return this.#inSteps(long, check);
@@ -55,7 +55,7 @@ export class LongReads {
     } finally {
       this.#count--;
       long.close();
-      // Who is called may have gone, or need no place any more: so the last one calls all.
+      // A woken read may be canceled or no longer need a slot, so the last active read wakes all.
       const called = this.#waiting.splice(0, this.#count === 0 ? this.#waiting.length : 1);
       for (const call of called) call();
     }

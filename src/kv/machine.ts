@@ -1,8 +1,11 @@
 /**
- * The replicated machine of the key-value service: the revisioned model, access control in front of it,
- * and the members' URLs, all in one store. The service listens to what is applied.
+ * The replicated machine of the key-value service: the revisioned model, access control in front of
+ * it, and the members' URLs, all in one store. The service listens to what is applied.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import { allFeatures, type Features, noFeatures } from '../base/features.ts';
+import { withAdditions, withoutAdditions } from '../base/prototypes.ts';
 import type {
   CommandContext,
   Kept,
@@ -22,6 +25,7 @@ import type { StoreSnapshot } from '../ports/store.ts';
 import { toBytes } from '../primitives/byte-string.ts';
 import { type KeyRange, lockRangesOf } from '../primitives/native/lock-access.ts';
 import type { KeyState } from '../primitives/native/machine-view.ts';
+import { isRejection } from '../primitives/native/rejections.ts';
 import { type StoreCommand, StoreMachine } from '../primitives/native/store-machine.ts';
 import { type RecordLimits, Records } from '../primitives/records/records.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
@@ -32,6 +36,7 @@ import {
   decodeCommand,
   type IdentifiedCommand,
   mayTakeLong,
+  onlyKeepsTime,
   type TokenCommand,
 } from './command.ts';
 
@@ -43,9 +48,9 @@ export interface AppliedCommand {
   readonly index: number;
   /** The revision afterwards. */
   readonly revision: number;
-  /** The changes of keys, all of that revision. */
+  /** The key changes, all at `revision`. */
   readonly events: KeyEvents;
-  /** What is answered. */
+  /** The command's result. */
   readonly value: unknown;
 }
 
@@ -56,7 +61,9 @@ export interface KvMachineOptions extends ModelOptions {
   readonly records?: RecordLimits;
 }
 
-/** A store entry makes several revisions. Listeners get each one with this in place of the entry. */
+/**
+ * A store entry makes several revisions. Listeners get each one with this in place of the entry.
+ */
 const partOfBatch: StoreCommand = {
   type: 'store',
   action: 'commands',
@@ -74,10 +81,13 @@ export class KvMachine implements Machine {
   readonly kept?: Kept;
   readonly #store: LayeredStore;
   #appliedIndex = 0;
-  /** The command that is being worked ahead on. */
+  /** The features that are active for the entry being applied. */
+  #features: Features = noFeatures;
+  /** The command that `workAhead` is preparing. */
   #prepared: { readonly index: number; readonly decoded: IdentifiedCommand } | undefined;
   #isWhole = true;
-  /** How often somebody wanted the store up to date, and up to which of these times it is. */
+  #keyChanges = 0;
+  /** Sequence numbers of the latest flush that was requested, and of the latest completed. */
   #wanted = 0;
   #written = 0;
   readonly #applied = new Set<(applied: AppliedCommand) => void>();
@@ -94,9 +104,9 @@ export class KvMachine implements Machine {
     if (options.kept !== true) return;
     this.kept = {
       mark: () => store.mark(),
+      prepare: () => this.saveSome(),
       flush: (mark, done) => {
-        this.store.records.save();
-        this.model.save();
+        this.#save();
         const wanted = this.#wanted;
         store.flush(mark, (error) => {
           if (error === null) this.#written = wanted;
@@ -116,7 +126,7 @@ export class KvMachine implements Machine {
     return {
       model: this.model,
       rules: this.rules,
-      access: (identity) => this.access(identity),
+      access: (identity, features) => this.access(identity, features),
       keysChanged: (events) => this.#emit(partOfBatch, events, undefined),
       leaseGranted: (id, ttlSeconds) =>
         this.#emit({ type: 'lease-grant', id, ttlSeconds }, [], undefined),
@@ -124,6 +134,7 @@ export class KvMachine implements Machine {
   }
 
   #emit(command: Command, events: KeyEvents, value: unknown, byMember = false): void {
+    this.#keyChanges += events.length;
     const applied = {
       byMember,
       command,
@@ -132,7 +143,29 @@ export class KvMachine implements Machine {
       events,
       value,
     };
-    for (const listener of this.#applied) listener(applied);
+    try {
+      withAdditions(() => {
+        for (const listener of this.#applied) listener(applied);
+      });
+    } catch (cause) {
+      // The command has taken effect, so this error must not look like a rejection.
+      const text = `a listener failed while entry ${this.#appliedIndex} was applied: ${cause}`;
+      throw new QuorateError('machine-failed', text, { cause });
+    }
+  }
+
+  /**
+   * Writes back a slice of the cached records, and returns whether any are left. Once none are, a
+   * snapshot or flush in the same turn is fast.
+   */
+  saveSome(): boolean {
+    return withoutAdditions(() => this.store.records.saveSome());
+  }
+
+  /** A changed key costs about as much as four changed records, and a written record as two. */
+  get work(): number {
+    const { changes, writes } = this.store.records;
+    return changes + 2 * writes + 4 * this.#keyChanges;
   }
 
   /** The current state with all records written back. The caller must close it. */
@@ -141,7 +174,7 @@ export class KvMachine implements Machine {
     return this.#store.snapshot();
   }
 
-  /** Room that was made counts only once it is made in the store too. */
+  /** Whether to flush early. Freed space counts only once it has been flushed to the store. */
   get #wantsRoom(): boolean {
     const lacksRoom = this.model.alarms.some(({ alarm }) => alarm === 'no-space');
     const isWanted = this.#written < this.#wanted || (lacksRoom && this.#store.layerBytes > 0);
@@ -149,8 +182,8 @@ export class KvMachine implements Machine {
   }
 
   /**
-   * Has the store take in, with the next turns of the group, what only waits in memory.
-   * @returns whether that is done
+   * Requests a flush of buffered changes in the group's next turns.
+   * @returns a function that reports whether the flush has completed
    */
   writeSoon(): () => boolean {
     if (this.kept === undefined) return () => true;
@@ -158,31 +191,35 @@ export class KvMachine implements Machine {
     return () => this.#written >= wanted;
   }
 
-  /** Gives back to the disk what the store's files hold for nothing. */
+  /** Returns unused space in the store's files to the file system. */
   shrink(done: Done): void {
     this.#store.shrink(done);
   }
 
-  /** The last command that was applied, refused ones too. */
+  /** The index of the last applied command, even if it was rejected. */
   get appliedIndex(): number {
     return this.#appliedIndex;
   }
 
-  /** Calls `listener` after each command that took effect; returns how to stop that. */
+  /** Calls `listener` after each command that took effect. Returns an unsubscribe function. */
   onApplied(listener: (applied: AppliedCommand) => void): () => void {
     this.#applied.add(listener);
     return () => this.#applied.delete(listener);
   }
 
-  /** Calls `listener` when the whole state was replaced by a snapshot's. */
+  /** Calls `listener` after a snapshot has replaced the state. */
   onReplaced(listener: () => void): () => void {
     this.#replaced.add(listener);
     return () => this.#replaced.delete(listener);
   }
 
-  /** What a caller may do. */
-  access(identity: AuthIdentity | undefined): Access {
-    return new Access(this.rules, identity, (lease) => this.leaseKeys(lease));
+  /** What a caller may do. A session's queue work counts like keys of its lease. */
+  access(identity: AuthIdentity | undefined, features = allFeatures): Access {
+    return new Access(this.rules, identity, (lease) => {
+      const keys = this.leaseKeys(lease);
+      if (!features.has('store-guards')) return keys;
+      return keys.concat(this.store.sessionKeys(lease, identity?.user).map((key) => toBytes(key)));
+    });
   }
 
   /** The keys attached to a lease, with those of its fast-path locks. */
@@ -192,7 +229,9 @@ export class KvMachine implements Machine {
     return this.model.leaseKeys(id).concat(holders.map(({ key }) => toBytes(key)));
   }
 
-  /** The command to apply before a read that reaches fast-path locks, so that it finds their keys. */
+  /**
+   * The command to apply before a read that reaches fast-path locks, so that it finds their keys.
+   */
   promotionFor(request: RangeRequest | TxnRequest): TxnRequest | undefined {
     const holders = this.store.locks.within(lockRangesOf(request));
     if (holders.length === 0) return undefined;
@@ -201,39 +240,48 @@ export class KvMachine implements Machine {
     return txnRequest([], [rangeRequest(toBytes(keys[0]!), { end, countOnly: true })]);
   }
 
-  /** Refuses what a caller may not do with keys. */
+  /** Throws if the caller lacks permission for the operation's keys. */
   checkOperation(identity: AuthIdentity | undefined, operation: TxnOperation): void {
     if (this.rules.enabled) this.access(identity).operation(operation);
   }
 
   workAhead(bytes: Uint8Array, { index }: Pick<CommandContext, 'index'>): boolean {
-    // A state that is only in memory would be left with a layer for each.
+    // Without persistence, each prepared command would leave a layer that is never flushed.
     if (this.kept === undefined || !mayTakeLong(bytes)) return false;
+    return withoutAdditions(() => this.#prepare(bytes, index));
+  }
+
+  #prepare(bytes: Uint8Array, index: number): boolean {
     try {
       if (this.#prepared?.index !== index) this.#prepared = { index, decoded: this.#decode(bytes) };
       const { command } = this.#prepared.decoded;
       if (!isDeletion(command)) return false;
-      // The preparation needs the keys. `apply` would promote the same holders at the same revision.
-      this.store.promoteLocks(lockRangesIn(command));
       return this.model.prepare(command);
     } catch (error) {
-      // It is refused when it is applied.
-      if (error instanceof QuorateError) return false;
+      // `apply` will reject it.
+      if (isRejection(error)) return false;
       throw error;
     }
   }
 
-  /** A command that this caller may not give is not worked ahead on. */
+  /**
+   * Checks access and cost by the strictest rules, so that `apply` never denies a prepared command.
+   */
   #decode(bytes: Uint8Array): IdentifiedCommand {
     const decoded = decodeCommand(bytes);
     const { identity, command } = decoded;
-    if (isDeletion(command)) this.#check(identity, command);
+    if (!isDeletion(command)) return decoded;
+    this.#check(identity, command, allFeatures);
+    // The preparation needs the keys. `apply` would promote the same holders at the same revision.
+    this.store.promoteLocks(lockRangesIn(command));
+    this.model.checkCost(command);
     return decoded;
   }
 
-  apply(bytes: Uint8Array, { index }: CommandContext): Outcome {
+  apply(bytes: Uint8Array, { index, features = noFeatures }: CommandContext): Outcome {
     this.#appliedIndex = index;
-    const outcome = this.#outcomeOf(bytes, index);
+    this.#features = features;
+    const outcome = withoutAdditions(() => this.#outcomeOf(bytes, index));
     this.#store.checkHealth();
     return outcome;
   }
@@ -246,15 +294,19 @@ export class KvMachine implements Machine {
         prepared?.index === index ? prepared.decoded : decodeCommand(bytes);
       const { value, events } = this.#take(identity, command, index);
       this.#emit(command, events, value, identity?.user === memberIdentity.user);
-      if (command.type === 'lease-revoke') this.store.leaseEnded(command.id);
+      if (command.type === 'lease-revoke') this.store.leaseEnded(command.id, this.#features);
       // Deletions that are still cached may be enough to end the alarm.
-      else if (command.type === 'alarm') this.store.records.save();
+      else if (command.type === 'alarm') this.store.records.saveSome();
       return { ok: true, value };
     } catch (error) {
-      if (!(error instanceof QuorateError) || error.code === 'version-mismatch') throw error;
+      if (!isRejection(error)) throw error;
       if (this.#store.uncommitted) this.#store.rollback();
       return { ok: false, error };
     }
+  }
+
+  onlyKeepsTime(command: Uint8Array): boolean {
+    return onlyKeepsTime(command);
   }
 
   facts(): MachineFacts {
@@ -262,12 +314,24 @@ export class KvMachine implements Machine {
   }
 
   snapshot(): Iterator<Uint8Array, void> {
-    this.store.records.save();
-    this.model.save();
-    return streamState(this.#store);
+    this.#save();
+    const chunks = streamState(this.#store);
+    const walk: IterableIterator<Uint8Array, void> = {
+      next: () => withoutAdditions(() => chunks.next()),
+      return: () => chunks.return!(),
+      [Symbol.iterator]: () => walk,
+    };
+    return walk;
   }
 
-  /** Whether the state is one that was: not while a snapshot is taken into the store in its place. */
+  #save(): void {
+    withoutAdditions(() => {
+      this.store.records.save();
+      this.model.save();
+    });
+  }
+
+  /** False while a snapshot is being installed, when the state is incomplete. */
   get isWhole(): boolean {
     return this.#isWhole;
   }
@@ -287,14 +351,18 @@ export class KvMachine implements Machine {
     };
   }
 
-  /** The store holds another state. */
+  /** Reloads cached state after the store's contents have been replaced. */
   #reload(): void {
-    this.store.reset();
-    this.store.checkVersion();
-    this.model.reload();
-    this.rules.load();
-    this.cluster.load();
-    for (const listener of this.#replaced) listener();
+    withoutAdditions(() => {
+      this.store.reset();
+      this.store.checkVersion();
+      this.model.reload();
+      this.rules.load();
+      this.cluster.load();
+    });
+    withAdditions(() => {
+      for (const listener of this.#replaced) listener();
+    });
   }
 
   hash(): number {
@@ -310,7 +378,7 @@ export class KvMachine implements Machine {
       case 'token':
         return quiet(this.#token(command, index));
       case 'store':
-        return quiet(this.store.apply(command, identity));
+        return quiet(this.store.apply(command, identity, this.#features));
       case 'auth':
         this.rules.checkAdmin(identity);
         this.rules.apply(command.command);
@@ -321,7 +389,7 @@ export class KvMachine implements Machine {
         return quiet(value);
       }
       default:
-        this.#check(identity, command);
+        this.#check(identity, command, this.#features);
         return this.#applyToModel(command);
     }
     this.#store.commit();
@@ -331,19 +399,20 @@ export class KvMachine implements Machine {
   #applyToModel(command: KvCommand): { value: unknown; events: KeyEvents } {
     const ranges = lockRangesIn(command);
     if (ranges.length > 0) this.store.promoteLocks(ranges);
+    if (this.#features.has('store-guards')) this.model.checkCost(command);
     const { outcome, events } = this.model.apply(command);
     if (ranges.length > 0 || command.type === 'lease-revoke')
       this.store.locks.index.observe(events);
     return { value: outcome, events };
   }
 
-  /** Members propose on their own behalf only what is not asked of anybody: see `identity`. */
-  #check(identity: AuthIdentity | undefined, command: KvCommand): void {
+  /** Validates and authorizes a command. `memberIdentity` bypasses the permission checks. */
+  #check(identity: AuthIdentity | undefined, command: KvCommand, features: Features): void {
     if (command.type === 'put' || command.type === 'delete-range' || command.type === 'txn')
       this.store.checkWrite(command);
     if (!this.rules.enabled) return;
     if (identity?.user === memberIdentity.user) return;
-    const access = this.access(identity);
+    const access = this.access(identity, features);
     switch (command.type) {
       case 'put':
       case 'delete-range':
@@ -377,8 +446,8 @@ export class KvMachine implements Machine {
 }
 
 /**
- * Who members are to the machine when they act on their own: expire leases, note their time, raise
- * alarms. No user has this name, since a name is never empty.
+ * The identity of commands that members propose themselves: lease expiry, checkpoints and alarms.
+ * It cannot collide with a user, since user names are never empty.
  */
 export const memberIdentity: AuthIdentity = { user: '', revision: 0 };
 

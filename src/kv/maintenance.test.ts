@@ -6,7 +6,7 @@ import { joinBytes } from '../base/join-bytes.ts';
 import { KvMachine } from './machine.ts';
 import { Maintenance } from './maintenance.ts';
 
-test('what is copied or hashed while a snapshot is taken in is all of the new state', async () => {
+test('snapshot and hashKv wait for a snapshot installation and see the complete state', async () => {
   const machine = new KvMachine(new ModelWorld().store);
   for (let at = 0; at < 100; at++) machine.model.apply(put(`k${at}`));
   const state = Array.from({ [Symbol.iterator]: () => machine.snapshot() });

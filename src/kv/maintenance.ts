@@ -35,8 +35,8 @@ export class Maintenance implements KvMaintenance {
   readonly #clock: Clock;
   readonly #crypto: Crypto;
   /**
-   * What was told of a revision stays true of it once it has been compacted, when it could not be worked
-   * out any more; by revision, the latest last.
+   * Recent hashes by revision, most recently computed last. They can still be served after the
+   * revision is compacted, when they can no longer be computed.
    */
   readonly #hashes = new Map<number, HashKv>();
 
@@ -82,6 +82,7 @@ export class Maintenance implements KvMaintenance {
       members: this.#cluster.memberStates(),
       errors,
       alarms,
+      quarantines: this.#cluster.quarantines,
     };
   }
 
@@ -95,7 +96,7 @@ export class Maintenance implements KvMaintenance {
       );
     }
     if (action === 'activate') {
-      // Also for member 0, which is nobody: so does etcd, and clients count on it.
+      // Member id 0 is accepted although no such member exists. Clients rely on etcd doing so.
       const raised = { memberId, alarm: alarm ?? 'no-space' };
       await this.#proposer.propose({ type: 'alarm', action, ...raised }, options);
       return [raised];
@@ -120,7 +121,7 @@ export class Maintenance implements KvMaintenance {
 
   async hash(options: CallOptions = {}): Promise<number> {
     this.#machine.rules.checkAdmin(options.caller);
-    // Never 0, which JSON leaves out.
+    // Never 0, because the JSON gateway omits zero values.
     return this.#machine.model.hash % 2 ** 32 || 1;
   }
 
@@ -142,7 +143,7 @@ export class Maintenance implements KvMaintenance {
     }
   }
 
-  /** While this member takes in a snapshot from the leader its state is in pieces. */
+  /** Waits until no snapshot is being installed. */
   async #whole(options: CallOptions): Promise<void> {
     while (!this.#machine.isWhole) await this.#proposer.whole(options);
   }
@@ -159,8 +160,11 @@ export class Maintenance implements KvMaintenance {
 
   async snapshot(options: CallOptions = {}): Promise<SnapshotStream> {
     await this.#whole(options);
+    this.#machine.rules.checkAdmin(options.caller);
+    while (this.#machine.saveSome())
+      await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
+    await this.#whole(options);
     const { model, rules, appliedIndex } = this.#machine;
-    rules.checkAdmin(options.caller);
     const { term } = this.#proposer.leadership;
     const { compacting, alarms } = model;
     const facts = { appliedIndex, term, compacting, alarms, rules };
@@ -186,15 +190,15 @@ export class Maintenance implements KvMaintenance {
     try {
       await this.#proposer.callLeader(question, options);
     } catch (error) {
-      // The leader that was asked may not get to answer: what counts is who leads now.
+      // The old leader may step down before it responds. Succeed if the target is now the leader.
       if (this.#proposer.leadership.leader !== info.id) throw error;
     }
   }
 
-  /** For the leader. */
+  /** Transfers leadership. Runs on the leader. */
   async #handOver(target: number, options: CallOptions): Promise<void> {
     if (target === this.#member.id) return;
-    // A newcomer, or one that was just promoted, is about to vote.
+    // A member that has just joined or been promoted may not be a voter yet.
     await this.#cluster.votes(target, options);
     const timeoutMs = this.#proposer.requestTimeoutMs;
     await this.#proposer.group.transferLeadership(target, { timeoutMs });
@@ -213,7 +217,7 @@ export class Maintenance implements KvMaintenance {
         'the version must have the form MAJOR.MINOR',
       );
     }
-    // There is one format of the state only: nothing has to be prepared, and nothing can be.
+    // There is only one storage format, so a downgrade has nothing to convert.
     if (found[1] !== '3' || found[2] !== '5') {
       throw new QuorateError(
         'invalid-downgrade-version',

@@ -1,8 +1,8 @@
-/** The URLs of members, as etcd's clients write them. */
+/** Parses and compares member URLs in etcd's format. */
 import { QuorateError } from '../base/errors.ts';
 import type { ClusterMember } from './api.ts';
 
-/** Where a URL leads, as members write addresses. */
+/** Converts a URL to a `host:port` address. */
 export function addressIn(url: string): string {
   return `${new URL(url).hostname}:${/:(\d+)$/.exec(url)![1]}`;
 }

@@ -1,6 +1,7 @@
-/**
- * Opens the key-value service on a member: a group with the machine, and what serves around it.
- */
+/** Opens the key-value service on a member: its Raft group, state machine and API components. */
+
+import { QuorateError } from '../base/errors.ts';
+import { withoutAdditions } from '../base/prototypes.ts';
 import { SYSTEM_GROUP } from '../engine/ids.ts';
 import type { Member } from '../member/member.ts';
 import type { Bcrypt } from '../ports/bcrypt.ts';
@@ -23,47 +24,54 @@ import { KvMachine } from './machine.ts';
 import { Maintenance } from './maintenance.ts';
 import { Proposer } from './proposer.ts';
 import { kvService } from './service.ts';
+import { ClockAnchor } from './store/clock-anchor.ts';
 import { StoreRouter } from './store/store-router.ts';
 import { WatchHub } from './watch/watch-hub.ts';
 
-/** How the service is opened. All members of a cluster shall be opened alike. */
+/** Options of `openKv`. All members of a cluster should use the same settings. */
 export interface KvOptions {
   readonly member: Member;
   readonly ports: Pick<Ports, 'clock' | 'random' | 'crypto' | 'stores' | 'disk'>;
   readonly logger: Logger;
-  /** What the member's elections take: its `tickMs` times `electionTicks`. */
+  /** The member's election timeout: its `tickMs` times `electionTicks`. */
   readonly electionTimeoutMs: number;
-  /** Several services may live in one cluster. Default `kv`. */
+  /** The Raft group's name, so that one cluster can host several services. Default `kv`. */
   readonly groupName?: string | undefined;
-  /** Whether the state lives in a store in the member's directory, or in memory. Default disk. */
+  /** Whether the state is stored in the member's directory or in memory. Default disk. */
   readonly store?: 'memory' | 'disk' | undefined;
-  /** A machine made by {@link openKvMachine} beforehand, for who wants to hear what it applies. */
+  /**
+   * A machine from {@link openKvMachine}, for callers that must subscribe before it applies
+   * entries.
+   */
   readonly machine?: KvMachine | undefined;
-  /** Where clients and other members reach this one, for member lists. */
+  /** This member's advertised URLs, for member lists. */
   readonly clientUrls?: readonly string[] | undefined;
   readonly peerUrls?: readonly string[] | undefined;
-  /** Bytes of a request, in the log. Default 1.5 MiB. */
+  /** The maximum size of a request, as encoded in the log. Default 1.5 MiB. */
   readonly requestBytesMax?: number | undefined;
   /** The same for native store commands. Default `requestBytesMax`. */
   readonly storeRequestBytesMax?: number | undefined;
-  /** Learners that await their promotion at a time. Default 1. */
+  /** The maximum number of learners awaiting promotion. Default 1. */
   readonly learnersMax?: number | undefined;
   /**
-   * Whether a member is neither added nor removed while so many are away, or were a moment ago, that
-   * a majority would be near its end: etcd's `strict-reconfig-check`. Default false.
+   * Rejects membership changes that would put the quorum at risk because too many members are
+   * offline or only just reconnected: etcd's `strict-reconfig-check`. Default false.
    */
   readonly strictReconfiguration?: boolean | undefined;
   readonly transactionOperationsMax?: number | undefined;
-  /** Bytes in use from which on nothing is put any more; 0: 2 GiB, negative: none. */
+  /** The size above which puts are rejected. 0 means 2 GiB; a negative value means no quota. */
   readonly quotaBytes?: number | undefined;
   readonly autoCompaction?: AutoCompaction | undefined;
-  /** Compacts history ahead of its retention, with a warning, from 80 % of the quota on. Default false. */
+  /**
+   * Compacts history ahead of its retention, with a warning, from 80 % of the quota on. Default
+   * false.
+   */
   readonly compactEarly?: boolean | undefined;
   readonly token?: TokenOptions | undefined;
-  /** Checks passwords that came from an etcd; without, those users need new ones. */
+  /** Verifies passwords imported from etcd. Without it, those users need new passwords. */
   readonly bcrypt?: Bcrypt | undefined;
   readonly watchProgressIntervalMs?: number | undefined;
-  /** How long to wait for the group to be there. Default 60,000. */
+  /** How long to wait for the group to open. Default 60,000. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -74,10 +82,11 @@ const PROGRESS_INTERVAL_MS = 600_000;
 const OPENING_MS = 60_000;
 
 /**
- * Opens the service, and takes part in its group from then on. The member stays its owner's: it is
- * closed after the service.
+ * Opens the service and joins its group. The caller still owns the member, and closes it after the
+ * service.
  *
- * @throws QuorateError `group-open`, `timeout`, `aborted`, `closing`, `disk-failed`, `store-damaged`
+ * @throws QuorateError `group-open`, `timeout`, `aborted`, `closing`, `disk-failed`,
+ * `store-damaged`
  */
 export async function openKv(options: KvOptions): Promise<Kv> {
   const { member, ports, logger, electionTimeoutMs } = options;
@@ -96,10 +105,11 @@ export async function openKv(options: KvOptions): Promise<Kv> {
   });
   const { clientUrls = [], peerUrls } = options;
   const base = { member, proposer, machine, clock, random, crypto, logger };
-  const { learnersMax = 1, strictReconfiguration: strict = false } = options;
+  const { learnersMax = 1, strictReconfiguration: strict } = options;
   const cluster = new ClusterService({ ...base, clientUrls, peerUrls, learnersMax, strict });
   try {
     await cluster.known({ signal: options.signal, timeoutMs: options.timeoutMs ?? OPENING_MS });
+    checkRunning(member);
   } catch (error) {
     cluster.close();
     proposer.close();
@@ -134,6 +144,12 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     leases,
     store: new StoreRouter({
       ...base,
+      anchor: new ClockAnchor({
+        ...base,
+        disk: ports.disk,
+        path: `${options.groupName ?? 'kv'}-clock`,
+        owner: `${cluster.clusterId}/${cluster.memberId}`,
+      }),
       housekeeping,
       requestBytesMax: options.storeRequestBytesMax ?? options.requestBytesMax ?? REQUEST_BYTES_MAX,
     }),
@@ -141,12 +157,12 @@ export async function openKv(options: KvOptions): Promise<Kv> {
     auth: new AuthService({ ...base, token: options.token ?? {}, bcrypt: options.bcrypt }),
     maintenance: new Maintenance({ ...base, cluster, housekeeping }),
   });
-  // The store ends with the member, whatever made that end: nothing here may ask it then.
-  void member.closed.then(() => service.close());
+  // The store closes whenever the member stops, and the service must not use it afterwards.
+  member.addCleanup(() => service.close());
   return service;
 }
 
-/** What watches read: the model as it is, and its history. */
+/** Exposes the model's current revision and history to the watch hub. */
 function watchSource(machine: KvMachine): ConstructorParameters<typeof WatchHub>[0]['source'] {
   return {
     get revision() {
@@ -164,8 +180,8 @@ function watchSource(machine: KvMachine): ConstructorParameters<typeof WatchHub>
 }
 
 /**
- * Settles when a member that was started again knows what it knew before. Only then does it find the
- * group without the others, who may still be away, and can serve what it has.
+ * Waits until a restarted member has replayed its system log. It can then find the group without
+ * its peers, which may still be offline, and serve its local data.
  */
 async function recollected(
   member: Member,
@@ -186,7 +202,7 @@ async function recollected(
 }
 
 /**
- * Opens the store of a machine that {@link openKv} takes; it is closed when the member has ended.
+ * Opens a machine and its store for {@link openKv}. The member closes the store when it stops.
  * @throws QuorateError `disk-failed`, `store-damaged`
  */
 export async function openKvMachine(
@@ -195,13 +211,30 @@ export async function openKvMachine(
     'member' | 'ports' | 'logger' | 'store' | 'groupName' | 'transactionOperationsMax'
   >,
 ): Promise<KvMachine> {
-  const store = await openStore(options);
-  // The machine is the member's as long as that lives, also when nobody serves it any more.
-  void options.member.closed.then(() => store.close(() => {}));
+  const { member } = options;
+  checkRunning(member);
+  const opening = openStore(options);
+  // Registered first, so that a member that stops meanwhile waits for the store to open and close.
+  member.addCleanup(() => opening.then(closeStore, () => {}));
+  const store = await opening;
+  checkRunning(member);
   const { transactionOperationsMax } = options;
-  return new KvMachine(new LayeredStore(store), {
-    ...(transactionOperationsMax === undefined ? {} : { transactionOperationsMax }),
-    kept: options.store !== 'memory',
+  return withoutAdditions(
+    () =>
+      new KvMachine(new LayeredStore(store), {
+        ...(transactionOperationsMax === undefined ? {} : { transactionOperationsMax }),
+        kept: options.store !== 'memory',
+      }),
+  );
+}
+
+function checkRunning(member: Member): void {
+  if (member.isClosing) throw new QuorateError('closing', 'this member has closed');
+}
+
+function closeStore(store: OrderedStore): Promise<void> {
+  return new Promise((resolve, reject) => {
+    store.close((error) => (error === null ? resolve() : reject(error)));
   });
 }
 

@@ -3,7 +3,7 @@ import { crypto } from '../../test/backup/crypto.ts';
 import type { Clock } from '../ports/clock.ts';
 import { Passwords } from './passwords.ts';
 
-it('limits wrong attempts for a while, which the right one that is remembered does not feel', async () => {
+it('throttles failed logins for a while, but still accepts a cached correct password', async () => {
   let nowMs = 0;
   const clock = { monotonicMs: () => nowMs } as Clock;
   const passwords = new Passwords({ crypto, clock });

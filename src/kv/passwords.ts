@@ -1,8 +1,8 @@
 /**
- * Passwords. They are hashed with scrypt before anything is replicated, compared in constant time, and
- * checked at the same cost whether or not the user exists. Users imported from an etcd keep their bcrypt
- * hashes until they change their passwords. A correct password is remembered as a keyed digest that only
- * this process can compute, so that frequent logins cost little.
+ * Passwords. They are hashed with scrypt before anything is replicated, compared in constant time,
+ * and checked at the same cost whether or not the user exists. Users imported from an etcd keep
+ * their bcrypt hashes until they change their passwords. A correct password is remembered as a
+ * keyed digest that only this process can compute, so that frequent logins cost little.
  */
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -12,15 +12,15 @@ import type { Answer } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Crypto } from '../ports/crypto.ts';
 
-/** RFC 7914's suggestion for logging in by hand: 16 MiB and some tens of ms. */
+/** The usual scrypt cost for interactive logins: 16 MiB and tens of milliseconds. */
 const scryptCost = { cost: 2 ** 14, blockSize: 8, parallelization: 1, hashBytes: 32 };
 const FORMAT = 1;
 const saltBytes = 16;
-/** scrypt runs on the pool's threads, which the disk needs too. */
+/** scrypt runs on the thread pool, which disk I/O also needs. */
 const RUNNING_MAX = 2;
 const WAITING_MAX = 256;
 const REMEMBERED_MAX = 1000;
-/** Wrong passwords of one name in {@link FAILURES_WITHIN_MS}; beyond it they are not looked at. */
+/** Failed logins allowed per name in {@link FAILURES_WITHIN_MS}; more are rejected unchecked. */
 const FAILURES_MAX = 20;
 const FAILURES_WITHIN_MS = 10_000;
 const NAMES_MAX = 10_000;
@@ -48,7 +48,7 @@ export class Passwords {
   }: {
     readonly crypto: Crypto;
     readonly clock: Clock;
-    /** Without it, users that came from an etcd cannot log in. */
+    /** Without it, users imported from etcd cannot log in. */
     readonly bcrypt?: Bcrypt | undefined;
   }) {
     this.#bcrypt = bcrypt;
@@ -65,8 +65,8 @@ export class Passwords {
   }
 
   /**
-   * Whether it is that user's password.
-   * @param users all of them: an unknown name is checked at the cost of one of theirs
+   * Checks a user's password.
+   * @param users all users, so that an unknown name takes as long to check as a real one
    * @throws QuorateError `too-many-attempts`
    */
   async check(
@@ -91,14 +91,14 @@ export class Passwords {
     return true;
   }
 
-  /** Whether hashes of this form are checked here. */
+  /** Whether this member can verify a hash of this format and cost. */
   #isHash(hash: Uint8Array): boolean {
     const cost = bcryptCost(hash);
     if (cost === undefined) return isScrypt(hash);
     return this.#bcrypt !== undefined && cost <= bcryptCostMax;
   }
 
-  /** A hash that takes as long as that of a user would; while etcd's are there, of their kind. */
+  /** A decoy hash that costs as much as a real one: bcrypt while any imported hash remains. */
   #likely(users: Iterable<AuthUser>): Uint8Array {
     for (const { passwordHash } of users) {
       if (bcryptCost(passwordHash) !== undefined && this.#isHash(passwordHash)) return passwordHash;

@@ -1,8 +1,11 @@
 /**
- * Proposes commands to the group and requests linearizable reads, with etcd's limits and etcd's errors.
+ * Proposes commands to the group and requests linearizable reads, with etcd's limits and etcd's
+ * errors.
  */
+
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
+import { isolateShallow, ownFields } from '../base/prototypes.ts';
 import type { Group } from '../member/groups/group.ts';
 import type { Leadership } from '../member/groups/leadership.ts';
 import { takesRoom } from '../mvcc/check-request.ts';
@@ -15,20 +18,21 @@ export interface ProposerInit {
   readonly group: Group<KvMachine>;
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
-  /** The largest command; beyond it `request-too-large`. */
+  /** The maximum size of a command. Larger ones are rejected with `request-too-large`. */
   readonly requestBytesMax: number;
 }
 
-/** Answers what a member asks the leader, on the leader. */
+/** Handles a member's RPC on the leader. */
 export type LeaderAnswer = (payload: Uint8Array) => Promise<Uint8Array>;
 
-/** What members ask the leader, by first byte. */
+/** The kinds of RPC to the leader, sent as the first byte. */
 export const leaderQuestions = {
   keepAlive: 0,
   timeToLive: 1,
   isInSync: 2,
   moveLeader: 3,
   store: 4,
+  clock: 5,
 } as const;
 
 function timedOut(cause: QuorateError): QuorateError {
@@ -36,8 +40,8 @@ function timedOut(cause: QuorateError): QuorateError {
 }
 
 /**
- * What a proposal ends with that was perhaps never committed. All else is the answer of the machine, to
- * which it was, or was refused before it became a proposal.
+ * Errors of proposals that may not have been committed. Any other error comes from the state
+ * machine after the commit, or from a check before proposing.
  */
 const uncommittedCodes: ReadonlySet<ErrorCode> = new Set([
   'no-leader',
@@ -52,7 +56,9 @@ const uncommittedCodes: ReadonlySet<ErrorCode> = new Set([
   'disk-full',
 ]);
 
-/** So many entries may wait between commit and apply, as in etcd; beyond it `too-many-requests`. */
+/**
+ * As in etcd, proposals get `too-many-requests` if more committed entries than this are unapplied.
+ */
 const UNAPPLIED_ENTRIES_MAX = 5000;
 const PENDING_FEW = 1000;
 
@@ -85,12 +91,12 @@ export class Proposer {
     });
   }
 
-  /** Whether the service on this member has ended. */
+  /** Whether the service has closed on this member. */
   get closed(): boolean {
     return this.#closed;
   }
 
-  /** Who leads; nobody, once the member has closed. */
+  /** The current leadership. Reports no leader once the member has closed. */
   get leadership(): Leadership {
     try {
       this.#leadership = this.group.leadership;
@@ -108,20 +114,21 @@ export class Proposer {
 
   /**
    * Replicates a command on behalf of a caller.
-   * @returns what the machine answered
-   * @throws QuorateError its refusal, or why it could not be replicated, in etcd's words
+   * @returns the state machine's result
+   * @throws QuorateError the machine's rejection or a replication failure, with etcd's codes
    */
   propose<Value>(
     command: Command,
     options: CallOptions & {
       readonly requiredTerm?: number;
-      /** Nobody asked: the member does this itself. */
+      /** Proposes as the member itself, not on behalf of a caller. */
       readonly asMember?: boolean;
     } = {},
   ): Promise<Value> {
-    // Not `async`, which would cost each write a promise and a frame more.
+    // Not `async`, which would cost an extra promise and stack frame per write.
+    options = ownFields(options);
     const { requiredTerm = 0, asMember = false } = options;
-    // An empty name is the members' own, which nobody else may have.
+    // The empty name is reserved for members, so such a caller is treated as anonymous.
     const caller = options.caller?.user === '' ? undefined : options.caller;
     let bytes: Uint8Array;
     try {
@@ -137,14 +144,14 @@ export class Proposer {
     const sinceMs = this.#clock.monotonicMs();
     try {
       this.#checkBacklog();
-      // Spelled out: spreading costs more than all the rest of this.
+      // Avoids object spread, which would cost more than the rest of this method.
       const { timeoutMs, signal } = this.#waiting(options);
       const makesRoom = doesMakeRoom(command);
       const request =
         signal === undefined
           ? { timeoutMs, requiredTerm, makesRoom }
           : { timeoutMs, requiredTerm, makesRoom, signal };
-      const asked = this.group.propose(bytes, request);
+      const asked = this.group.propose(bytes, isolateShallow(request));
       this.figures.pending++;
       return asked.then(this.#answered, (error) => {
         this.figures.pending--;
@@ -161,19 +168,19 @@ export class Proposer {
     if (error instanceof QuorateError && uncommittedCodes.has(error.code)) this.figures.failed++;
   }
 
-  /** That it waited for a leader in vain is, in etcd's words, a timeout like others. */
+  /** etcd reports a proposal that never found a leader as an ordinary timeout. */
   #proposalError(error: unknown, sinceMs: number): unknown {
     const isLeaderless = error instanceof QuorateError && error.code === 'no-leader';
     return this.#inEtcdsWords(isLeaderless ? timedOut(error) : error, sinceMs);
   }
 
-  /** One for all proposals. */
+  /** Shared by all proposals, to avoid a closure for each. */
   readonly #answered = (value: unknown): unknown => {
     this.figures.pending--;
     return value;
   };
 
-  /** Waits until this member's state is one that was, which it is but while it takes in a snapshot. */
+  /** Waits until no snapshot is being installed. */
   async whole(options: CallOptions = {}): Promise<void> {
     const sinceMs = this.#clock.monotonicMs();
     try {
@@ -183,7 +190,7 @@ export class Proposer {
     }
   }
 
-  /** Waits until what is read here is linearizable. */
+  /** Waits until local reads are linearizable. */
   async readIndex(options: CallOptions = {}): Promise<void> {
     const sinceMs = this.#clock.monotonicMs();
     try {
@@ -193,7 +200,7 @@ export class Proposer {
     }
   }
 
-  /** Sets who answers a question that members ask the leader; its number is its first byte. */
+  /** Registers the handler for one kind of RPC to the leader; the kind is the first byte. */
   onLeaderCall(question: number, answer: LeaderAnswer): void {
     this.#answering.set(question, answer);
   }
@@ -204,27 +211,31 @@ export class Proposer {
     throw new QuorateError('malformed-message', `unknown leader request kind ${payload[0]}`);
   }
 
-  /** Asks the leader's service, outside the log, also where this member leads. */
+  /** Sends an RPC to the leader, bypassing the log. Also works on the leader itself. */
   async callLeader(
     payload: Uint8Array,
     options: CallOptions & { readonly isLongPoll?: boolean } = {},
   ): Promise<Uint8Array> {
     const sinceMs = this.#clock.monotonicMs();
     try {
-      if (options.isLongPoll) return await this.group.pollLeader(payload, this.#waiting(options));
+      if (ownFields(options).isLongPoll)
+        return await this.group.pollLeader(payload, this.#waiting(options));
       return await this.group.callLeader(payload, this.#waiting(options));
     } catch (error) {
       throw this.#inEtcdsWords(error, sinceMs);
     }
   }
 
-  #waiting({ signal, timeoutMs }: CallOptions): { timeoutMs: number; signal?: CancelSignal } {
+  #waiting(options: CallOptions): { timeoutMs: number; signal?: CancelSignal } {
+    const { signal, timeoutMs } = ownFields(options);
     const limit = Math.min(timeoutMs ?? this.requestTimeoutMs, this.requestTimeoutMs);
-    return signal === undefined ? { timeoutMs: limit } : { timeoutMs: limit, signal };
+    return isolateShallow(
+      signal === undefined ? { timeoutMs: limit } : { timeoutMs: limit, signal },
+    );
   }
 
   #checkBacklog(): void {
-    // To ask costs more than a proposal: it is asked only when much is under way.
+    // `status()` costs more than a proposal, so check it only when many are in flight.
     if (this.figures.pending < PENDING_FEW) return;
     const { commit, applied } = this.group.status();
     if (commit - applied <= UNAPPLIED_ENTRIES_MAX) return;
@@ -272,7 +283,7 @@ export class Proposer {
     }
   }
 
-  /** As etcd tells them apart: whether the leader fell, and another was found, while it waited. */
+  /** Like etcd, uses a separate code for a timeout that coincided with a leader failover. */
   #timedOut(sinceMs: number): ErrorCode {
     if (this.#leader === 0) return 'request-timed-out';
     const lostMs = this.#leaderSinceMs - 2 * this.electionTimeoutMs;
@@ -281,7 +292,7 @@ export class Proposer {
   }
 }
 
-/** Whether it must go on where a disk is full: else there would never be room again. */
+/** Whether a command must be allowed on a full disk, because space could not be freed otherwise. */
 function doesMakeRoom(command: Command): boolean {
   switch (command.type) {
     case 'txn':

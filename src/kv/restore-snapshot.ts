@@ -1,11 +1,13 @@
 /**
- * Creates a member's directory from an etcd snapshot. The file is checked, and its state is written to
- * the store of the key-value service. Last of all the directory becomes that of a member of a new
- * cluster, whose founding members all restore the same file.
+ * Creates a member's directory from an etcd snapshot. The file is checked, and its state is written
+ * to the store of the key-value service. Last of all the directory becomes that of a member of a
+ * new cluster, whose founding members all restore the same file.
  */
+
 import { equalBytes } from '../base/compare-bytes.ts';
 import { crc32c } from '../base/crc32c.ts';
 import { QuorateError } from '../base/errors.ts';
+import { stringifyJson } from '../base/json.ts';
 import type { Founder } from '../engine/cluster/founding.ts';
 import { restoredCluster } from '../engine/cluster/restored-cluster.ts';
 import { foundRestoredMember } from '../member/backup/restored-member.ts';
@@ -21,12 +23,12 @@ import {
   readRevisionKey,
 } from './bbolt/etcd-import.ts';
 
-/** What a new member is told. */
+/** The new member's configuration. */
 export interface RestoreOptions extends ImportOptions {
   readonly name: string;
   readonly founders: readonly Founder[];
   readonly clusterToken: string;
-  /** Takes a plain database file, without a checksum, or with one that does not fit. */
+  /** Accepts a plain database file without a checksum, or a checksum that does not match. */
   readonly skipHashCheck: boolean;
 }
 
@@ -48,13 +50,13 @@ export interface SnapshotStatus {
 
 const GROUP_NAME = 'kv';
 const HASH_STEP_BYTES = 2 ** 20;
-/** A database is a whole number of these, so that what is left over is a checksum. */
+/** A database's size is a multiple of this, so a 32-byte remainder is a checksum. */
 const SECTOR_BYTES = 512;
 
 /**
- * Makes a member of an empty directory, the ports' root.
- * @throws QuorateError `snapshot-damaged`, `invalid-config`, `invalid-auth-management`, or what the
- *   disk failed with. What is in the directory then is of no use.
+ * Restores a member into the ports' root directory, which must be empty.
+ * @throws QuorateError `snapshot-damaged`, `invalid-config`, `invalid-auth-management` or a disk
+ * error. The directory's contents are unusable after a failure.
  */
 export async function restoreSnapshotOn(
   ports: Pick<Ports, 'disk' | 'stores' | 'random' | 'crypto'>,
@@ -67,7 +69,7 @@ export async function restoreSnapshotOn(
     founders,
     token: clusterToken,
     groupName: GROUP_NAME,
-    restored: JSON.stringify([hex(hash), bumpRevision, markCompacted, withoutAuth]),
+    restored: stringifyJson([hex(hash), bumpRevision, markCompacted, withoutAuth]),
   });
   const store = await openStore(ports);
   let report: ImportReport;
@@ -93,7 +95,7 @@ export async function restoreSnapshotOn(
   return { ...report, clusterId, memberId };
 }
 
-/** Looks through a snapshot. @throws QuorateError `snapshot-damaged` */
+/** Scans and summarizes a snapshot. @throws QuorateError `snapshot-damaged` */
 export function snapshotStatus(
   source: ByteSource,
   crypto: Crypto,
@@ -124,7 +126,7 @@ export function snapshotStatus(
   };
 }
 
-/** The database in a snapshot, without the checksum behind it, which fits. */
+/** Verifies the trailing checksum unless skipped, and returns the database without it. */
 function checked(
   source: ByteSource,
   crypto: Crypto,

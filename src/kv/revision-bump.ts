@@ -1,7 +1,7 @@
 /**
  * Raises the revision of a key-value group while it is restored, so that fencing tokens stay above
- * those issued after the backup. The log in a stopped member's backup is replayed first, because its
- * transactions compare against the old revisions.
+ * those issued after the backup. The log in a stopped member's backup is replayed first, because
+ * its transactions compare against the old revisions.
  */
 import { ByteReader } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -71,7 +71,7 @@ async function replayLog({ scratch, read, group }: RevisionBump, state: GroupSta
   }
   entries.finish();
   // Such a backup may not name its machine, but every key-value group registers its members.
-  if (group.store !== 'kv' && machine.cluster.rows.length === 0) {
+  if ((group.machine?.kind ?? group.store) !== 'kv' && machine.cluster.rows.length === 0) {
     const text = `group ${group.name} is not a key-value store: restore it without --bump-revision`;
     throw new QuorateError('wrong-machine', text);
   }

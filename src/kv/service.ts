@@ -18,7 +18,7 @@ import type { StoreRouter } from './store/store-router.ts';
 import type { WatchHub } from './watch/watch-hub.ts';
 import { WriteCounts } from './write-counts.ts';
 
-/** The parts, put together by `openKv`. */
+/** The service's components, assembled by `openKv`. */
 export interface KvParts {
   readonly member: Member;
   readonly clock: Clock;
@@ -36,10 +36,10 @@ export interface KvParts {
   readonly maintenance: Maintenance;
 }
 
-/** Election timeouts without a leader after which watches are let go that asked for one. */
+/** Election timeouts without a leader after which `requireLeader` watch streams are ended. */
 const LEADERLESS_TIMEOUTS = 3;
 
-/** The service: its parts, and the calls of all of them as methods of one object. */
+/** Creates the service: one object with the API methods of all its components. */
 export function kvService(parts: KvParts): Kv & { readonly parts: KvParts } {
   const { keys, leases, elections, auth, cluster, maintenance } = parts;
   return Object.assign(new KvService(parts), {
@@ -110,7 +110,7 @@ export function kvService(parts: KvParts): Kv & { readonly parts: KvParts } {
   });
 }
 
-/** Methods of a part that can be called without it. */
+/** Returns the named methods, bound to their component. */
 function callsOf<Part extends object, Name extends keyof Part>(
   part: Part,
   names: readonly Name[],
@@ -180,9 +180,11 @@ class KvService {
   }
 
   async health(options: Parameters<Kv['health']>[0] = {}): ReturnType<Kv['health']> {
-    const { machine, proposer } = this.parts;
+    const { machine, proposer, cluster } = this.parts;
     const { excludeAlarms: excluded = false } = options;
     if (excluded !== true) {
+      // Not an alarm, so it can't be excluded by name. Liveness ignores it: a restart won't help.
+      if (cluster.quarantines.length > 0) return 'corrupt';
       const counts = (alarm: AlarmType): boolean => excluded === false || !excluded.includes(alarm);
       const raised = machine.model.alarms.find(({ alarm }) => counts(alarm));
       if (raised !== undefined) return raised.alarm;
@@ -221,7 +223,7 @@ class KvService {
       watches: hub.watchCount,
       slowWatches: hub.behindCount,
       eventsSent: hub.figures.eventsSent,
-      // Nothing waits in memory for a slow client: it is read from history when it is wanted.
+      // Events are never queued for a slow client; they are read from history when it resumes.
       pendingEvents: 0,
       proposalsPending: proposer.figures.pending,
       proposalsApplied: applied,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { StrictChanges } from './strict-changes.ts';
 
-/** Member 1 of so many: how long the others have been there, in seconds; undefined: they are not. */
+/** Member 1's view of its peers: the seconds each has been connected, or undefined if offline. */
 function seen(...seconds: (number | undefined)[]) {
   const sinceMs = (each: number | undefined) => (each === undefined ? each : 60_000 - 1_000 * each);
   const peers = seconds.map((each, index) => ({ peer: index + 2, sinceMs: sinceMs(each) }));
@@ -21,7 +21,7 @@ function seen(...seconds: (number | undefined)[]) {
   };
 }
 
-test('a newcomer may come if a majority with it would be there without it', () => {
+test('allows adding a member only if the connected voters form a quorum of the larger cluster', () => {
   expect(seen().adding).toBe('done');
   expect(seen(9).adding).toBe('done');
   expect(seen(undefined).adding).toBe('unhealthy-cluster');
@@ -31,12 +31,12 @@ test('a newcomer may come if a majority with it would be there without it', () =
   expect(seen(9, 9, undefined, undefined).adding).toBe('unhealthy-cluster');
 });
 
-test('who has only just come does not count yet', () => {
+test('does not count a member that has been connected for under five seconds', () => {
   expect(seen(9, 4).adding).toBe('unhealthy-cluster');
   expect(seen(9, 5).adding).toBe('done');
 });
 
-test('a member may go if a majority is there without it', () => {
+test('allows removing a member only if the remaining connected voters form a quorum', () => {
   expect(seen().removing(1)).toBe('not-enough-started-members');
   expect(seen(9, 9).removing(2)).toBe('done');
   expect(seen(9, 9).removing(1)).toBe('done');
@@ -44,7 +44,7 @@ test('a member may go if a majority is there without it', () => {
   expect(seen(9, undefined).removing(2)).toBe('unhealthy-cluster');
 });
 
-test('one that is away may go always, and so may a learner', () => {
+test('always allows removing an offline member or a learner', () => {
   expect(seen(9, undefined).removing(3)).toBe('done');
   expect(seen(9, undefined).removing(4)).toBe('done');
 });

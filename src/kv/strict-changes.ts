@@ -1,25 +1,25 @@
 /**
- * etcd's `strict-reconfig-check`: refuses to change the voters while so many members are offline that
- * the quorum would be at risk. In Quorate a new member votes only once it has caught up, so adding one
- * is always safe. It is refused all the same, because operators and tools rely on that, and removing a
+ * etcd's `strict-reconfig-check`: rejects voter changes while so many members are offline that the
+ * quorum would be at risk. In Quorate a new member votes only once it has caught up, so adding one
+ * is always safe. It is rejected anyway, because operators and tools rely on that, and removing a
  * member can cost the quorum here as well.
  *
  * Source: etcd 3.6, server/etcdserver/server.go, mayAddMember and mayRemoveMember.
  */
 import { QuorateError } from '../base/errors.ts';
 
-/** For so long another member must have been connected to count; etcd's. */
+/** How long a peer must have been connected to count as healthy, as in etcd. */
 const STEADY_MS = 5_000;
 
-/** What one member sees of the others. */
+/** One member's view of its peer connections. */
 export interface SeenPeers {
   readonly self: number;
   readonly nowMs: () => number;
-  /** `sinceMs`: since when there is a link; undefined where there is none. */
+  /** `sinceMs` is when the connection was established; undefined if disconnected. */
   readonly peers: () => readonly { readonly peer: number; readonly sinceMs: number | undefined }[];
 }
 
-/** Refuses changes as one member sees the cluster. */
+/** Rejects membership changes that look unsafe from this member. */
 export class StrictChanges {
   readonly #seen: SeenPeers;
 
@@ -29,7 +29,7 @@ export class StrictChanges {
 
   /** @throws QuorateError `unhealthy-cluster` */
   checkAdding(voters: readonly number[]): void {
-    // The newcomer counts as one that is away.
+    // The new member counts as offline.
     const needed = Math.floor((voters.length + 1) / 2) + 1;
     if (voters.length > 1 && this.#steady(voters) < needed) refuse();
   }
@@ -40,7 +40,7 @@ export class StrictChanges {
     if (voters.length === 1) {
       throw new QuorateError('not-enough-started-members', 'the last member cannot be removed');
     }
-    // One that is away is no part of those that hold the cluster up.
+    // An offline member does not contribute to the quorum, so removing it is safe.
     if (leaving !== this.#seen.self && this.#connectedMs(leaving) === undefined) return;
     const needed = 1 + Math.floor((voters.length - 1) / 2);
     if (this.#steady(voters) - 1 < needed) refuse();
@@ -52,7 +52,7 @@ export class StrictChanges {
     return voters.filter(isSteady).length;
   }
 
-  /** For how long there has been a link; undefined where there is none. */
+  /** How long the peer has been connected; undefined if it is not. */
   #connectedMs(voter: number): number | undefined {
     const sinceMs = this.#seen.peers().find(({ peer }) => peer === voter)?.sinceMs;
     return sinceMs === undefined ? undefined : this.#seen.nowMs() - sinceMs;

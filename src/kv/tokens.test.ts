@@ -18,7 +18,7 @@ const base64Url = (text: string): string => Buffer.from(text).toString('base64ur
 describe('a JWT', () => {
   const token = makeJwt({ user: 'me', revision: 7 }, 1000, signer('key'));
 
-  it('says who it was given to, until its time is up', () => {
+  it('identifies its user until it expires', () => {
     expect(readJwt(token, signer('key'), 999)).toEqual({ user: 'me', revision: 7 });
     expect(() => readJwt(token, signer('key'), 1000)).toThrow(/has expired/);
   });
@@ -44,20 +44,20 @@ describe('a JWT', () => {
     ['no end', `${token}.x`, signer('key')],
     ['no sense', 'abc', signer('key')],
     ['a signature that is no base64', token.replace(/[^.]+$/, '!!'), signer('key')],
-  ])('with %s is refused', (_, wrong, by) => {
+  ])('with %s is rejected', (_, wrong, by) => {
     expect(() => readJwt(wrong, by, 0)).toThrow(
       expect.objectContaining({ code: 'invalid-auth-token' }),
     );
   });
 
-  it('cannot be given where there is no private key', () => {
+  it('cannot be issued without a private key', () => {
     const { sign: _, ...verifier } = signer('key');
     expect(() => makeJwt({ user: 'me', revision: 1 }, 1, verifier)).toThrow(/cannot be signed/);
   });
 });
 
 describe('a simple token', () => {
-  it('ends when it was not used for its time, and with its user', () => {
+  it('expires when unused for its TTL, and is revoked with its user', () => {
     let nowMs = 0;
     const clock = {
       monotonicMs: () => nowMs,

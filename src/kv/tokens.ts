@@ -1,18 +1,20 @@
 /**
- * Authentication tokens. A simple token consists of random letters and the log index at which it was
- * issued; a member that has not applied that index yet waits for it. It expires when it has not been
- * used for a while, which each member measures for itself. A JWT (RFC 7519) is signed and carries all of
- * that itself.
+ * Authentication tokens. A simple token consists of random letters and the log index at which it
+ * was issued; a member that has not applied that index yet waits for it. It expires when it has not
+ * been used for a while, which each member measures for itself. A JWT (RFC 7519) is signed and
+ * carries all of that itself.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import { parseJson, stringifyJson } from '../base/json.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Caller } from './api.ts';
 
-/** Signs and checks; the algorithm is pinned by whoever makes it. */
+/** Signs and verifies JWTs with one fixed algorithm. */
 export interface TokenSigner {
-  /** As in a JWT's header; never `none`. */
+  /** The JWT header's `alg`; never `none`. */
   readonly algorithm: string;
-  /** Where only the public key is known, nobody can be given a token here. */
+  /** Absent if only the public key is known, in which case this member cannot issue tokens. */
   sign?(bytes: Uint8Array): Uint8Array;
   verify(bytes: Uint8Array, signature: Uint8Array): boolean;
 }
@@ -30,7 +32,7 @@ interface Issued {
 export class SimpleTokens {
   readonly #clock: Clock;
   readonly #ttlMs: number;
-  /** By the time of their last use, the oldest first. */
+  /** In LRU order: the least recently used token comes first. */
   readonly #issued = new Map<string, Issued>();
 
   constructor(clock: Clock, ttlSeconds: number) {
@@ -38,12 +40,12 @@ export class SimpleTokens {
     this.#ttlMs = ttlSeconds * 1000;
   }
 
-  /** The secret part; 16 random bytes, of which each makes one of 52 letters. */
+  /** Builds a token's secret by mapping each of 16 random bytes to one of 52 letters. */
   static secret(random: Uint8Array): string {
     return Array.from(random, (byte) => letters[byte % letters.length]).join('');
   }
 
-  /** Every member does this where the command is applied. */
+  /** Registers a token. Every member calls this when it applies the token command. */
   issued(token: string, user: string): void {
     this.#forgetOld();
     if (this.#issued.size >= TOKENS_MAX) {
@@ -64,7 +66,7 @@ export class SimpleTokens {
     return issued.user;
   }
 
-  /** A user was removed, or has another password; undefined: access control was switched off. */
+  /** Revokes a user's tokens, or all tokens if `user` is undefined. */
   revoke(user: string | undefined): void {
     for (const [token, issued] of this.#issued) {
       if (user === undefined || issued.user === user) this.#issued.delete(token);
@@ -80,7 +82,7 @@ export class SimpleTokens {
   }
 }
 
-/** The index at which a simple token was given; undefined for what is none. */
+/** The log index at which a simple token was issued; undefined if it is malformed. */
 export function simpleTokenIndex(token: string): number | undefined {
   const found = simpleForm.exec(token);
   return found === null ? undefined : Number(found[1]);
@@ -91,7 +93,7 @@ export function readJwt(token: string, signer: TokenSigner, nowSeconds: number):
   const parts = token.split('.');
   const [head = '', body = '', signature = ''] = parts;
   const header = parts.length === 3 ? json(head) : undefined;
-  // The token does not choose how it is checked.
+  // Never let the token choose the verification algorithm.
   if (header?.alg !== signer.algorithm) throw invalid('uses an unexpected algorithm');
   const signed = new TextEncoder().encode(`${head}.${body}`);
   const bytes = fromBase64Url(signature);
@@ -108,7 +110,7 @@ export function readJwt(token: string, signer: TokenSigner, nowSeconds: number):
   return { user, revision };
 }
 
-/** @throws QuorateError `invalid-auth-token` where there is no private key */
+/** @throws QuorateError `invalid-auth-token` if there is no private key */
 export function makeJwt(caller: Caller, expiresSeconds: number, signer: TokenSigner): string {
   if (signer.sign === undefined) throw invalid('cannot be signed: no private key is configured');
   const head = toBase64Url(encodeJson({ alg: signer.algorithm, typ: 'JWT' }));
@@ -133,7 +135,7 @@ function json(part: string): JwtPart | undefined {
   const bytes = fromBase64Url(part);
   if (bytes === undefined) return undefined;
   try {
-    const value: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
+    const value: unknown = parseJson(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
     return typeof value === 'object' && value !== null ? value : undefined;
   } catch {
     return undefined;
@@ -141,7 +143,7 @@ function json(part: string): JwtPart | undefined {
 }
 
 function encodeJson(value: unknown): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(value));
+  return new TextEncoder().encode(stringifyJson(value));
 }
 
 function toBase64Url(bytes: Uint8Array): string {

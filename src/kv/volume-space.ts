@@ -3,7 +3,9 @@ import type { MemberLog } from '../engine/log/member-log.ts';
 import type { Space } from '../ports/disk.ts';
 
 const MIB = 2 ** 20;
-/** Puts are rejected below this; the rest and the member's reserve are for deleting and compacting. */
+/**
+ * Puts are rejected below this; the rest and the member's reserve are for deleting and compacting.
+ */
 const FREE_BYTES_MIN = 16 * MIB;
 /** The same limit on a small volume, as a fraction of its size. */
 const FREE_FRACTION_MIN = 1 / 32;
@@ -11,7 +13,7 @@ const FREE_FRACTION_MIN = 1 / 32;
 const SAVE_BELOW_BYTES = 256 * MIB;
 /** Enough for the log to grow back to its usual size. */
 const SAVE_UNTIL_BYTES = 1024 * MIB;
-/** What the log's reserve yields while the log saves space. */
+/** The space that releasing the log's reserve frees in space-saving mode. */
 const RESERVE_BYTES = 12 * MIB;
 
 export class VolumeSpace {

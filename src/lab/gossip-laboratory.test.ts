@@ -8,7 +8,7 @@ const names = (from: number, to: number): string[] =>
 
 const session: Session = { kind: 'gossip', seed: 3, members: 20, deeds: [] };
 
-/** Lets it go on until so many members have heard a value. */
+/** Advances the laboratory until `count` members have received a value. */
 async function heard(laboratory: GossipLaboratory, value: string, count: number): Promise<void> {
   const playback = new Playback(laboratory.events);
   const who = (): number =>
@@ -21,8 +21,8 @@ async function heard(laboratory: GossipLaboratory, value: string, count: number)
   expect(who()).toBe(count);
 }
 
-describe('a laboratory of gossip', () => {
-  it('spreads news to one side of a split, and to the other once that is over', async () => {
+describe('gossip laboratory', () => {
+  it('spreads an event on one side of a partition, and to the other after it heals', async () => {
     const live = new GossipLaboratory(session);
     await live.advance(10);
     live.act({ do: 'split', sides: [names(0, 10)] });
@@ -31,7 +31,7 @@ describe('a laboratory of gossip', () => {
     live.act({ do: 'split', sides: [] });
     await heard(live, 'spring', 20);
     const of = live.events.filter((event) => event.type === 'heard');
-    // All but the one that was told first have it from somebody.
+    // Every member except the origin received it from a peer.
     expect(of.filter(({ from }) => from !== undefined).length).toBeGreaterThan(5);
 
     const again = new GossipLaboratory(live.session);

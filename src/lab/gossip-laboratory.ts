@@ -11,18 +11,18 @@ import { GossipWorld, type WorldMember } from './gossip-world.ts';
 import { type Laboratory, Timetable } from './laboratory.ts';
 import type { Act, Session, TimedAction } from './session.ts';
 
-/** Those of one data centre, but members that have lost each other look for each other more often. */
+/** LAN settings, with more frequent state syncs and reconnect attempts. */
 const settings: GossipSettings = {
   ...lanSettings,
   pushPullIntervalMs: 5_000,
   reconnectIntervalMs: 5_000,
 };
-/** From member to member: long enough to be seen. */
+/** One-way latency, long enough to be visible. */
 const delayMs = [8, 25] as const;
 
-/** By when all have found each other, before the recording begins. */
+/** The time limit for initial convergence, before recording starts. */
 const gatheringMsMax = 60_000;
-/** Between two breaths of the page's, in virtual time. */
+/** The virtual time between yields to the browser's event loop. */
 const breathMs = 20;
 
 const beliefs: Readonly<Partial<Record<MemberChange, 'alive' | 'failed' | 'left'>>> = {
@@ -31,7 +31,7 @@ const beliefs: Readonly<Partial<Record<MemberChange, 'alive' | 'failed' | 'left'
   leave: 'left',
 };
 
-/** Something that was told, and how packets with it are known. */
+/** A user event, and the bytes that identify packets that carry it. */
 interface News {
   readonly value: string;
   readonly mark: Uint8Array;
@@ -44,7 +44,7 @@ export class GossipLaboratory implements Laboratory {
   readonly #news: News[] = [];
   #startMs: number | undefined;
   #nextMessage = 1;
-  /** The packet that is being taken, and by whom. */
+  /** The sender and receiver of the packet being delivered. */
   #taking: { readonly from: string; readonly to: string } | undefined;
 
   constructor(session: Session) {
@@ -89,7 +89,7 @@ export class GossipLaboratory implements Laboratory {
     return { ...head, events: this.events };
   }
 
-  /** Lets all find each other; the recording begins when they have. */
+  /** Waits for membership to converge, then starts recording. */
   async #gather(): Promise<void> {
     const world = this.#world;
     if (this.#startMs !== undefined) return;
@@ -117,7 +117,7 @@ export class GossipLaboratory implements Laboratory {
     }
   }
 
-  /** Tells of a packet if it carries news, and answers what is to be told of its end. */
+  /** Records a packet if it carries a user event. Returns a callback that records its fate. */
   #follow({ name: from }: WorldMember, { name: to }: WorldMember, bytes: Uint8Array) {
     const carried = this.#news.filter(({ mark }) => includes(bytes, mark));
     const message = this.#nextMessage;
@@ -158,7 +158,7 @@ export class GossipLaboratory implements Laboratory {
     if (act.do === 'start' && !isUp) {
       tell('start', `${name} starts again`);
       becomes('running');
-      // A clock that has gone on: what others remember of it is older.
+      // Derive the incarnation from the clock, so that it exceeds any that peers remember.
       world.start(member, { incarnation: 1 + Math.ceil(world.nowMs) });
       const others = world.members.filter((each) => each !== member && each.core !== undefined);
       if (others.length > 0) world.join(member, ...others.slice(0, 3));
@@ -195,7 +195,7 @@ export class GossipLaboratory implements Laboratory {
   }
 }
 
-/** Lets the page do what it has to. */
+/** Yields to the browser's event loop. */
 function breath(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve));
 }

@@ -19,23 +19,23 @@ import { lanSettings } from '../swim/presets.ts';
 import type { GossipSettings } from '../swim/settings.ts';
 import { type Timer, Timers } from '../swim/timers.ts';
 
-/** A condition is looked at this often, in virtual time. */
+/** The polling interval for conditions, in virtual time. */
 const lookIntervalMs = 20;
-/** What a paused process's socket holds; the rest is lost, as in an operating system. */
+/** A paused process's socket buffer size. Further input is dropped, as an OS would do. */
 const backlogMax = 1_000;
 
 export interface WorldOptions {
   readonly seed: number;
-  /** A packet takes this long, at least and at most. */
+  /** The minimum and maximum packet latency. */
   readonly delayMs?: readonly [number, number];
   /** Share of packets lost; streams lose nothing. */
   readonly loss?: number;
   readonly settings?: GossipSettings;
-  /** For the filters of queries. */
+  /** Compiles query filters. */
   readonly patterns: Patterns;
 }
 
-/** Told of a packet as it is sent; what it answers is told whether that arrives, just before it does. */
+/** Called when a packet is sent. The returned callback runs just before its delivery or loss. */
 export type PacketWatch = (
   from: WorldMember,
   to: WorldMember,
@@ -52,16 +52,16 @@ export class WorldMember {
   /** Absent while it is down. */
   core: GossipCore | undefined;
   paused = false;
-  /** It runs, but neither hears nor is heard until later: its network, or its sockets, are slow. */
+  /** The process runs, but its network traffic is held back in both directions. */
   clogged = false;
-  /** Members of different sides do not reach each other. */
+  /** The partition. Members on different sides cannot reach each other. */
   side = 0;
   /** Every effect for the application, in order. */
   readonly seen: GossipEffect[] = [];
   wakeTimer: Timer | undefined;
   /** What arrived while it was paused. */
   backlog: GossipInput[] = [];
-  /** What it wanted to send while it was clogged. */
+  /** Effects queued while it was clogged. */
   outbox: GossipEffect[] = [];
   lastAccepted: StreamId = -1;
 
@@ -71,7 +71,7 @@ export class WorldMember {
     this.options = options;
   }
 
-  /** Its own view: the status by name. */
+  /** This member's view of each member's status, by name. */
   statuses(): Map<string, string> {
     return new Map(this.core?.members().map((member) => [member.name, member.status]));
   }
@@ -94,14 +94,14 @@ export class GossipWorld {
   /** Called for every effect of every member before it is carried out. */
   observe: ((member: WorldMember, effect: GossipEffect) => void) | undefined;
   onPacket: PacketWatch | undefined;
-  /** Whether {@link WorldMember.seen} is kept; long runs need not. */
+  /** Whether to fill {@link WorldMember.seen}. Long runs can turn this off. */
   keepSeen = true;
   readonly #settings: GossipSettings;
   readonly #patterns: Patterns;
   readonly #timers = new Timers();
   readonly #byAddress = new Map<string, WorldMember>();
   readonly #byName = new Map<string, WorldMember>();
-  /** The other end of each end, by member's name and stream. */
+  /** The remote end of each stream, by member name and stream id. */
   readonly #streams = new Map<string, StreamEnd>();
   #request = 0;
 
@@ -113,7 +113,7 @@ export class GossipWorld {
     this.#patterns = options.patterns;
   }
 
-  /** Starts a member; it knows nobody yet. */
+  /** Starts a member that has not joined any peers yet. */
   add(name: string, options: Partial<GossipOptions> = {}): WorldMember {
     const number = this.members.length + 1;
     const host = `10.${number >> 16}.${(number >> 8) & 255}.${number & 255}`;
@@ -136,7 +136,7 @@ export class GossipWorld {
     return this.#byName.get(name);
   }
 
-  /** Starts a member that is down, with nothing that it knew but `options`. */
+  /** Restarts a stopped member with no state other than `options`. */
   start(member: WorldMember, options: Partial<GossipOptions> = {}): void {
     const random = this.random.fork();
     const about = { random, patterns: this.#patterns, nowMs: this.nowMs };
@@ -147,7 +147,7 @@ export class GossipWorld {
     this.#carryOut(member, member.core.handle({ type: 'wake' }, this.nowMs));
   }
 
-  /** Stops a member without a word. */
+  /** Stops a member without notifying its peers. */
   crash(member: WorldMember): void {
     member.core = undefined;
     member.wakeTimer?.cancel();
@@ -163,7 +163,7 @@ export class GossipWorld {
     member.wakeTimer = undefined;
   }
 
-  /** Lets a member go on: first what its timers missed, then what waits in its socket. */
+  /** Resumes a member: overdue timers fire first, then buffered input is delivered. */
   resume(member: WorldMember): void {
     if (!member.paused) return;
     member.paused = false;
@@ -174,7 +174,7 @@ export class GossipWorld {
     for (const input of backlog) this.input(member, input);
   }
 
-  /** Holds up everything that a member sends and is sent, while its timers go on. */
+  /** Holds back a member's traffic in both directions while its timers keep running. */
   clog(member: WorldMember): void {
     member.clogged = true;
   }
@@ -190,7 +190,7 @@ export class GossipWorld {
     for (const input of backlog) this.input(member, input);
   }
 
-  /** Divides the network; who is not named stays on side 0. */
+  /** Partitions the network. Unlisted members stay on side 0. */
   partition(...sides: readonly (readonly WorldMember[])[]): void {
     this.heal();
     for (const [index, side] of sides.entries()) for (const member of side) member.side = index + 1;
@@ -200,12 +200,11 @@ export class GossipWorld {
     for (const member of this.members) member.side = 0;
   }
 
-  /** Gives a command; returns its request number where it has one. */
   command(member: WorldMember, command: GossipCommand): void {
     this.input(member, command);
   }
 
-  /** A number that no request had. */
+  /** Returns an unused request id. */
   nextRequest(): number {
     return ++this.#request;
   }
@@ -217,7 +216,7 @@ export class GossipWorld {
     return request;
   }
 
-  /** Everybody joins the first. */
+  /** Joins every member to the first. */
   joinAll(): void {
     for (const member of this.members.slice(1)) this.join(member, this.members[0]!);
   }
@@ -232,7 +231,7 @@ export class GossipWorld {
     this.#carryOut(member, member.core.handle(input, this.nowMs));
   }
 
-  /** Has something done at a time of the world. */
+  /** Schedules an action at a virtual time. */
   at(atMs: number, action: () => void): Timer {
     return this.#timers.at(atMs, action);
   }
@@ -246,7 +245,7 @@ export class GossipWorld {
     const endMs = this.nowMs + limitMs;
     let lookAtMs = this.nowMs;
     for (;;) {
-      // Looking at everything after each step would cost more than the steps.
+      // Checking the condition after every step would cost more than the steps.
       if (this.nowMs >= lookAtMs) {
         if (condition()) return true;
         lookAtMs = this.nowMs + lookIntervalMs;
@@ -260,7 +259,7 @@ export class GossipWorld {
     return condition();
   }
 
-  /** Whether all that run see all that run as alive, and nobody else. */
+  /** Whether every running member sees exactly the running members as alive. */
   agree(): boolean {
     const running = this.members.filter(({ core }) => core !== undefined);
     return running.every((member) => {
@@ -328,7 +327,7 @@ export class GossipWorld {
     const target = this.#byAddress.get(addressKey(effect.to));
     const delayMs = this.#delay();
     this.#timers.at(this.nowMs + delayMs * 2, () => {
-      // Across a partition nothing comes back: the core's own timeout ends it.
+      // There is no response across a partition, so the core times out.
       if (target !== undefined && target.side !== member.side) return;
       if (target?.core === undefined) {
         this.input(member, {
@@ -363,7 +362,7 @@ export class GossipWorld {
     const other = this.#streams.get(key);
     if (other === undefined) return;
     this.#streams.delete(key);
-    // Later than all that was written: the largest delay twice.
+    // Wait twice the maximum latency, so that all written data arrives first.
     this.#timers.at(this.nowMs + this.delayMs[1] * 2, () => this.#closeOther(other));
   }
 

@@ -3,23 +3,23 @@ import type { Recorded, Recording } from '../recording/recording.ts';
 import type { Act, Session, TimedAction } from './session.ts';
 
 export interface Laboratory {
-  /** What has happened, in the form of a recording; it grows. */
+  /** The events recorded so far. The array grows. */
   readonly events: readonly Recorded[];
   /** Virtual milliseconds since the beginning: a whole number. */
   readonly nowMs: number;
-  /** The seed and all that was done: a new laboratory of it comes to the same. */
+  /** The seed and all actions. Replaying them reproduces this laboratory's state. */
   readonly session: Session;
   /**
-   * Lets the world go on until something more is recorded, at most for so long. Deeds of the session
-   * happen when their time comes. To be called again only once it has settled.
+   * Advances until a new event is recorded, for at most `limitMs`, running the session's actions
+   * when they are due. Calls must not overlap.
    */
   advance(limitMs: number): Promise<void>;
-  /** Does something now; what cannot be done, as killing the dead, changes nothing. */
+  /** Performs an action now. An impossible one, such as killing a stopped member, has no effect. */
   act(act: Act): TimedAction;
   recording(): Recording;
 }
 
-/** Lets deeds happen at their times, and time pass in whole milliseconds between them. */
+/** Schedules a session's actions, at whole milliseconds. */
 export class Timetable {
   readonly #deeds: TimedAction[];
   readonly #session: Session;
@@ -34,7 +34,7 @@ export class Timetable {
     return { ...this.#session, deeds: [...this.#deeds] };
   }
 
-  /** The deeds whose time has come; each is given out once. */
+  /** Yields each due action once. */
   *due(nowMs: number): Generator<TimedAction> {
     for (let deed = this.#deeds[this.#next]; deed !== undefined; deed = this.#deeds[this.#next]) {
       if (deed.atMs > nowMs) return;
@@ -43,7 +43,7 @@ export class Timetable {
     }
   }
 
-  /** Something was done just now: what was to come after it will not come. */
+  /** Adds an action at the current time and discards all pending ones. */
   add(act: Act, nowMs: number): TimedAction {
     const deed = { ...act, atMs: nowMs };
     this.#deeds.splice(this.#next, Number.POSITIVE_INFINITY, deed);

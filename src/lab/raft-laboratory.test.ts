@@ -12,7 +12,7 @@ async function runTo(laboratory: RaftLaboratory, endMs: number, pieceMs: number)
   }
 }
 
-/** Lets it go on until all that is recorded so far makes a condition true. */
+/** Advances the laboratory until the recorded events satisfy a condition. */
 async function until(
   laboratory: RaftLaboratory,
   condition: (playback: Playback) => boolean,
@@ -28,8 +28,8 @@ async function until(
 const leaderIn = (playback: Playback): string | undefined =>
   [...playback.after(playback.length).members.values()].find(({ role }) => role === 'leader')?.name;
 
-describe('a laboratory of members', () => {
-  it('comes to the same from the same session, in whatever pieces it runs', async () => {
+describe('Raft laboratory', () => {
+  it('replays a session identically, whatever the step size', async () => {
     const live = new RaftLaboratory(session);
     const acts: readonly Act[] = [
       { do: 'write', member: 'b', key: 'x', value: '1' },
@@ -51,7 +51,7 @@ describe('a laboratory of members', () => {
     expect(decodeRecording(encodeRecording(live.recording())).events).toEqual(live.events);
   });
 
-  it('elects anew when the leader is killed, and what was written is there', async () => {
+  it('elects a new leader that has the written data when the leader is killed', async () => {
     const laboratory = new RaftLaboratory(session);
     const first = leaderIn(await until(laboratory, (played) => leaderIn(played) !== undefined))!;
     const other = ['a', 'b', 'c'].find((name) => name !== first)!;
@@ -69,7 +69,7 @@ describe('a laboratory of members', () => {
     );
   });
 
-  it('tells what is done to members and links, and what gets lost by it', async () => {
+  it('records member and link faults, and lost messages', async () => {
     const laboratory = new RaftLaboratory(session);
     const leader = leaderIn(await until(laboratory, (played) => leaderIn(played) !== undefined))!;
     const [one, other] = ['a', 'b', 'c'].filter((name) => name !== leader) as [string, string];
@@ -92,7 +92,7 @@ describe('a laboratory of members', () => {
     expect(members.get(other)).toMatchObject({ process: 'wiped', term: 0, log: { entries: [] } });
   });
 
-  it('takes a new member in, which learns before it votes', async () => {
+  it('adds a member as a learner before it votes', async () => {
     const laboratory = new RaftLaboratory(session);
     await until(laboratory, (played) => leaderIn(played) !== undefined);
     laboratory.act({ do: 'add' });

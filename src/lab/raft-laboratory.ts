@@ -15,7 +15,7 @@ import { Repairs } from '../sim/run/repairs.ts';
 import { type Laboratory, Timetable } from './laboratory.ts';
 import type { Act, Session, TimedAction } from './session.ts';
 
-/** What the members hold together: texts by name. */
+/** The replicated state: strings by key. */
 const notes = machine({
   state: { notes: map<string, string>() },
   commands: {
@@ -33,16 +33,16 @@ type Notes = TypedGroup<typeof notes>;
 
 /** 3 to 18 ms from member to member: 60 times as long as in one rack. */
 const hardware = { ...quickHardware, networkSlowness: 60 };
-/** Of a slow link, before that: up to a quarter of a second. */
+/** A slow link's latency before the multiplier; up to 250 ms after it. */
 const slowLinkMs = [1, 4] as const;
-/** Few heartbeats, so that one sees them, and never quiet, so that a leader is missed soon. */
+/** Heartbeats are sparse enough to watch. Quiescence is off, so a lost leader is noticed soon. */
 const engineSettings = { heartbeatTicks: 6, quiesceAfterTicks: 0 };
 
 const writeTimeoutMs = 10_000;
 
 const linkWords = { cut: 'cut', slow: 'slow', mend: 'whole again' } as const;
 
-/** Codes with which a member may end whose disk was wiped. */
+/** Error codes with which a member may stop after its disk was wiped. */
 const wipedCodes = ['wrong-incarnation', 'removed-member', 'name-taken', 'member-failed'];
 
 export class RaftLaboratory implements Laboratory {
@@ -74,7 +74,7 @@ export class RaftLaboratory implements Laboratory {
         step: () => Promise.resolve(),
       },
       recorder: this.#recorder,
-      // The page lives on beside its laboratory, with its own time.
+      // The web page shares this runtime and needs real time.
       trap: false,
       memberOptions: { replaceLostDisk: true, secret: 'laboratory' },
     });
@@ -104,7 +104,7 @@ export class RaftLaboratory implements Laboratory {
   }
 
   act(act: Act): TimedAction {
-    // What is due now comes first, as it will when all is done again.
+    // Run due actions first, as a replay would.
     for (const deed of this.#timetable.due(this.nowMs)) this.#do(deed);
     const deed = this.#timetable.add(act, this.nowMs);
     this.#do(deed);
@@ -124,7 +124,7 @@ export class RaftLaboratory implements Laboratory {
       ...('from' in act ? [act.from, act.to] : []),
       ...('sides' in act ? act.sides.flat() : []),
     ];
-    // A link may name members that never were.
+    // A shared link may name members that never existed.
     if (named.some((name) => !names.includes(name))) return;
     if ('from' in act) this.#link(act);
     else if ('member' in act) this.#member(act);
@@ -176,7 +176,7 @@ export class RaftLaboratory implements Laboratory {
     const cluster = this.#cluster;
     this.#tell('fault', `${name} is killed, and its disk is wiped`, name);
     cluster.excuse(name, wipedCodes);
-    // It forgets what it promised: the checkers know why.
+    // The member loses its durable state, which the checkers must not report.
     cluster.checkers.consensus.forgiven.add(name);
     cluster.crash(name);
     cluster.node(name).volume.wipe();
@@ -253,5 +253,5 @@ export class RaftLaboratory implements Laboratory {
   }
 }
 
-/** How many members a cluster may come to here. */
+/** The maximum cluster size in a laboratory. */
 const membersMax = 7;

@@ -34,7 +34,7 @@ const place: fc.Arbitrary<Place> = fc.record(
   { requiredKeys: ['kind', 'seed', 'members', 'deeds'] },
 );
 
-it('holds all of a place, and survives being an address', () => {
+it('round-trips a place through a URL', () => {
   fc.assert(
     fc.property(place, (there) => {
       const { hash } = new URL(`file:///lab.html#${encodeLink(there)}`);
@@ -43,7 +43,7 @@ it('holds all of a place, and survives being an address', () => {
   );
 });
 
-it('takes nothing that it would not have written, and refuses the rest by name', () => {
+it('accepts only links that round-trip, and rejects others with link-damaged', () => {
   const pieces = [
     'lab=raft',
     '&',
@@ -87,7 +87,7 @@ it.each([
   [`${good}&do=5:write:a:k:%F0`, 'URL-encoded'],
   [`${good}&do=${new Array(501).fill('5:add').join(';')}`, 'more than 500'],
   [`${good}&do=${'x'.repeat(20_000)}`, 'too long'],
-])('refuses %s', (link, why) => {
+])('rejects %s', (link, why) => {
   expect(() => decodeLink(link)).toThrow(
     expect.objectContaining({ code: 'link-damaged', message: expect.stringContaining(why) }),
   );

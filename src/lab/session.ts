@@ -5,37 +5,37 @@
  */
 import { QuorateError } from '../base/errors.ts';
 
-/** Something that is done to a cluster. */
+/** An action on a cluster. */
 export type Act =
   | {
       readonly do: 'kill' | 'start' | 'pause' | 'resume' | 'wipe' | 'remove' | 'transfer';
       readonly member: string;
     }
   | { readonly do: 'add' }
-  /** To both ways between two members. */
+  /** Affects both directions between two members. */
   | { readonly do: 'cut' | 'slow' | 'mend'; readonly from: string; readonly to: string }
-  /** Members of different sides do not reach each other; without sides the network is whole again. */
+  /** Partitions the network into sides. An empty list heals it. */
   | { readonly do: 'split'; readonly sides: readonly (readonly string[])[] }
   | { readonly do: 'write'; readonly member: string; readonly key: string; readonly value: string };
 
-/** An act, and when it was done: in whole virtual milliseconds. */
+/** An action and its time, in whole virtual milliseconds. */
 export type TimedAction = Act & { readonly atMs: number };
 
 export interface Session {
-  /** `raft`: members of a cluster; `gossip`: members that only talk. */
+  /** `raft` for a replicated cluster, `gossip` for gossip-only members. */
   readonly kind: 'raft' | 'gossip';
   /** 0 … 2^53 − 1. */
   readonly seed: number;
   readonly members: number;
-  /** In order of time. */
+  /** In chronological order. */
   readonly deeds: readonly TimedAction[];
 }
 
-/** What a link leads to. */
+/** The target of a shared link. */
 export interface Place extends Session {
-  /** The tour that one is on. */
+  /** The active tour. */
   readonly tour?: string;
-  /** After how many events one looks at it. */
+  /** The playback position, as an event count. */
   readonly event?: number;
 }
 
@@ -47,7 +47,7 @@ const eventMax = 10_000_000;
 const membersMax = { raft: 7, gossip: 100 } as const;
 const sidesMax = 10;
 
-/** What each act says beside its name, in the order of the link. */
+/** Each action's arguments, in their order in a link. */
 const fields = {
   kill: ['member'],
   start: ['member'],
@@ -65,12 +65,12 @@ const fields = {
 } as const satisfies Record<Act['do'], readonly string[]>;
 
 const isName = (text: string): boolean => /^[a-z]\d{0,2}$/.test(text);
-/** Texts are shown as they are: nothing that cannot be seen, and not much. */
+/** Strings are displayed verbatim, so they must be short and have no invisible characters. */
 const isShort = (text: string): boolean => /^[^\p{C}\p{Zl}\p{Zp}]{1,40}$/u.test(text);
 
 /**
- * A place as the fragment of a link, without its `#`: short, and readable. Between its parts stand only
- * characters that are escaped within them.
+ * Encodes a place as a short, readable URL fragment, without the `#`. Separator characters are
+ * escaped within values.
  */
 export function encodeLink({ kind, seed, members, tour, event, deeds }: Place): string {
   const parts = [
@@ -94,9 +94,9 @@ function encodeAction(deed: TimedAction): string {
 }
 
 /**
- * Reads the fragment of a link, with its `#` or without.
+ * Parses a URL fragment, with or without the `#`.
  *
- * @throws QuorateError `link-damaged` for everything that {@link encodeLink} would not have made
+ * @throws QuorateError `link-damaged` for input that {@link encodeLink} could not have produced
  */
 export function decodeLink(fragment: string): Place {
   const text = fragment.replace(/^#/, '');

@@ -1,6 +1,6 @@
 /**
- * What a caller of a typed machine sends. It needs only the definition and no replica, so a client
- * without any state checks and encodes its calls exactly as a member does.
+ * Encodes calls to a typed machine. This needs only the definition and no replica, so a stateless
+ * client validates and encodes its calls exactly as a member does.
  */
 import { QuorateError } from '../base/errors.ts';
 import { encodeEntry } from './command-wire.ts';
@@ -9,7 +9,7 @@ import { checked } from './standard-schema.ts';
 import { encodeValue } from './value-writer.ts';
 
 /**
- * A command's wire form, once its input is checked: a promise only if its schema is asynchronous.
+ * Validates and encodes a command. Returns a promise only if its schema is asynchronous.
  * @throws QuorateError `unknown-command`, `invalid-input`, `unsupported-value`, `value-too-large`
  */
 export function encodeCommand(
@@ -27,7 +27,7 @@ export function encodeCommand(
 }
 
 /**
- * A question's wire form, for `TypedMachine.query`.
+ * Encodes a query for `TypedMachine.query`.
  * @throws QuorateError `unknown-command`, `unsupported-value`, `value-too-large`
  */
 export function encodeQuery(
@@ -45,7 +45,7 @@ export function unknown(what: 'command' | 'query', name: string): QuorateError {
 
 type AnyCall = (input?: unknown, options?: unknown) => Promise<unknown>;
 
-/** A function for each name; `__proto__` is a name like any other. */
+/** Creates one function per name. `__proto__` is treated as an ordinary name. */
 export function callsFor(
   names: Iterable<string>,
   call: (name: string, input: unknown, options: unknown) => Promise<unknown>,

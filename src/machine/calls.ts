@@ -1,4 +1,4 @@
-/** The types of the calls that a definition gives: on a group, on a client, in a simulation. */
+/** The method types that a definition provides on a group, on a client and in a simulation. */
 import type { AnyDefinition } from './definition.ts';
 import type { StandardSchema } from './standard-schema.ts';
 

@@ -30,7 +30,7 @@ export interface Changes {
   readonly changes: readonly Change[];
 }
 
-/** What is kept of a command: its only change as it was recorded, or else all of them as told. */
+/** One command's history: a single change in journal form, or otherwise a list of `Change`s. */
 class Slot implements Recorded {
   index = 0;
   term = 0;
@@ -46,7 +46,7 @@ const none: readonly Change[] = [];
 
 export class ChangeHistory {
   readonly #max: number;
-  /** In order, from `#first` around to the one before it. */
+  /** A ring buffer whose oldest slot is at `#first`. */
   #slots: Slot[] = [];
   #first = 0;
   /** All changes after this index are known. */
@@ -57,12 +57,12 @@ export class ChangeHistory {
     this.#max = max;
   }
 
-  /** The oldest index that may be asked for. */
+  /** The lowest index that `after` accepts. */
   get completeAfter(): number {
     return this.#completeAfter;
   }
 
-  /** A command has run; `plain` are changes that the journal does not know of. */
+  /** Records a command's changes. `plain` are those to plain values, which the journal omits. */
   add(context: CommandContext, command: string, journal: Journal, plain: readonly Change[]): void {
     const { index, term, timeMs } = context;
     if (this.#max === 0) this.#completeAfter = index;
@@ -78,7 +78,7 @@ export class ChangeHistory {
     for (const listener of this.#listeners) listener();
   }
 
-  /** A snapshot was restored: how its state came to be is not known here. */
+  /** Resets the history after a snapshot restore, because earlier changes are unknown. */
   restart(index: number): void {
     this.#slots = [];
     this.#first = 0;
@@ -87,8 +87,8 @@ export class ChangeHistory {
   }
 
   /**
-   * The first known changes after an index.
-   * @throws QuorateError `changes-compacted` if some after it are not known any more
+   * Returns the changes of the first command after an index.
+   * @throws QuorateError `changes-compacted` if some of the later changes have been dropped
    */
   after(index: number): Changes | undefined {
     if (index < this.#completeAfter) {
@@ -109,20 +109,20 @@ export class ChangeHistory {
     return slot === undefined ? undefined : changesOf(slot);
   }
 
-  /** The last ones, newest first. */
+  /** Returns the most recent changes, newest first. */
   latest(count: number): readonly Changes[] {
     const { length } = this.#slots;
     const found = Math.min(count, length);
     return Array.from({ length: found }, (_, i) => changesOf(this.#at(length - 1 - i)!));
   }
 
-  /** Calls `listener` after each change; returns how to stop that. */
+  /** Calls `listener` after each change. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** The slot of the next command: a new one, or that of the oldest, which is forgotten. */
+  /** Returns a slot for the next command, evicting the oldest if the ring is full. */
   #slot(): Slot {
     const slots = this.#slots;
     if (slots.length < this.#max) {
@@ -136,7 +136,7 @@ export class ChangeHistory {
     return oldest;
   }
 
-  /** So many behind the oldest. */
+  /** Returns the slot at an offset from the oldest. */
   #at(offset: number): Slot | undefined {
     const { length } = this.#slots;
     return offset < length ? this.#slots[(this.#first + offset) % length] : undefined;

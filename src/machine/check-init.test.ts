@@ -1,4 +1,4 @@
-/** What programs without types are told of a machine that is none. */
+/** Errors for invalid machine definitions from untyped programs. */
 import { expect, test } from 'vitest';
 import { machine } from './definition.ts';
 import { map } from './parts.ts';
@@ -48,7 +48,7 @@ test.each([
   );
 });
 
-test('a command may be left out as undefined, and a program may keep names of its own', () => {
+test('allows undefined commands and extra properties', () => {
   const kept = { state, commands: { ...commands, later: undefined }, owner: 'somebody' };
   expect(() => untyped(kept)).not.toThrow();
 });

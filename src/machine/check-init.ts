@@ -35,7 +35,7 @@ export function checkInit(init: unknown): void {
   }
   for (const setting of ['commands', 'queries']) {
     for (const [name, run] of Object.entries((init[setting] ?? {}) as Table)) {
-      // One that is undefined is left out: the types allow that, too.
+      // The types allow undefined handlers, so skip them.
       if (run === undefined || typeof run === 'function') continue;
       warnOnce(`${name} in \`${setting}\` is not a function, so calling it will fail`);
     }
@@ -64,7 +64,7 @@ function isTable(value: unknown): value is Table {
   return typeof value === 'object' && value !== null;
 }
 
-/** The setting is told in the error's details. */
+/** Creates an `invalid-config` error with the setting in its details. */
 export function invalid(setting: string, message: string): QuorateError {
   return new QuorateError('invalid-config', message, { details: { setting } });
 }

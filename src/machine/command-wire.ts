@@ -18,9 +18,9 @@ const ANNOUNCE = 2;
 const ACTIVATE = 3;
 const ACTIVATE_KEEPING = 4;
 
-/** Which command an entry holds. */
+/** Identifies the command in an entry. */
 export interface CommandHead {
-  /** That of the definition which wrote it. */
+  /** The version of the definition that wrote the entry. */
   readonly version: number;
   /** The oldest version that has this command in this form. */
   readonly needs: number;
@@ -34,7 +34,7 @@ export type TypedEntry =
   | {
       readonly type: 'activate';
       readonly version: number;
-      /** Plain values of the version before go on under the same name, as collections do. */
+      /** Whether plain values carry over by name from the previous version, as collections do. */
       readonly keepsPlain?: boolean;
     };
 
@@ -63,7 +63,7 @@ export function decodeEntry(bytes: Uint8Array): TypedEntry {
   return entry;
 }
 
-/** Of an entry that holds a command; its input is not looked at. @throws as {@link decodeEntry} */
+/** Decodes a command entry's header, but not its input. @throws as {@link decodeEntry} */
 export function decodeHead(bytes: Uint8Array): CommandHead | undefined {
   const reader = new ValueReader(bytes);
   if (reader.byte() !== COMMAND) return undefined;

@@ -38,7 +38,7 @@ const TIME_LETTERS = 10;
 const INDEX_LETTERS = 11;
 const COUNT_LETTERS = 5;
 
-/** The context of one command. What most commands do not ask for is made only when it is asked for. */
+/** The context of one command. Rarely used properties are created lazily. */
 export class CommandScope implements MachineContext {
   readonly index: number;
   readonly term: number;
@@ -47,7 +47,7 @@ export class CommandScope implements MachineContext {
   #random: MachineRandom | undefined;
   #id: (() => string) | undefined;
 
-  /** @param seed of the group, so that groups do not draw the same numbers */
+  /** @param seed the group's seed, so that groups draw different numbers */
   constructor(seed: number, { index, term, timeMs }: CommandContext) {
     this.#seed = seed;
     this.index = index;
@@ -79,7 +79,7 @@ function drawnFrom(seed: number): MachineRandom {
   };
 }
 
-/** Unique by what they are made of: the index is in them, and a count of the command's ids. */
+/** IDs are unique by construction: they contain the log index and a per-command counter. */
 function idsOf({ timeMs, index }: MachineContext): () => string {
   const head = letters(timeMs, TIME_LETTERS) + letters(index, INDEX_LETTERS);
   let count = 0;

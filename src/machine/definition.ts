@@ -61,13 +61,13 @@ export interface MachineInit<
   readonly changesKeptMax?: number;
 }
 
-/** A {@link MachineInit}, whatever the state of the version before was made of. */
+/** A {@link MachineInit} with any shape for the previous version's state. */
 type AnyInit<Shape extends StateShape, Commands, Queries, Schemas> = Omit<
   MachineInit<Shape, Commands, Queries, Schemas>,
   'migrate'
 > & { readonly migrate?: (before: never, state: StateOf<Shape>) => void };
 
-/** Until a definition says otherwise, for `changes()`. */
+/** The default number of commands retained for `changes()`. */
 export const changesKeptMaxDefault = 1000;
 
 /** A state machine definition, created by {@link machine}. */

@@ -3,21 +3,23 @@
  * readable. The output is a header, one line per entry and a trailer with the count. An export
  * without the trailer is incomplete.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import { stringifyJson } from '../base/json.ts';
 import type { PartFacts } from '../engine/group/machine.ts';
 import { jsonText } from './json-text.ts';
 import { FrameReader, type SnapshotFrame } from './machine-snapshot.ts';
 import { decodeValue } from './value-reader.ts';
 
-/** What is exported, and as of when. */
+/** The exported group and its log position. */
 export interface ExportFacts {
   readonly group: string;
-  /** The last entry whose effects are in it. */
+  /** The last log entry that the export includes. */
   readonly index: number;
   readonly term: number;
 }
 
-/** The form of the lines; later ones may only add fields. */
+/** The export format version. Later versions may only add fields. */
 const FORMAT = 1;
 
 export class ExportLines {
@@ -31,12 +33,15 @@ export class ExportLines {
     this.#facts = facts;
   }
 
-  /** Lines that are whole with this chunk of the snapshot. @throws QuorateError `snapshot-damaged`, `format-too-new` */
+  /**
+   * Yields the lines that this snapshot chunk completes.
+   * @throws QuorateError `snapshot-damaged`, `format-too-new`
+   */
   *chunk(bytes: Uint8Array): Generator<string, void> {
     for (const frame of this.#frames.chunk(bytes)) yield* this.#lines(frame);
   }
 
-  /** @throws QuorateError `snapshot-damaged` where it is not whole */
+  /** @throws QuorateError `snapshot-damaged` if the snapshot is incomplete */
   finish(): void {
     if (this.#ended && this.#frames.isWhole) return;
     throw new QuorateError('snapshot-damaged', 'the snapshot is truncated');
@@ -85,7 +90,7 @@ export class ExportLines {
 
 function line(fields: Readonly<Record<string, unknown>>): string {
   const texts = Object.entries(fields).map(
-    ([name, value]) => `${JSON.stringify(name)}:${jsonText(value)}`,
+    ([name, value]) => `${stringifyJson(name)}:${jsonText(value)}`,
   );
   return `{${texts.join(',')}}`;
 }

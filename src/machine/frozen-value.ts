@@ -1,14 +1,17 @@
 /**
- * Values as collections hold them, so that only commands can change them: primitives as they are,
- * plain objects and arrays as frozen copies. Whatever cannot be frozen (Map, Set, Date, bytes) is
- * packed, and unpacked again for every reader.
+ * Stores collection values so that only commands can change them: primitives as they are, plain
+ * objects and arrays as frozen copies. Values that cannot be frozen (Map, Set, Date, bytes) are
+ * encoded, and decoded again on every read.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import { addProperty } from '../base/prototypes.ts';
 import { isPlainObject } from '../base/type-checks.ts';
+import { notingExhaustion } from './local-failure.ts';
 import { decodeValue } from './value-reader.ts';
 import { encodeValue, valueDepthMax } from './value-writer.ts';
 
-/** A value that holds something which cannot be frozen, in its wire form. */
+/** The encoded form of a value that cannot be frozen. */
 class Packed {
   readonly bytes: Uint8Array;
 
@@ -24,21 +27,29 @@ export function freezeValue(value: unknown): unknown {
     return value;
   }
   if (value === null) return null;
-  if (value instanceof Uint8Array) return new Uint8Array(value);
+  if (value instanceof Uint8Array) return copyOf(value);
   const frozen = frozenCopy(value, 0);
   return frozen === unfrozen ? new Packed(encodeValue(value)) : frozen;
 }
 
-/** A frozen value for readers, who get their own copy of whatever could be changed. */
+/** Prepares a frozen value for a reader, copying anything mutable. */
 export function thawValue(frozen: unknown): unknown {
   if (typeof frozen !== 'object' || frozen === null) return frozen;
   if (frozen instanceof Packed) return decodeValue(frozen.bytes);
-  return frozen instanceof Uint8Array ? new Uint8Array(frozen) : frozen;
+  return frozen instanceof Uint8Array ? copyOf(frozen) : frozen;
 }
 
-/** A frozen value for the codec and the hash, which only look at it. */
+/** Unpacks a frozen value for the codec and the hash, which never modify it. */
 export function peekValue(frozen: unknown): unknown {
   return frozen instanceof Packed ? decodeValue(frozen.bytes) : frozen;
+}
+
+function copyOf(bytes: Uint8Array): Uint8Array {
+  try {
+    return new Uint8Array(bytes);
+  } catch (error) {
+    throw notingExhaustion(error);
+  }
 }
 
 const unfrozen = Symbol('unfrozen');
@@ -69,7 +80,7 @@ function frozenCopy(value: unknown, depth: number): unknown {
   for (const name of Object.keys(value)) {
     const kept = frozenCopy((value as Record<string, unknown>)[name], depth + 1);
     if (kept === unfrozen) return unfrozen;
-    copy[name] = kept;
+    addProperty(copy, name, kept);
   }
   return Object.freeze(copy);
 }

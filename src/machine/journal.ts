@@ -9,23 +9,23 @@ import { type Key, thawKey } from './key.ts';
 import { absent } from './page-tree.ts';
 import { encodeValue } from './value-writer.ts';
 
-/** Stands for all keys of a table: it was emptied. */
+/** Stands for all keys of a table that was cleared. */
 export const everything = Symbol('everything');
 
-/** What knows how its values are kept: a table. `before` and `after` are as it gave them. */
+/** A table, as the journal sees it. `before` and `after` are in the table's internal form. */
 export interface Recorder {
   readonly name: string;
   undo(key: Key | typeof everything, before: unknown): void;
-  /** What was put there, as it may be given out. */
+  /** Converts a stored value into one that is safe to return to readers. */
   give(after: unknown): unknown;
 }
 
-/** A change as it is written down: most are never looked at, so only readers have it told. */
+/** A change in journal form. Most are never read, so they become a `Change` only on demand. */
 export interface Recorded {
-  /** Undefined while nothing is written down. */
+  /** Undefined while no change is recorded. */
   table: Recorder | undefined;
   key: Key | typeof everything;
-  /** {@link absent} where something was removed. */
+  /** {@link absent} for a deletion. */
   after: unknown;
 }
 
@@ -41,27 +41,27 @@ export interface Change {
   readonly removed: boolean;
 }
 
-/** How many changes one command may make. */
+/** The maximum number of changes per command. */
 export const changesPerCommandMax = 1_000_000;
 
-/** A command that changed more has its room given back. */
+/** The arrays are released after a command that makes more changes than this. */
 const keptSlots = 64;
 
 export class Journal {
   #open = false;
   #count = 0;
-  /** What stands behind the count is left from earlier commands. */
+  /** Elements at `#count` and beyond are stale leftovers of earlier commands. */
   readonly #tables: Recorder[] = [];
   readonly #keys: (Key | typeof everything)[] = [];
   readonly #befores: unknown[] = [];
   readonly #afters: unknown[] = [];
 
-  /** How many changes there are so far. */
+  /** The number of changes so far. */
   get count(): number {
     return this.#count;
   }
 
-  /** A command begins: from now on there may be changes. */
+  /** Starts a command, which allows writes. */
   begin(): void {
     this.#open = true;
   }
@@ -77,7 +77,7 @@ export class Journal {
     }
   }
 
-  /** Something changed; nothing of it may change any more. */
+  /** Records a change. The arguments must not be modified afterwards. */
   record(table: Recorder, key: Key | typeof everything, before: unknown, after: unknown): void {
     const at = this.#count++;
     this.#tables[at] = table;
@@ -86,7 +86,7 @@ export class Journal {
     this.#afters[at] = after;
   }
 
-  /** The command has failed: all is as it was. */
+  /** Undoes the changes of a failed command. */
   rollBack(): void {
     for (let i = this.#count - 1; i >= 0; i--) {
       this.#tables[i]!.undo(this.#keys[i]!, this.#befores[i]);
@@ -94,7 +94,7 @@ export class Journal {
     this.end();
   }
 
-  /** The command has succeeded. */
+  /** Ends the command, which forbids further writes. */
   end(): void {
     this.#open = false;
     this.#count = 0;
@@ -105,7 +105,7 @@ export class Journal {
     this.#afters.length = 0;
   }
 
-  /** Writes the only change down in `into`; false where there are more, or none. */
+  /** Copies the change to `into` if there is exactly one, and returns whether it did. */
   copyOnly(into: Recorded): boolean {
     const isOnly = this.#count === 1;
     into.table = isOnly ? this.#tables[0] : undefined;
@@ -114,7 +114,7 @@ export class Journal {
     return isOnly;
   }
 
-  /** The changes so far, the last one of each key. */
+  /** Returns the last change to each key so far. */
   changes(): Change[] {
     const last = new Map<Recorder, Map<unknown, number>>();
     for (let i = 0; i < this.#count; i++) {
@@ -130,7 +130,7 @@ export class Journal {
   }
 }
 
-/** A change as its readers get it. */
+/** Converts a recorded change to its public form. */
 export function told({ table, key, after }: Recorded): Change {
   assert(table !== undefined, 'a change that was written down');
   const part = table.name;
@@ -139,7 +139,7 @@ export function told({ table, key, after }: Recorded): Change {
   return { part, key: thawKey(key), value: removed ? undefined : table.give(after), removed };
 }
 
-/** Lists and bytes are the same key if their content is. */
+/** Array and byte keys are compared by content. */
 function contentOf(key: Key): string {
   return `\u0000${String.fromCharCode(...encodeValue(key))}`;
 }

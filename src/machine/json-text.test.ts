@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { jsonText } from './json-text.ts';
 
-it('says what JSON has no form for', () => {
+it('tags values that JSON cannot represent', () => {
   const rows: [unknown, unknown][] = [
     [1.5, 1.5],
     ['x', 'x'],

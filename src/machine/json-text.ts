@@ -6,9 +6,11 @@
  *     {"$number":"NaN"}  {"$undefined":true}  {"$map":[[key,value]]}  {"$set":[value]}
  *     {"$object":[[name,value]]}   an object that has a field whose name begins with $
  */
-import { base64Of } from '../base/base64.ts';
 
-/** @param value of a machine's state: anything that has a wire form */
+import { base64Of } from '../base/base64.ts';
+import { stringifyJson } from '../base/json.ts';
+
+/** @param value any encodable value from a machine's state */
 export function jsonText(value: unknown): string {
   switch (typeof value) {
     case 'undefined':
@@ -16,25 +18,26 @@ export function jsonText(value: unknown): string {
     case 'bigint':
       return `{"$bigint":"${value}"}`;
     case 'number': {
-      if (Number.isFinite(value) && !Object.is(value, -0)) return JSON.stringify(value);
+      if (Number.isFinite(value) && !Object.is(value, -0)) return stringifyJson(value);
       return `{"$number":"${Object.is(value, -0) ? '-0' : value}"}`;
     }
     case 'object':
       return value === null ? 'null' : objectText(value);
     default:
-      return JSON.stringify(value);
+      return stringifyJson(value);
   }
 }
 
 function objectText(value: object): string {
   if (Array.isArray(value)) return listText(value);
   if (value instanceof Uint8Array) return `{"$bytes":"${base64Of(value)}"}`;
-  if (value instanceof Date) return `{"$date":${JSON.stringify(value)}}`;
+  if (value instanceof Date)
+    return `{"$date":${jsonText(Number.isNaN(value.getTime()) ? null : value.toISOString())}}`;
   if (value instanceof Map) return `{"$map":${pairsText([...value])}}`;
   if (value instanceof Set) return `{"$set":${listText([...value])}}`;
   const fields = Object.entries(value);
   if (fields.some(([name]) => name.startsWith('$'))) return `{"$object":${pairsText(fields)}}`;
-  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${jsonText(field)}`).join(',')}}`;
+  return `{${fields.map(([name, field]) => `${stringifyJson(name)}:${jsonText(field)}`).join(',')}}`;
 }
 
 function listText(values: readonly unknown[]): string {

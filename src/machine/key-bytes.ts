@@ -15,9 +15,25 @@ const END = 0;
 const ESCAPE = 0xff;
 const scratch = new DataView(new ArrayBuffer(8));
 
+/** Counts every byte but keeps only the first ones, so that rejecting a huge key takes no memory. */
+class BoundedBytes {
+  readonly kept: number[] = [];
+  readonly #max: number;
+  length = 0;
+
+  constructor(max: number) {
+    this.#max = max;
+  }
+
+  push(first: number, second?: number, third?: number): void {
+    if (this.length++ < this.#max) this.kept.push(first);
+    if (second !== undefined) this.push(second, third);
+  }
+}
+
 /** @throws QuorateError `unsupported-value`, `value-too-large` */
 export function keyBytes(prefix: Uint8Array, key: Key, bytesMax: number): Uint8Array {
-  const bytes: number[] = [];
+  const bytes = new BoundedBytes(bytesMax);
   write(bytes, key, 0);
   if (prefix.length + bytes.length > bytesMax) {
     const text = `a key takes ${bytes.length} bytes, of ${bytesMax - prefix.length} at most`;
@@ -25,11 +41,11 @@ export function keyBytes(prefix: Uint8Array, key: Key, bytesMax: number): Uint8A
   }
   const whole = new Uint8Array(prefix.length + bytes.length);
   whole.set(prefix);
-  whole.set(bytes, prefix.length);
+  whole.set(bytes.kept, prefix.length);
   return whole;
 }
 
-function write(to: number[], key: Key, depth: number): void {
+function write(to: BoundedBytes, key: Key, depth: number): void {
   switch (typeof key) {
     case 'boolean':
       to.push(key ? 0x11 : 0x10);
@@ -55,15 +71,15 @@ function write(to: number[], key: Key, depth: number): void {
   } else throw new QuorateError('unsupported-value', 'this is no key');
 }
 
-function writeUnit(to: number[], unit: number): void {
+function writeUnit(to: BoundedBytes, unit: number): void {
   if (unit === 0) to.push(0, ESCAPE);
   else if (unit < 0x80) to.push(unit);
   else if (unit < 0x800) to.push(0xc0 | (unit >> 6), 0x80 | (unit & 63));
   else to.push(0xe0 | (unit >> 12), 0x80 | ((unit >> 6) & 63), 0x80 | (unit & 63));
 }
 
-/** Negative numbers with all bits turned, others with the sign's: then they sort as bytes. */
-function writeNumber(to: number[], value: number): void {
+/** Flips all bits of a negative number, or else the sign bit, so that byte order is numeric. */
+function writeNumber(to: BoundedBytes, value: number): void {
   if (Number.isNaN(value)) throw new QuorateError('unsupported-value', 'NaN is no key');
   scratch.setFloat64(0, value === 0 ? 0 : value);
   const negative = scratch.getUint8(0) >= 0x80;
@@ -74,7 +90,7 @@ function writeNumber(to: number[], value: number): void {
   }
 }
 
-function writeBigint(to: number[], value: bigint): void {
+function writeBigint(to: BoundedBytes, value: bigint): void {
   const negative = value < 0n;
   const digits = (negative ? -value : value).toString(16);
   const even = digits.length % 2 === 0 ? digits : `0${digits}`;
@@ -87,7 +103,7 @@ function writeBigint(to: number[], value: bigint): void {
   }
 }
 
-/** The key behind a prefix. @throws QuorateError `store-damaged` */
+/** Decodes the key that follows a prefix. @throws QuorateError `store-damaged` */
 export function keyFromBytes(bytes: Uint8Array, from: number): Key {
   const reader = new KeyReader(bytes, from);
   const key = reader.key();

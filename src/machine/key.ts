@@ -10,10 +10,10 @@ import { QuorateError } from '../base/errors.ts';
 /** A collection key. Keys are compared by value, not by identity. */
 export type Key = string | number | bigint | boolean | Uint8Array | readonly Key[];
 
-/** How deep lists of keys may nest. */
+/** The maximum nesting depth of array keys. */
 export const keyDepthMax = 8;
 
-/** Before (negative), after (positive) or the same (0). */
+/** Returns a negative number if `a` sorts first, a positive one if `b` does, or 0. */
 export function compareKeys(a: Key, b: Key): number {
   if (typeof a === typeof b && typeof a !== 'object') return a < b ? -1 : a > b ? 1 : 0;
   const rank = rankOf(a) - rankOf(b);
@@ -43,8 +43,8 @@ function rankOf(key: Key): number {
 }
 
 /**
- * A key as collections hold it: whatever could be changed from outside is copied.
- * @throws QuorateError `unsupported-value` for what is no key
+ * Prepares a key for storage in a collection, copying anything mutable.
+ * @throws QuorateError `unsupported-value` for an invalid key
  */
 export function freezeKey(key: Key, depth = 0): Key {
   switch (typeof key) {
@@ -68,7 +68,7 @@ export function freezeKey(key: Key, depth = 0): Key {
   );
 }
 
-/** A frozen key for readers. */
+/** Prepares a frozen key for a reader. */
 export function thawKey(key: Key): Key {
   if (typeof key !== 'object') return key;
   return key instanceof Uint8Array ? new Uint8Array(key) : Object.freeze(key.map(thawKey));

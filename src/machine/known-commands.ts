@@ -18,9 +18,10 @@ import { type CommandHead, decodeHead } from './command-wire.ts';
 import type { DefinedCommand, DefinitionFacts } from './shape.ts';
 
 /**
- * Why a command of the log cannot run in the active version, if so: the same on every replica.
- * @param command what that version has under the name
- * @throws QuorateError `wrong-machine` where the log is that of another machine
+ * Returns the error for a logged command that cannot run in the active version, if any. The result
+ * is the same on every replica.
+ * @param command the active version's command of that name
+ * @throws QuorateError `wrong-machine` if the log belongs to another machine
  */
 export function versionRefusal(
   { name, version, needs }: CommandHead,
@@ -34,7 +35,7 @@ export function versionRefusal(
     return new QuorateError('version-not-active', message);
   }
   if (command === undefined) {
-    // An earlier version may have had it, and been replaced while the command was on its way.
+    // An earlier version may have had it, and been replaced while the command was in flight.
     if (version < active) return unknown('command', name);
     if (!inForce(context, 'commands-known') && (skips(name) || context.hasSession === true)) {
       return unknown('command', name);
@@ -49,7 +50,7 @@ export function versionRefusal(
   return new QuorateError('machine-too-old', message);
 }
 
-/** Why a command must not come into the log: a version that would run it does not have it. */
+/** Returns an error if a version that would run the command lacks it, so it must not be logged. */
 export function foreignCommand(
   { chain }: DefinitionFacts,
   command: Uint8Array,
@@ -62,7 +63,7 @@ export function foreignCommand(
   return chain.some(lacksIt) ? unknown('command', name) : undefined;
 }
 
-/** Bytes that are no entry of a typed machine are refused where they are applied. */
+/** Malformed entries are rejected later, on apply. */
 function headOf(command: Uint8Array): CommandHead | undefined {
   try {
     return decodeHead(command);

@@ -5,12 +5,12 @@ import type { MachineFacts } from '../engine/group/machine.ts';
 import { partsOf, partsText, sameParts } from './part-facts.ts';
 import type { DefinitionFacts } from './shape.ts';
 
-/** How many members' announcements are kept. */
+/** The maximum number of members whose announcements are retained. */
 const announcedMax = 256;
 
 /**
- * The definition of a version.
- * @throws QuorateError `machine-too-old`, `machine-too-new`: this program cannot go on
+ * Returns the definition of a version.
+ * @throws QuorateError `machine-too-old`, `machine-too-new`: this program cannot continue
  */
 export function knownVersion(definition: DefinitionFacts, version: number): DefinitionFacts {
   const known = definition.chain.find((each) => each.version === version);
@@ -42,7 +42,7 @@ export function checkFacts(definition: DefinitionFacts, facts: MachineFacts): vo
   throw new QuorateError('wrong-machine', text);
 }
 
-/** A member says which version it can run; of too many the oldest word is forgotten. */
+/** Records the version that a member supports, evicting the oldest announcement if full. */
 export function noteVersion(announced: Map<number, number>, member: number, version: number): void {
   if (announced.size >= announcedMax && !announced.has(member)) {
     const [oldest] = announced.keys();

@@ -1,7 +1,7 @@
 /**
- * A typed machine's snapshot: a sequence of frames (length, kind, content), cut into chunks of limited
- * size. A header comes first, then the plain values, then the entries of the tables, and at last a
- * trailer with the hash of everything.
+ * A typed machine's snapshot: a sequence of frames (length, kind, content), split into chunks of
+ * limited size. The order is header, plain values, table entries, and a trailer with the state
+ * hash.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { MachineRestore, PartFacts } from '../engine/group/machine.ts';
@@ -15,34 +15,34 @@ const PLAIN = 2;
 const ENTRIES = 3;
 const END = 4;
 
-/** 2: the head says what the state is made of. */
+/** Since format 2, the header lists the state fields. */
 const FORMAT = 2;
 const CHUNK_BYTES_MAX = 256 * 2 ** 10;
 /** Small enough that a step of an iterator over a snapshot takes well below a millisecond. */
 const FRAME_BYTES = 16 * 2 ** 10;
-/** A frame holds at least one entry, and an entry is not larger than what the log takes. */
+/** A frame holds at least one entry, and an entry cannot exceed the log's size limit. */
 const FRAME_BYTES_MAX = 64 * 2 ** 20;
 
-/** What a snapshot says of the machine, beside its state. */
+/** The machine metadata in a snapshot. */
 export interface SnapshotHead {
-  /** 0 where no command has been applied yet: there is no state. */
+  /** 0 if no command has been applied yet, in which case there is no state. */
   readonly active: number;
   readonly lastIndex: number;
-  /** What members said they can run. */
+  /** The version that each member has announced support for. */
   readonly announced: ReadonlyMap<number, number>;
 }
 
-/** What a snapshot's frames say. */
+/** A decoded snapshot frame. */
 export type SnapshotFrame =
   | ({ readonly type: 'head' } & SnapshotHead & {
-        /** Not told by early snapshots. */
+        /** Undefined in format 1. */
         readonly parts: readonly PartFacts[] | undefined;
       })
   | { readonly type: 'plain'; readonly name: string; readonly bytes: Uint8Array }
   | { readonly type: 'entries'; readonly name: string; readonly entries: [Key, unknown][] }
   | { readonly type: 'end'; readonly hash: number };
 
-/** The chunks of a snapshot, each made when it is asked for; the state is closed at the end. */
+/** Produces a snapshot's chunks lazily, and closes the state at the end. */
 export function snapshotChunks(
   head: SnapshotHead & { readonly parts: readonly PartFacts[] },
   state: FrozenState | undefined,
@@ -54,7 +54,7 @@ export function snapshotChunks(
     if (open) state?.close();
     open = false;
   };
-  // A generator that was never begun would not run its `finally`.
+  // A generator that was never started would not run its `finally`.
   return {
     next() {
       const step = chunks.next();
@@ -115,11 +115,11 @@ function framed(writer: ValueWriter): Uint8Array {
   return frame;
 }
 
-/** Puts frames together again from chunks, however they were cut. */
+/** Reassembles frames from chunks with arbitrary boundaries. */
 export class FrameReader {
   #rest = new Uint8Array(0);
 
-  /** Whether something waits for its end. */
+  /** True if no partial frame is buffered. */
   get isWhole(): boolean {
     return this.#rest.length === 0;
   }
@@ -147,9 +147,9 @@ export class FrameReader {
 }
 
 /**
- * Takes a snapshot's chunks, as a machine does.
- * @param take gets each frame, and answers whether it was the last one
- * @param finished called once all of it has been taken
+ * Creates a `MachineRestore` that decodes chunks into frames.
+ * @param take receives each frame, and returns whether it was the last one
+ * @param finished called once the entire snapshot has been consumed
  */
 export function restoreFrames(
   take: (frame: SnapshotFrame) => boolean,

@@ -1,4 +1,4 @@
-/** A table in memory, on a tree of pages that are copied when written after a freeze. */
+/** An in-memory table, backed by a copy-on-write page tree. */
 import { QuorateError } from '../base/errors.ts';
 import { freezeValue, peekValue, thawValue } from './frozen-value.ts';
 import { everything, type Journal, type Recorder } from './journal.ts';
@@ -115,7 +115,7 @@ export class MemoryTable implements Table, Recorder {
     return thawValue(after);
   }
 
-  /** Writes a frozen value, or removes the key, and keeps the hash; returns the value before it. */
+  /** Writes a frozen value or removes the key, and updates the hash. Returns the old value. */
   #put(key: Key, frozen: unknown): unknown {
     const before = frozen === absent ? this.#tree.delete(key) : this.#tree.set(key, frozen);
     if (before !== absent) this.#hash = subtractHash(this.#hash, this.#entryHash(key, before));

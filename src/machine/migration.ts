@@ -4,14 +4,14 @@ import { Refusal } from './refusal.ts';
 import type { DefinitionFacts } from './shape.ts';
 import type { MachineState } from './state.ts';
 
-/** To which version, and by which rule. */
+/** The version to migrate to, and how to treat plain values. */
 export interface MigrationTarget {
   readonly version: number;
-  /** Plain values of the version before go on under the same name, as collections do. */
+  /** Whether plain values carry over by name from the previous version, as collections do. */
   readonly keepsPlain?: boolean;
 }
 
-/** The state that a version begins with, over what the one before has. */
+/** Creates a version's initial state on top of the previous version's. */
 export type MakeState = (definition: DefinitionFacts, before: MachineState) => MachineState;
 
 interface MigrationHooks {
@@ -35,7 +35,7 @@ export function nextTarget(
   return { version: other < 0 ? latest : steps[other - 1]!.version, keepsPlain };
 }
 
-/** @throws Refusal that names the version whose migration has thrown, and what it threw */
+/** @throws Refusal that names the version whose migration failed, and its error */
 export function migrated(
   before: MachineState,
   { chain }: DefinitionFacts,

@@ -1,6 +1,6 @@
 /**
- * The answers of a typed machine as bytes, as sessions remember them and as clients receive them. An
- * error keeps its class, code, message and details.
+ * Encodes a typed machine's outcomes, for session caches and for clients. An error keeps its class,
+ * code, message and details.
  */
 import { type ErrorCode, errorCodes, QuorateError } from '../base/errors.ts';
 import type { Outcome } from '../engine/group/machine.ts';

@@ -2,14 +2,14 @@ import { expect, test } from 'vitest';
 import { machine } from '../index.ts';
 import { asyncCommands, outsideReads } from './outside-reads.ts';
 
-test('commands that read what differs between replicas are found, and told what to use', () => {
+test('detects nondeterministic commands and suggests a replacement', () => {
   const { commands } = machine({
     state: { at: 0, id: '' },
     commands: {
       now: () => Date.now(),
       date: () => new Date().toISOString(),
       both: () => `${performance.now()} ${crypto.randomUUID()}`,
-      // Neither of these does.
+      // Neither of these is nondeterministic.
       given: (_state, at: number) => new Date(at).toISOString(),
       told(_state, _input: number, { timeMs, random }) {
         // Not Date.now(), and not Math.random().
@@ -25,7 +25,7 @@ test('commands that read what differs between replicas are found, and told what 
   ]);
 });
 
-test('commands that would have to wait are found', () => {
+test('detects async commands', () => {
   const { commands } = machine({
     state: { count: 0 },
     commands: {

@@ -5,7 +5,7 @@
  */
 import type { DefinitionFacts } from './shape.ts';
 
-/** What a command reads, and what its context has instead. */
+/** A nondeterministic call in a command, and the context property to use instead. */
 export interface OutsideRead {
   readonly command: string;
   readonly reads: string;
@@ -27,7 +27,7 @@ export function outsideReads({ commands }: Pick<DefinitionFacts, 'commands'>): O
   });
 }
 
-/** Commands that are `async`: replicas cannot wait, and refuse each call of them. */
+/** Lists the `async` commands. Replicas cannot wait, so they reject every call to one. */
 export function asyncCommands({ commands }: Pick<DefinitionFacts, 'commands'>): string[] {
   const isAsync = (run: unknown): boolean =>
     Object.prototype.toString.call(run) === '[object AsyncFunction]';

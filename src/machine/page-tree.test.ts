@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { compareKeys, type Key } from './key.ts';
 import { absent, PageTree } from './page-tree.ts';
 
-/** The plain model: a Map, sorted where order matters. */
+/** The reference model: a Map, sorted where order matters. */
 function sorted(model: ReadonlyMap<Key, number>): [Key, number][] {
   return [...model].sort(([a], [b]) => compareKeys(a, b));
 }
@@ -15,7 +15,7 @@ const step = fc.oneof(
 );
 
 describe('a page tree', () => {
-  test('is a sorted map, and frozen views stay as they were', () => {
+  test('behaves as a sorted map, and frozen views do not change', () => {
     fc.assert(
       fc.property(fc.array(step, { minLength: 400, maxLength: 1500 }), (steps) => {
         const tree = new PageTree<number>();
@@ -72,7 +72,7 @@ describe('a page tree', () => {
     expect(tree.first()).toEqual(['again', 1]);
   });
 
-  test('is walked while it changes: what is ahead is seen, nothing twice', () => {
+  test('iterates during changes, seeing later entries and none twice', () => {
     const tree = new PageTree<number>();
     for (let i = 0; i < 500; i++) tree.set(i, i);
     const seen: Key[] = [];

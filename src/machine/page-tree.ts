@@ -16,7 +16,7 @@ export const PAGE_ENTRIES_MAX = 64;
 const MERGE_BELOW = PAGE_ENTRIES_MAX / 4;
 const MERGED_ENTRIES_MAX = (PAGE_ENTRIES_MAX * 3) / 4;
 
-/** Says that there is no entry, where undefined is a value like any other. */
+/** Marks a missing entry, since undefined is a valid value. */
 export const absent = Symbol('absent');
 export type Absent = typeof absent;
 
@@ -30,18 +30,18 @@ interface Leaf<Value> {
 interface Branch<Value> {
   readonly leaf: false;
   readonly epoch: number;
-  /** Key i is not after any key in child i + 1, and after all in child i. */
+  /** Key i is greater than all keys in child i, and at most the first key in child i + 1. */
   readonly keys: Key[];
   readonly children: Page<Value>[];
 }
 
 type Page<Value> = Leaf<Value> | Branch<Value>;
 
-/** Where a walk goes: from the first key that is not before `from`, up to but without `to`. */
+/** An iteration range: `from` is inclusive and `to` is exclusive. */
 export interface KeyRange {
   readonly from?: Key | undefined;
   readonly to?: Key | undefined;
-  /** From the last to the first. */
+  /** Iterates in descending order. */
   readonly reverse?: boolean | undefined;
 }
 
@@ -56,9 +56,9 @@ export class PageTree<Value> {
   #root: Page<Value>;
   #size = 0;
   #epoch = 0;
-  /** Counts what may move entries, so that a walk notices and finds its place again. */
+  /** Counts operations that may move entries, so that iterators know to seek again. */
   #moves = 0;
-  /** Where the last {@link get} found its key: a `set` of the same key mostly follows, and a look. */
+  /** Caches the leaf of the last {@link get}, since a `set` or `get` of that key often follows. */
   #found: Leaf<Value> | undefined;
   #foundAt = 0;
   #foundMoves = 0;
@@ -90,10 +90,10 @@ export class PageTree<Value> {
     return page.values[at]!;
   }
 
-  /** Returns what was there before. */
+  /** Returns the previous value. */
   set(key: Key, value: Value): Value | Absent {
     const found = this.#found;
-    // A page of this epoch was reached through pages of this epoch: none is to be copied.
+    // The ancestors of a current-epoch page are also current, so nothing needs copying.
     if (
       found !== undefined &&
       this.#foundMoves === this.#moves &&
@@ -120,7 +120,7 @@ export class PageTree<Value> {
     return before;
   }
 
-  /** Returns what was there. */
+  /** Returns the deleted value. */
   delete(key: Key): Value | Absent {
     const root = this.#own(this.#root);
     this.#root = root;
@@ -129,14 +129,14 @@ export class PageTree<Value> {
     return before;
   }
 
-  /** The state as it is now, for good. */
+  /** Returns an immutable view of the current state. */
   freeze(): TreeView<Value> {
     this.#epoch++;
     const root = this.#root;
     return { root, size: this.#size, entries: () => walk(root) };
   }
 
-  /** Goes back to a state of this very tree, in no time. */
+  /** Reverts to a frozen view of this same tree, in O(1). */
   revert(view: TreeView<Value>): void {
     this.#epoch++;
     this.#moves++;
@@ -144,7 +144,7 @@ export class PageTree<Value> {
     this.#size = view.size;
   }
 
-  /** Forgets everything, in no time. */
+  /** Removes all entries, in O(1). */
   clear(): void {
     this.#moves++;
     this.#root = { leaf: true, epoch: this.#epoch, keys: [], values: [] };
@@ -163,7 +163,7 @@ export class PageTree<Value> {
     return page.keys.length === 0 ? undefined : [page.keys.at(-1)!, page.values.at(-1)!];
   }
 
-  /** Walks in order; what is changed meanwhile is seen if the walk has not come there yet. */
+  /** Iterates in order. Changes ahead of the iterator's position are visible. */
   *entries(range: KeyRange = {}): IterableIterator<[Key, Value]> {
     const { from, to, reverse = false } = range;
     let moves = -1;
@@ -218,7 +218,7 @@ export class PageTree<Value> {
     return rest === undefined || rest.keys.length === 0 ? undefined : [rest, rest.keys.length - 1];
   }
 
-  /** A page that may be changed: itself, or its copy of this epoch. */
+  /** Returns a writable page: the page itself, or a copy in the current epoch. */
   #own<Kind extends Page<Value>>(page: Kind): Kind {
     if (page.epoch === this.#epoch) return page;
     this.#moves++;
@@ -293,7 +293,7 @@ export class PageTree<Value> {
     return before;
   }
 
-  /** Joins a small child with a neighbour, or shares evenly where both do not fit into one page. */
+  /** Merges a small child with a neighbour, or rebalances them if one page would be too full. */
   #merge(page: Branch<Value>, at: number): void {
     const left = at > 0 ? at - 1 : at;
     const one = this.#own(page.children[left]!);
@@ -342,14 +342,14 @@ function length<Value>(page: Page<Value>): number {
   return page.leaf ? page.keys.length : page.children.length;
 }
 
-/** `splice` for one element, without an array of what was removed. */
+/** Inserts like `splice`, without allocating an array of removed elements. */
 function insert<Item>(items: Item[], at: number, item: Item): void {
   items.push(item);
   for (let i = items.length - 1; i > at; i--) items[i] = items[i - 1]!;
   items[at] = item;
 }
 
-/** The first place whose key is not before `key`. */
+/** The first index whose key is at least `key`. */
 function notBefore(keys: readonly Key[], key: Key): number {
   const type = typeof key;
   let low = 0;
@@ -357,7 +357,7 @@ function notBefore(keys: readonly Key[], key: Key): number {
   while (low < high) {
     const middle = (low + high) >>> 1;
     const other = keys[middle]!;
-    // Keys are mostly of one type, and then compared at once.
+    // Fast path: keys usually have the same primitive type.
     const before =
       typeof other === type && type !== 'object' ? other < key : compareKeys(other, key) < 0;
     if (before) low = middle + 1;
@@ -366,7 +366,7 @@ function notBefore(keys: readonly Key[], key: Key): number {
   return low;
 }
 
-/** The first place whose key is after `key`. */
+/** The first index whose key is greater than `key`. */
 function after(keys: readonly Key[], key: Key): number {
   const type = typeof key;
   let low = 0;

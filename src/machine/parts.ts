@@ -7,7 +7,7 @@ import { freezeValue, thawValue } from './frozen-value.ts';
 import type { Key } from './key.ts';
 import type { Table } from './table.ts';
 
-/** How many entries a collection holds, unless told otherwise. */
+/** The default maximum number of entries in a collection. */
 export const entriesMaxDefault = 2 ** 24;
 
 /** Settings of a collection. */

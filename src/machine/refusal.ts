@@ -1,4 +1,5 @@
 /** The error that rejects a command with an application-defined code. */
+import { has } from '../base/prototypes.ts';
 
 /** Options of the {@link Refusal} constructor. */
 export interface RefusalFacts {
@@ -30,8 +31,8 @@ export class Refusal extends Error {
   readonly details: Readonly<Record<string, unknown>>;
 
   constructor(code: string, message: string, facts: RefusalFacts = {}) {
-    super(message, 'cause' in facts ? { cause: facts.cause } : undefined);
+    super(message, has(facts, 'cause') ? { cause: facts.cause } : undefined);
     this.code = code;
-    this.details = facts.details ?? {};
+    this.details = (has(facts, 'details') ? facts.details : undefined) ?? {};
   }
 }

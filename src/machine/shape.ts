@@ -39,29 +39,29 @@ export type QueryFunction<State = never> = (state: State, input: never) => unkno
 /** Queries by name. */
 export type QueryTable<State = never> = Readonly<Record<string, QueryFunction<State>>>;
 
-/** A command as the library keeps it. */
+/** The internal form of a command. */
 export interface DefinedCommand {
   readonly name: string;
-  /** The version in which it came to be as it is. */
+  /** The version that introduced or last changed it. */
   readonly since: number;
   readonly schema: StandardSchema<unknown, unknown> | undefined;
   readonly run: (state: unknown, input: unknown, context: MachineContext) => unknown;
 }
 
-/** What those who run a definition know of it. */
+/** The properties of a definition that are needed to run it. */
 export interface DefinitionFacts {
   readonly version: number;
-  /** The oldest version that this definition still knows. */
+  /** The oldest version that this definition supports. */
   readonly base: number;
   readonly state: StateShape;
   readonly commands: ReadonlyMap<string, DefinedCommand>;
   readonly queries: ReadonlyMap<string, (state: unknown, input: unknown) => unknown>;
   readonly migrate: ((before: unknown, state: unknown) => void) | undefined;
-  /** Undefined if the machine has not chosen. */
+  /** Undefined if the machine does not set it. */
   readonly prefill: boolean | undefined;
   readonly changesKeptMax: number;
   /** Whether the state lives in a store. */
   readonly onDisk: boolean;
-  /** This definition, the one before it, and so on. */
+  /** This definition and its predecessors, newest first. */
   readonly chain: readonly DefinitionFacts[];
 }

@@ -26,7 +26,7 @@ export interface SchemaIssue {
 }
 
 /**
- * What the schema makes of an input; a promise only if the schema answers with one.
+ * Validates an input and returns the schema's output, as a promise if the schema is asynchronous.
  * @throws QuorateError `invalid-input`, with the `issues` in its details
  */
 export function checked<Output>(

@@ -2,7 +2,9 @@
  * A replica's state for one machine version: collections, and plain values with their encoded form.
  * Plain values are re-encoded and compared after every command, so they must stay small.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import { addProperty } from '../base/prototypes.ts';
 import type { StoreRange } from '../ports/store.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
 import type { Change, Journal } from './journal.ts';
@@ -16,7 +18,7 @@ import { addHash, entryHash, textHash } from './value-hash.ts';
 import { decodeValue } from './value-reader.ts';
 import { encodeValue } from './value-writer.ts';
 
-/** What all plain values of a state may take together in their wire form. */
+/** The maximum total encoded size of a state's plain values. */
 export const plainBytesMax = 64 * 2 ** 10;
 
 const unchanged: readonly Change[] = [];
@@ -34,11 +36,13 @@ export class MachineState {
   readonly #plainNames: readonly string[];
   /** The plain values as the last command left them. */
   #plain: readonly Uint8Array[];
-  /** What commands get. */
+  /** The state object passed to commands. */
   readonly forCommands: Record<string, unknown> = {};
   #forQueries: Record<string, unknown> | undefined;
 
-  /** @param before the state of the version before, whose like collections are taken over */
+  /**
+   * @param before the previous version's state; collections of the same name and kind are shared
+   */
   constructor(
     definition: DefinitionFacts,
     { journal, store }: { readonly journal: Journal; readonly store: LayeredStore | undefined },
@@ -61,15 +65,17 @@ export class MachineState {
       const table = same ? known.table : made();
       const collection: unknown = part.over(table);
       this.#parts.set(name, { part, table, collection });
-      Object.defineProperty(this.forCommands, name, { value: collection, enumerable: true });
+      const property = { __proto__: null, value: collection, enumerable: true };
+      Object.defineProperty(this.forCommands, name, property);
     }
     this.#plainNames = entries.filter(([, part]) => !(part instanceof Part)).map(([name]) => name);
     this.#plain = this.#plainNames.map((name) => encodeValue(definition.state[name]));
+    for (const name of this.#plainNames) addProperty(this.forCommands, name, undefined);
     this.#setPlain();
     Object.seal(this.forCommands);
   }
 
-  /** What queries get: collections that refuse to be written, and copies of the plain values. */
+  /** The state object passed to queries: read-only collections and copies of the plain values. */
   get forQueries(): Record<string, unknown> {
     if (this.#plainNames.length === 0) return this.forCommands;
     if (this.#forQueries === undefined) {
@@ -93,7 +99,7 @@ export class MachineState {
     return sum;
   }
 
-  /** What the version before has in plain values of the same names goes on here. */
+  /** Copies the previous version's plain values that have the same names. */
   takeOverPlain(before: MachineState): void {
     this.#plain = this.#plainNames.map((name, i) =>
       before.#plainNames.includes(name) ? encodeValue(before.forCommands[name]) : this.#plain[i]!,
@@ -114,7 +120,7 @@ export class MachineState {
     });
   }
 
-  /** A command has run: its plain values count from now on. @throws as {@link encodeValue} */
+  /** Commits a command's changes to plain values. @throws as {@link encodeValue} */
   keepPlain(): readonly Change[] {
     if (this.#plainNames.length === 0) return unchanged;
     const changes: Change[] = [];
@@ -138,7 +144,7 @@ export class MachineState {
     return changes;
   }
 
-  /** A command has failed: the plain values are as they were. */
+  /** Restores the plain values after a failed command. */
   rollBackPlain(): void {
     this.#setPlain();
   }
@@ -156,7 +162,7 @@ export class MachineState {
     return { tables, plain, close: () => snapshot?.close() };
   }
 
-  /** Where entries of a state before lie that are not in this one. */
+  /** Returns the store ranges of tables that `before` has and this state does not. */
   droppedOf(before: MachineState): readonly StoreRange[] {
     const kept = new Set(this.tables);
     return before.tables.flatMap((table) =>
@@ -164,7 +170,7 @@ export class MachineState {
     );
   }
 
-  /** For a store: all but the entries. */
+  /** Returns the metadata to persist: everything except the entries. */
   facts(): Pick<StoredFacts, 'plain' | 'tables'> {
     const stored = this.tables.filter((table) => table instanceof StoredTable);
     return {
@@ -173,7 +179,7 @@ export class MachineState {
     };
   }
 
-  /** For opening a store: what {@link facts} had said when it was written. */
+  /** Restores the metadata that {@link facts} returned, when a store is opened. */
   setFacts({ plain, tables }: Pick<StoredFacts, 'plain' | 'tables'>): void {
     for (const [name, bytes] of plain) this.loadPlain(name, bytes);
     for (const [name, facts] of tables) {
@@ -182,7 +188,7 @@ export class MachineState {
     }
   }
 
-  /** A collection, with what stands behind it. */
+  /** Returns a collection with its declaration and table. */
   part(name: string): OpenPart | undefined {
     return this.#parts.get(name);
   }

@@ -13,15 +13,15 @@ import { encodeValue } from './value-writer.ts';
 
 const factsKey = Uint8Array.of(2);
 
-/** Everything of a state but the entries. */
+/** Everything in a state except the entries. */
 export interface StoredFacts extends SnapshotHead {
   readonly plain: ReadonlyMap<string, Uint8Array>;
   readonly tables: ReadonlyMap<string, TableFacts>;
-  /** Where entries lie that no table has any more, and that are being removed. */
+  /** The ranges of dropped tables whose entries are still being removed. */
   readonly dropped?: readonly StoreRange[];
 }
 
-/** With each flush so much of what was dropped is removed: it shall not make the batch much larger. */
+/** The maximum number of dropped entries removed per flush, to keep batches small. */
 const sweptEntriesMax = 2000;
 
 export class StoredState implements Kept {
@@ -31,8 +31,8 @@ export class StoredState implements Kept {
   #dropped: readonly StoreRange[] = [];
 
   /**
-   * @param facts asked at each flush
-   * @param emptied the store holds nothing any more
+   * @param facts called on each flush
+   * @param emptied called when the store has been cleared
    */
   constructor(store: LayeredStore, facts: () => StoredFacts, emptied: () => void) {
     this.store = store;
@@ -40,7 +40,7 @@ export class StoredState implements Kept {
     this.#emptied = emptied;
   }
 
-  /** What was written with the mark; undefined where the store holds no whole state. */
+  /** Returns the metadata written with the mark, or undefined if there is no complete state. */
   read(): StoredFacts | undefined {
     const bytes = this.store.get(factsKey);
     if (bytes === undefined || this.mark() === undefined) return undefined;
@@ -50,20 +50,20 @@ export class StoredState implements Kept {
   }
 
   /**
-   * What a command changed stays, or was taken back.
-   * @throws QuorateError `store-damaged`: then nobody knows what the command would have done
+   * Ends a command that succeeded or was rolled back.
+   * @throws QuorateError `store-damaged`, in which case the command's correct outcome is unknown
    */
   endCommand(): void {
     this.store.checkHealth();
     this.store.commit();
   }
 
-  /** The state has let go of what lies there: it is removed bit by bit. */
+  /** Schedules ranges that the state no longer uses for incremental removal. */
   drop(ranges: readonly StoreRange[]): void {
     this.#dropped = [...this.#dropped, ...ranges];
   }
 
-  /** Another state comes: there is nothing left of this one. */
+  /** Discards this state to restore another. */
   beginRestore(): void {
     this.#dropped = [];
     this.store.beginRestore();
@@ -87,7 +87,7 @@ export class StoredState implements Kept {
     this.#emptied();
   }
 
-  /** While something is left to be removed, one flush follows the other. */
+  /** Requests back-to-back flushes while dropped entries remain. */
   pressure(): 'little' | 'much' | 'full' {
     const pressure = this.store.pressure();
     return pressure === 'little' && this.#dropped.length > 0 ? 'much' : pressure;

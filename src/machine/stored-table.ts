@@ -3,6 +3,7 @@
  * keys and encoded values. Its size and hash are kept in memory and written in the batch of every
  * flush.
  */
+
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
 import {
@@ -15,23 +16,24 @@ import type { LayeredStore } from '../storage/layered-store.ts';
 import { everything, type Journal, type Recorder } from './journal.ts';
 import { type Key, thawKey } from './key.ts';
 import { keyBytes, keyFromBytes } from './key-bytes.ts';
+import { localFailure } from './local-failure.ts';
 import { type Absent, absent, type KeyRange } from './page-tree.ts';
 import type { FrozenTable, Table, TableInit } from './table.ts';
 import { addHash, entryHash, subtractHash, textHash } from './value-hash.ts';
 import { decodeValue } from './value-reader.ts';
 import { encodeValue } from './value-writer.ts';
 
-/** Entries that a walk reads at once: a state may change between two of its steps. */
+/** The maximum batch size of an iterator. The state may change between its steps. */
 const READ_AHEAD_MAX = 256;
 const DATA = 1;
 
-/** What is written of a table beside its entries. */
+/** The persisted metadata of a table. */
 export interface TableFacts {
   readonly size: number;
   readonly hash: number;
   /**
-   * The version that brought the table, or 0 for one that the state began with. It is part of where
-   * the entries lie: a table that is dropped and comes again later does not find its old entries.
+   * The version that added the table, or 0 if the initial state had it. It is part of the key
+   * prefix, so a table that is dropped and later added again does not see its old entries.
    */
   readonly generation?: number;
 }
@@ -63,7 +65,7 @@ export class StoredTable implements Table, Recorder {
     this.#prefix = this.#prefixOf(generation);
   }
 
-  /** Where all its entries lie. */
+  /** The store range that holds all its entries. */
   get range(): StoreRange {
     return this.#bounds({});
   }
@@ -85,7 +87,7 @@ export class StoredTable implements Table, Recorder {
     return { size: this.#size, hash: this.#hash, generation: this.#generation };
   }
 
-  /** For opening: what was written with the entries that are there. */
+  /** Restores the metadata that was persisted with the entries. */
   setFacts({ size, hash, generation = 0 }: TableFacts): void {
     this.#generation = generation;
     this.#prefix = this.#prefixOf(generation);
@@ -94,19 +96,19 @@ export class StoredTable implements Table, Recorder {
   }
 
   get(key: Key): unknown | Absent {
-    const bytes = this.#store.get(this.#keyBytes(key));
+    const bytes = readOne(this.#store, this.#keyBytes(key));
     return bytes === undefined ? absent : decodeValue(bytes);
   }
 
   has(key: Key): boolean {
-    return this.#store.get(this.#keyBytes(key)) !== undefined;
+    return readOne(this.#store, this.#keyBytes(key)) !== undefined;
   }
 
   set(key: Key, value: unknown): void {
     this.#journal.check();
     const at = this.#keyBytes(key);
     const bytes = encodeValue(value);
-    const before = this.#store.get(at);
+    const before = readOne(this.#store, at);
     if (before === undefined && this.#size >= this.#entriesMax) {
       const message = `${this.name} holds at most ${this.#entriesMax} entries`;
       throw new QuorateError('over-quota', message, { details: { part: this.name } });
@@ -118,14 +120,14 @@ export class StoredTable implements Table, Recorder {
   delete(key: Key): boolean {
     this.#journal.check();
     const at = this.#keyBytes(key);
-    const before = this.#store.get(at);
+    const before = readOne(this.#store, at);
     if (before === undefined) return false;
     this.#put(at, before, undefined);
     this.#journal.record(this, thawKey(key), before, absent);
     return true;
   }
 
-  /** One entry after the other: a store has no quicker way that could be undone. */
+  /** Deletes entries one by one, because a store has no faster way that can be undone. */
   clear(): void {
     for (const [key] of this.entries()) this.delete(key);
   }
@@ -153,7 +155,7 @@ export class StoredTable implements Table, Recorder {
     );
   }
 
-  /** The table in a frozen state of its store. */
+  /** Returns the table's contents in a store snapshot. */
   frozenIn(view: StoreView): FrozenTable {
     const [size, bounds] = [this.#size, this.#bounds({})];
     const key = (bytes: Uint8Array): Key => this.#key(bytes);
@@ -169,7 +171,7 @@ export class StoredTable implements Table, Recorder {
     this.#put(this.#keyBytes(key), undefined, encodeValue(value));
   }
 
-  /** The store is emptied as a whole. */
+  /** Resets only the metadata: the caller clears the entire store. */
   reset(): void {
     this.#size = 0;
     this.#hash = 0;
@@ -178,7 +180,7 @@ export class StoredTable implements Table, Recorder {
   undo(key: Key | typeof everything, before: unknown): void {
     assert(key !== everything, 'a table in a store is emptied entry by entry');
     const at = this.#keyBytes(key);
-    this.#put(at, this.#store.get(at), before as Uint8Array | undefined);
+    this.#put(at, readOne(this.#store, at), before as Uint8Array | undefined);
   }
 
   give(after: unknown): unknown {
@@ -198,7 +200,10 @@ export class StoredTable implements Table, Recorder {
     }
   }
 
-  /** Replicas that have the table by a snapshot have it elsewhere: the hash is that of the first place. */
+  /**
+   * Hashes use the generation 0 prefix, because replicas that restored the table from a snapshot
+   * store it under a different one.
+   */
   #hashed(at: Uint8Array): Uint8Array {
     if (this.#generation === 0) return at;
     const first = this.#prefixOf(0);
@@ -228,21 +233,33 @@ export class StoredTable implements Table, Recorder {
 
 function read(view: StoreView, range: StoreRange, limit: number): StorePair[] {
   const pairs: StorePair[] = [];
-  for (const pair of view.range(range)) {
-    pairs.push(pair);
-    if (pairs.length >= limit) break;
+  try {
+    for (const pair of view.range(range)) {
+      pairs.push(pair);
+      if (pairs.length >= limit) break;
+    }
+  } catch (error) {
+    throw localFailure(error);
   }
   return pairs;
 }
 
-/** The key right behind another. */
+function readOne(view: StoreView, key: Uint8Array): Uint8Array | undefined {
+  try {
+    return view.get(key);
+  } catch (error) {
+    throw localFailure(error);
+  }
+}
+
+/** Returns the smallest key greater than `key`. */
 function next(key: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(key.length + 1);
   bytes.set(key);
   return bytes;
 }
 
-/** What is behind all keys that begin with a prefix; a prefix ends in 00, of a list's end. */
+/** The exclusive upper bound of a prefix. Prefixes end in 00, the list terminator. */
 function after(prefix: Uint8Array): Uint8Array {
   const bytes = prefix.slice();
   bytes[bytes.length - 1]! += 1;

@@ -7,10 +7,10 @@ import type { Journal } from './journal.ts';
 import type { Key } from './key.ts';
 import type { Absent, KeyRange } from './page-tree.ts';
 
-/** A state of a table that stays as it is. */
+/** An immutable view of a table. */
 export interface FrozenTable {
   readonly size: number;
-  /** As kept, to be encoded. */
+  /** The entries as stored, for encoding. */
   entries(): IterableIterator<[Key, unknown]>;
 }
 
@@ -23,30 +23,30 @@ export interface Table {
   has(key: Key): boolean;
   /** @throws QuorateError `read-only`, `over-quota`, `unsupported-value`, `value-too-large` */
   set(key: Key, value: unknown): void;
-  /** Whether there was something. */
+  /** Returns whether the key existed. */
   delete(key: Key): boolean;
   clear(): void;
-  /** Keys and values as they may be given out. */
+  /** Yields keys and values that are safe to return to readers. */
   entries(range?: KeyRange): IterableIterator<[Key, unknown]>;
   /** The first or, in reverse, the last entry. */
   end(reverse: boolean): [Key, unknown] | undefined;
   freeze(): FrozenTable;
   /** For a restore, which writes without a journal. */
   load(key: Key, value: unknown): void;
-  /** For a restore: forgets everything. */
+  /** Removes all entries before a restore. */
   reset(): void;
 }
 
-/** What a table is opened with. */
+/** Options for opening a table. */
 export interface TableInit {
   readonly name: string;
   readonly journal: Journal;
   readonly entriesMax: number;
 }
 
-/** A state that stays as it is. */
+/** An immutable view of a state. */
 export interface FrozenState {
-  /** To be called once it is not needed any more. */
+  /** Call it when the view is no longer needed. */
   close(): void;
   readonly tables: readonly { readonly name: string; readonly table: FrozenTable }[];
   readonly plain: readonly { readonly name: string; readonly bytes: Uint8Array }[];

@@ -9,6 +9,7 @@
 
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
+import { withAdditions } from '../base/prototypes.ts';
 import type { WarningLogger } from '../base/warnings.ts';
 import type {
   CommandContext,
@@ -27,6 +28,7 @@ import { CommandScope } from './context.ts';
 import { Journal } from './journal.ts';
 import { foreignCommand, versionRefusal } from './known-commands.ts';
 import { checkFacts, knownVersion } from './known-versions.ts';
+import { forgetLocalFailure, throwLocalFailure } from './local-failure.ts';
 import {
   restoreFrames,
   type SnapshotFrame,
@@ -187,7 +189,7 @@ export class TypedMachine<
     const query = this.#state.definition.queries.get(name);
     if (query !== undefined) {
       const value = query(this.#state.forQueries, input);
-      // Collections give out what nobody can change; plain values are what they are.
+      // Values from collections are already immutable or copied, but plain values are not.
       return this.#state.hasPlain ? ownValue(value) : value;
     }
     if (!this.definition.queries.has(name)) throw unknown('query', name);
@@ -224,12 +226,19 @@ export class TypedMachine<
   }
 
   apply(command: Uint8Array, context: CommandContext): Outcome {
+    // Commands are the host's code, and a store's member hides additions from its engine.
+    return withAdditions(() => this.#apply(command, context));
+  }
+
+  #apply(command: Uint8Array, context: CommandContext): Outcome {
     this.#lastIndex = context.index;
+    forgetLocalFailure();
     let entry: TypedEntry;
     try {
       entry = decodeEntry(command);
     } catch (error) {
-      return { ok: false, error: error as Error };
+      if (!(error instanceof QuorateError)) throw error;
+      return { ok: false, error };
     }
     switch (entry.type) {
       case 'command':
@@ -243,7 +252,7 @@ export class TypedMachine<
   }
 
   hash(): number {
-    // Before the first command there is no state: what stands here differs with the definition.
+    // Before the first command, the state is a placeholder that varies with the definition.
     const { active, announced } = this.#versions;
     const state = active === 0 ? 0 : this.#state.hash;
     let sum = addHash(state, entryHash(1, active, undefined));
@@ -295,7 +304,7 @@ export class TypedMachine<
     return { active, lastIndex: this.#lastIndex, announced: new Map(announced) };
   }
 
-  /** The state that a head speaks of, still empty. */
+  /** Creates an empty state for the version in a snapshot header. */
   #open(head: SnapshotHead | undefined): MachineState {
     const { active = 0, lastIndex = 0, announced = new Map<number, number>() } = head ?? {};
     this.#versions.reset(active, announced);
@@ -303,7 +312,7 @@ export class TypedMachine<
     return this.#make(knownVersion(this.definition, active === 0 ? this.definition.base : active));
   }
 
-  /** As before the first command: the store has been emptied. */
+  /** Resets to the state before the first command, after the store has been cleared. */
   #empty(): void {
     this.#state = this.#open(undefined);
     this.history.restart(0);
@@ -320,7 +329,7 @@ export class TypedMachine<
     return migrated(this.#state, this.definition, target, hooks);
   }
 
-  /** Returns whether that was the end. */
+  /** Returns whether this was the last frame. */
   #restoreFrame(frame: SnapshotFrame): boolean {
     switch (frame.type) {
       case 'head': {
@@ -366,10 +375,11 @@ export class TypedMachine<
     }
   }
 
-  /** A command has run: what it changed counts. Throws where that cannot be; then {@link #undo}. */
+  /** Commits a command's changes. If it throws, the caller must call {@link #undo}. */
   #keep(name: string, context: CommandContext, value: unknown): Outcome {
+    throwLocalFailure();
     if (isThenable(value)) {
-      // Whatever becomes of it, it is too late.
+      // The result comes too late to use; just avoid an unhandled rejection.
       value.then(ignore, ignore);
       throw new Refusal('command-failed', 'a command cannot wait');
     }
@@ -382,9 +392,10 @@ export class TypedMachine<
     return outcome;
   }
 
-  /** A command threw: all is as it was. */
+  /** Rolls back a command that threw. */
   #undo(error: unknown): Outcome {
     this.#rollBack();
+    throwLocalFailure();
     return { ok: false, error: refusalFrom(error) };
   }
 
@@ -394,13 +405,13 @@ export class TypedMachine<
     this.#state.rollBackPlain();
   }
 
-  /** The first command of all: every replica begins with the version that it needs. */
+  /** On the very first command, every replica starts with the version that the command needs. */
   #begin(version: number): void {
     this.#state = this.#make(knownVersion(this.definition, version));
     this.#versions.raise(version);
   }
 
-  /** Raises the active version step by step; to what was active already, nothing happens. */
+  /** Raises the active version, one migration at a time. Does nothing if it is not newer. */
   #activate(target: MigrationTarget, context: CommandContext): Outcome {
     const { version } = target;
     const { activeVersion: active } = this;

@@ -1,4 +1,4 @@
-/** The wire form of values, both ways. */
+/** Encoding and decoding of values. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decodeValue } from './value-reader.ts';
@@ -28,8 +28,8 @@ const anyValue = fc.letrec((tie) => ({
   ),
 }));
 
-describe('the wire form of a value', () => {
-  test('gives back what was written, whatever it is', () => {
+describe('value encoding', () => {
+  test('round-trips any supported value', () => {
     fc.assert(
       fc.property(anyValue.value, (value) => {
         expect(roundTrip(value)).toEqual(value);
@@ -59,7 +59,7 @@ describe('the wire form of a value', () => {
     expect(({} as { admin?: boolean }).admin).toBeUndefined();
   });
 
-  test('refuses by name what means nothing elsewhere', () => {
+  test('rejects unsupported values with a coded error', () => {
     const circle: unknown[] = [];
     circle.push(circle);
     class Point {
@@ -83,7 +83,7 @@ describe('the wire form of a value', () => {
     );
   });
 
-  test('refuses bad bytes by name, and reads nothing that is not there', () => {
+  test('rejects invalid bytes with a coded error, and never reads out of bounds', () => {
     const bad = [
       [],
       [255],

@@ -16,7 +16,7 @@ const writer = new ValueWriter(1024);
 let a = 0;
 let b = 0;
 
-/** The hash of an entry in 0 … 2^52 − 1; `seed` tells collections apart. */
+/** The hash of an entry in 0 … 2^52 − 1. `seed` distinguishes collections. */
 export function entryHash(seed: number, key: unknown, value: unknown): number {
   a = seed | 0;
   b = Math.imul(seed, 0x9e3779b1);
@@ -31,7 +31,7 @@ export function entryHash(seed: number, key: unknown, value: unknown): number {
   return (b & 0xfffff) * 2 ** 32 + (a >>> 0);
 }
 
-/** The hash of bytes, or of a text's bytes. */
+/** The hash of a string. */
 export function textHash(text: string): number {
   return entryHash(0, text, undefined);
 }

@@ -2,12 +2,15 @@
  * Decodes values; see `value-writer.ts`. Invalid input throws `malformed-message`. Every read and
  * length is bounds-checked, and `__proto__` is treated as an ordinary property.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import { addProperty } from '../base/prototypes.ts';
+import { notingExhaustion } from './local-failure.ts';
 import { tags, valueDepthMax } from './value-writer.ts';
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Names of properties and commands come again and again: the same bytes give the same string. */
+/** The number of slots in the string cache. Property and command names repeat often. */
 const NAMES = 512;
 const NAME_BYTES_MAX = 32;
 const knownNames: ({ readonly bytes: Uint8Array; readonly text: string } | undefined)[] = new Array(
@@ -34,14 +37,14 @@ export class ValueReader {
     return value;
   }
 
-  /** A whole number in 0 … 2^53 − 1, in its shortest form. */
+  /** Reads a minimally encoded varint in 0 … 2^53 − 1. */
   number(): number {
     const first = this.byte();
     if (first < 128) return first;
     let value = first - 128;
     for (let scale = 128; ; scale *= 128) {
       const byte = this.byte();
-      // 2^49 is the eighth byte's place: beyond it, and above 15 in it, lies 2^53.
+      // The eighth byte has weight 2^49. A ninth byte, or an eighth above 15, reaches 2^53.
       if (scale > 2 ** 49 || (scale === 2 ** 49 && byte > 15)) throw this.#fault('is too large');
       if (byte < 128) {
         if (byte === 0) throw this.#fault('a number is longer than need be');
@@ -51,7 +54,7 @@ export class ValueReader {
     }
   }
 
-  /** A view on the next bytes. */
+  /** Returns a view of the next bytes. */
   raw(length: number): Uint8Array {
     if (length > this.remaining) throw this.#fault('a length goes beyond the end');
     const from = this.#at;
@@ -59,14 +62,14 @@ export class ValueReader {
     return this.#bytes.subarray(from, this.#at);
   }
 
-  /** A string without tag. */
+  /** Reads an untagged string. */
   text(): string {
     const length = this.number();
     if (length > this.remaining) throw this.#fault('a length goes beyond the end');
     return length <= NAME_BYTES_MAX ? this.#name(length) : this.#utf8(length);
   }
 
-  /** Nothing may follow. */
+  /** Throws if any bytes remain. */
   end(): void {
     if (this.remaining > 0) throw this.#fault(`${this.remaining} bytes follow the end`);
   }
@@ -143,18 +146,16 @@ export class ValueReader {
     const object: Record<string, unknown> = {};
     for (let left = count; left > 0; left--) {
       const name = this.text();
-      if (Object.hasOwn(object, name)) throw this.#fault('a property occurs twice');
+      const isTaken = name in object;
+      if (isTaken && Object.hasOwn(object, name)) throw this.#fault('a property occurs twice');
       const value = this.value(depth);
-      if (name !== '__proto__') object[name] = value;
-      else {
-        const property = { value, writable: true, enumerable: true, configurable: true };
-        Object.defineProperty(object, name, property);
-      }
+      if (isTaken) addProperty(object, name, value);
+      else object[name] = value;
     }
     return object;
   }
 
-  /** Of things that take a byte each at least: there cannot be more than bytes are left. */
+  /** Reads an item count. Each item takes at least a byte, so the remaining bytes bound it. */
   #count(): number {
     const count = this.number();
     if (count > this.remaining) throw this.#fault('a count goes beyond the end');
@@ -218,7 +219,9 @@ export class ValueReader {
     }
     try {
       return decoder.decode(bytes);
-    } catch {
+    } catch (error) {
+      // By name, because the decoder may belong to another realm.
+      if ((error as Error).name !== 'TypeError') throw error;
       throw this.#fault('a text is no UTF-8');
     }
   }
@@ -230,13 +233,14 @@ export class ValueReader {
   }
 }
 
-/**
- * The value that these bytes are the whole wire form of.
- * @throws QuorateError `malformed-message`
- */
+/** Decodes exactly one value. @throws QuorateError `malformed-message` */
 export function decodeValue(bytes: Uint8Array): unknown {
   const reader = new ValueReader(bytes);
-  const value = reader.value();
-  reader.end();
-  return value;
+  try {
+    const value = reader.value();
+    reader.end();
+    return value;
+  } catch (error) {
+    throw notingExhaustion(error);
+  }
 }

@@ -6,13 +6,15 @@
  * Equal values with the same property and element order give the same bytes. `value-reader.ts`
  * decodes them. Tags are part of the wire format and may only be added.
  */
+
 import { QuorateError } from '../base/errors.ts';
 import { isDate, isMap, isPlainObject, isSet } from '../base/type-checks.ts';
+import { notingExhaustion } from './local-failure.ts';
 
-/** What a value may nest: deeper ones, and circles, are refused. */
+/** The maximum nesting depth. Deeper values and cycles are rejected. */
 export const valueDepthMax = 64;
 
-/** What one value may take in its wire form, unless told otherwise. */
+/** The default maximum encoded size of a value. */
 export const valueBytesMax = 16 * 2 ** 20;
 
 export const tags = {
@@ -20,20 +22,20 @@ export const tags = {
   null: 1,
   false: 2,
   true: 3,
-  /** A whole number 0 … 2^53 − 1. */
+  /** An integer in 0 … 2^53 − 1. */
   natural: 4,
   /** −1 − n. */
   negative: 5,
-  /** Eight bytes, lowest first: all other numbers. */
+  /** All other numbers, as eight little-endian bytes. */
   float: 6,
   bigNatural: 7,
   bigNegative: 8,
-  /** Bigints beyond 2^53: length and magnitude, lowest byte first. */
+  /** Bigints beyond 2^53: length and little-endian magnitude. */
   bigLarge: 9,
   bigLargeNegative: 10,
   /** Length and UTF-8. */
   text: 11,
-  /** A string that has no UTF-8, for a surrogate stands alone in it: its code units. */
+  /** The UTF-16 code units of a string with a lone surrogate, which UTF-8 cannot encode. */
   codeUnits: 12,
   bytes: 13,
   date: 14,
@@ -62,19 +64,19 @@ export class ValueWriter {
     return this.#at;
   }
 
-  /** Begins anew in the same memory. */
+  /** Resets the writer and reuses its buffer. */
   clear(bytesMax = valueBytesMax): this {
     this.#at = 0;
     this.#limit = bytesMax;
     return this;
   }
 
-  /** A view on what was written; the next {@link clear} takes it back. */
+  /** Returns a view of the output, valid until the next {@link clear}. */
   written(): Uint8Array {
     return this.#bytes.subarray(0, this.#at);
   }
 
-  /** What was written, in memory of its own. */
+  /** Returns a copy of the output. */
   take(): Uint8Array {
     return this.#bytes.slice(0, this.#at);
   }
@@ -85,7 +87,7 @@ export class ValueWriter {
     return this;
   }
 
-  /** A whole number in 0 … 2^53 − 1, seven bits a byte, lowest first. */
+  /** Writes an integer in 0 … 2^53 − 1 as a varint: seven bits per byte, lowest first. */
   number(value: number): this {
     this.#reserve(8);
     let rest = value;
@@ -124,7 +126,7 @@ export class ValueWriter {
     }
   }
 
-  /** A string without tag: its length in bytes and UTF-8. */
+  /** Writes an untagged string: its byte length, then UTF-8. */
   text(value: string): this {
     const from = this.#at;
     const { length } = value;
@@ -155,7 +157,7 @@ export class ValueWriter {
 
   #float(value: number): this {
     this.#reserve(8);
-    // All NaNs are one.
+    // Canonicalize NaN.
     this.#view.setFloat64(this.#at, Number.isNaN(value) ? Number.NaN : value, true);
     this.#at += 8;
     return this;
@@ -183,7 +185,7 @@ export class ValueWriter {
   #string(value: string): this {
     const from = this.#at;
     this.byte(tags.text);
-    // Plain ASCII, the usual case, cannot hold a surrogate: the length tells.
+    // The encoded length identifies ASCII, the usual case, which needs no surrogate check.
     this.text(value);
     if (this.#isAscii(from, value.length) || !loneSurrogate.test(value)) return this;
     this.#at = from;
@@ -269,9 +271,13 @@ function unsupported(why: string): QuorateError {
 const shared = new ValueWriter(4096);
 
 /**
- * The wire form of a value, in memory of its own.
+ * Encodes a value into a new buffer.
  * @throws QuorateError `unsupported-value`, `value-too-large`
  */
 export function encodeValue(value: unknown): Uint8Array {
-  return shared.clear().value(value).take();
+  try {
+    return shared.clear().value(value).take();
+  } catch (error) {
+    throw notingExhaustion(error);
+  }
 }

@@ -1,21 +1,21 @@
 /**
- * What a replica knows of its machine's versions: which one is active, what members can run, and how
- * the last change of version went. Only the first two are part of the replicated state.
+ * A replica's version information: the active version, the versions that members support, and the
+ * result of the last activation. Only the first two are replicated state.
  */
 import { noteVersion } from './known-versions.ts';
 
 export class VersionRecord {
   /** The version that all replicas run; 0 before the first command. */
   active = 0;
-  /** What members last said they can run. */
+  /** The version that each member last announced support for. */
   announced = new Map<number, number>();
-  /** The entry at which a version took over from one before, for as long as the log goes back there. */
+  /** The index of the last version upgrade, or 0 once that entry has been compacted. */
   raisedAt = 0;
-  /** Why the next version could not become active, when that was last tried. */
+  /** The error from the last failed attempt to activate the next version. */
   failure: Error | undefined;
   readonly #listeners = new Set<() => void>();
 
-  /** Calls `listener` when anything of this changes; returns how to stop that. */
+  /** Calls `listener` on any change. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -25,7 +25,7 @@ export class VersionRecord {
     for (const listener of this.#listeners) listener();
   }
 
-  /** Another state takes the place of this one: the caller tells of it when it is whole. */
+  /** Resets for a new state. The caller notifies listeners once that state is complete. */
   reset(active: number, announced: ReadonlyMap<number, number>): void {
     this.active = active;
     this.announced = new Map(announced);
@@ -38,7 +38,7 @@ export class VersionRecord {
     this.changed();
   }
 
-  /** @param index where the log says so, if there was a version before */
+  /** @param index the activation's log index, if it replaces an earlier version */
   raise(active: number, index = 0): void {
     this.active = active;
     this.raisedAt = index;
@@ -46,7 +46,7 @@ export class VersionRecord {
     this.changed();
   }
 
-  /** The log begins behind this entry now. */
+  /** The log has been compacted up to and including this index. */
   compacted(index: number): void {
     if (this.raisedAt === 0 || index < this.raisedAt) return;
     this.raisedAt = 0;

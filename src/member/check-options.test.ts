@@ -25,7 +25,7 @@ const wrong: Readonly<Record<string, readonly [object, says: string]>> = {
   'nothing that can be joined': [{ join: [''] }, 'invalid address ""'],
 };
 
-it.each(Object.keys(wrong))('refuses %s', (what) => {
+it.each(Object.keys(wrong))('rejects %s', (what) => {
   const [options, says] = wrong[what]!;
   const refusal = { code: 'invalid-config', message: expect.stringContaining(says) };
   expect(() => checkMemberOptions({ name: 'a', ...options })).toThrow(
@@ -35,11 +35,11 @@ it.each(Object.keys(wrong))('refuses %s', (what) => {
 
 it.each([
   { peers: [a, b] },
-  // Its own address may be found out.
+  // A member can detect its own address.
   { peers: [{ name: 'a', address: '0.0.0.0:0' }, b] },
-  // As a list out of an environment variable ends.
+  // A list split from an environment variable may end with an empty string.
   { join: ['127.0.0.1:7001', ''] },
   { join: [] },
-])('takes %j', (options) => {
+])('accepts %j', (options) => {
   expect(() => checkMemberOptions({ name: 'a', ...options })).not.toThrow();
 });

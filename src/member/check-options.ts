@@ -25,16 +25,17 @@ import {
 export function checkMemberOptions(
   options: Partial<MemberOptions>,
   known: NamesOf<MemberOptions> = memberOptionNames,
+  isStrict = false,
 ): void {
-  checkOptions(options, known);
+  checkOptions(options, known, isStrict);
   checkPeers(options.name, options.peers);
   checkJoin(options.join);
   const { settings = {} } = options;
-  checkOptions(settings, { ...engineDefaults, log: true });
+  checkOptions(settings, { ...engineDefaults, log: true }, isStrict);
   const { log = {}, replica = {}, peers = {} } = settings;
-  checkOptions(log, logSettings());
-  checkOptions(replica, { ...engineDefaults.replica });
-  checkOptions(peers, { ...engineDefaults.peers });
+  checkOptions(log, logSettings(), isStrict);
+  checkOptions(replica, { ...engineDefaults.replica }, isStrict);
+  checkOptions(peers, { ...engineDefaults.peers }, isStrict);
   const { tickMs = 0 } = options;
   for (const [name, value] of Object.entries({ ...peers, ...replica, ...settings, tickMs })) {
     if (Number(value) < 0) throw wrongValue(name, value, '0 or more');
@@ -100,8 +101,8 @@ export function readGraceMs(given: { readonly graceMs?: number }): number | unde
 }
 
 /**
- * @param own the name of the member that is told
- * @throws QuorateError `invalid-config`, which says what is wrong and what is right
+ * @param own the name of the member being configured
+ * @throws QuorateError `invalid-config`, describing the problem and the expected value
  */
 export function checkPeers(
   own: string | undefined,
@@ -117,7 +118,7 @@ export function checkPeers(
     const { host, port } = parseAddress(address);
     if (names.has(name)) throw invalid('peers', `duplicate member name ${name}`);
     if (at.has(address)) throw invalid('peers', `${at.get(address)} and ${name} share ${address}`);
-    // With its own, which may stand for any, a member finds out which one it is.
+    // A member's own address may be a wildcard, because it can detect the real one.
     if (name !== own && (isWildcard(host) || port === 0)) {
       throw invalid(
         'peers',
@@ -129,11 +130,11 @@ export function checkPeers(
   }
 }
 
-/** @throws QuorateError `invalid-config` if there is no address among them */
+/** @throws QuorateError `invalid-config` if a non-empty list has no valid address */
 function checkJoin(join: readonly string[] | undefined): void {
   if (join === undefined) return;
   if (!Array.isArray(join)) throw invalid('join', "expected an array such as ['10.0.0.1:7000']");
-  // A list out of an environment variable may hold an empty one, which does no harm.
+  // A list split from an environment variable may contain a harmless empty entry.
   const [wrong, ...more] = join.map(faultOf);
   if (wrong !== undefined && !more.includes(undefined)) throw wrong;
 }

@@ -37,12 +37,18 @@ import { awaitedMembers } from './cluster/awaited-members.ts';
 import { DeadMemberWatch } from './cluster/discovery.ts';
 import { resultOf } from './cluster/leader-calls.ts';
 import { Learners } from './cluster/learners.ts';
+import type { ManagedStatus, MemberManager } from './cluster/manager.ts';
 import { type MemberInfo, memberInfos } from './cluster/member-info.ts';
+import { memberIdIn } from './cluster/member-lookup.ts';
 import { type OperatorAnswer, OperatorCalls } from './cluster/operator-calls.ts';
-import { untilMembership } from './cluster/until-membership.ts';
+import {
+  type RemoveMemberOptions,
+  removeMember,
+  removeMemberOptionNames,
+} from './cluster/removal.ts';
 import { DiskDriver } from './drivers/disk-driver.ts';
 import { Driver, type MemberEffect, wholeMs } from './drivers/driver.ts';
-import type { LinkDriver } from './drivers/link-driver.ts';
+import type { LinkDriver, LinkTls } from './drivers/link-driver.ts';
 import type { Group } from './groups/group.ts';
 import { Jobs } from './groups/jobs.ts';
 import {
@@ -66,6 +72,13 @@ import { startupOptions, type Tuning } from './startup-options.ts';
 const DEFAULT_TIMEOUT_MS = 5000;
 const GRACE_MS = 5000;
 
+/** The members that remain after this one's removal, and how to connect to them. @internal */
+export interface Successors {
+  readonly members: readonly { readonly name: string; readonly address: string }[];
+  readonly secret?: string | readonly string[];
+  readonly tls?: LinkTls;
+}
+
 /** A cluster member running in this process. Created by `openMember()`. */
 export class Member implements TypedGroupHost {
   readonly requests: Requests;
@@ -76,14 +89,24 @@ export class Member implements TypedGroupHost {
   readonly #backupCalls: BackupCalls;
   readonly #operatorCalls: OperatorCalls;
   /** Manages learners, which do not vote until they are promoted. */
-  readonly learners = new Learners((command, options) => this.#proposeSystem(command, options));
+  readonly learners = new Learners(
+    (command, options) => this.proposeSystem(command, options),
+    (member) => memberIdIn(this, member),
+  );
+  /** Set as soon as this member stops because it was removed. @internal */
+  successors: Successors | undefined;
+  /** Set in a cluster that manages its own membership. @internal */
+  manager: MemberManager | undefined;
+  /** Whether this member has stopped because it is no longer part of the cluster. @internal */
+  wasRemoved = false;
+  /** The address that peers connect to. @internal */
+  readonly advertise: string;
   readonly electionTimeoutMs: number;
   /** The address of the peer listener. */
   readonly address: Address;
   readonly defaultTimeoutMs: number;
   readonly #ports: Ports;
   readonly #options: MemberOptions;
-  readonly #advertise: string;
   #watch: DeadMemberWatch | undefined;
   readonly #driver: Driver;
   readonly #startup: Startup;
@@ -93,6 +116,7 @@ export class Member implements TypedGroupHost {
   readonly #groups: MemberGroups;
   readonly #events = new RaftEvents();
   readonly #membershipListeners = new Set<() => void>();
+  readonly #cleanups: (() => Promise<void>)[] = [];
   #ended: QuorateError | null | undefined;
   #settleOpened: ((error: QuorateError | null) => void) | undefined;
   #settleJoined: (error: QuorateError | null) => void = () => {};
@@ -101,6 +125,7 @@ export class Member implements TypedGroupHost {
   readonly #leaderChanges = new LeaderChanges();
   readonly #leaderLog: LeaderLog;
   #registry: Registry | undefined;
+  #reloaded: Credentials | undefined;
   #memberHandler: ((payload: Uint8Array) => Promise<Uint8Array>) | undefined;
 
   /**
@@ -129,7 +154,7 @@ export class Member implements TypedGroupHost {
     const { ports, options, lock, links, address, advertise, tuning } = init;
     this.address = address;
     this.#options = options;
-    this.#advertise = advertise;
+    this.advertise = advertise;
     this.#ports = ports;
     this.#lock = lock;
     this.#links = links;
@@ -141,6 +166,7 @@ export class Member implements TypedGroupHost {
     const nowMs = (): number => ports.clock.monotonicMs();
     this.backups = new Backups(this, options.name, ports);
     this.#operatorCalls = new OperatorCalls(this, options.changesFromOutside ?? true);
+    this.#operatorCalls.isManaged = tuning.isManaged === true;
     this.#backupCalls = new BackupCalls(ports, (asked) => this.backup(asked));
     const watch = new RequestWatch({ nowMs, logger, options: { slowRequestMs } });
     this.requests = new Requests(watch, {
@@ -153,7 +179,7 @@ export class Member implements TypedGroupHost {
     this.joined = new Promise((resolve, reject) => {
       this.#settleJoined = (error) => (error === null ? resolve() : reject(error));
     });
-    // Nobody has to wait for it.
+    // Awaiting it is optional, so avoid an unhandled rejection.
     this.joined.catch(() => {});
     const startup = startupOptions(ports, options, { advertise, tuning });
     this.#startup = new Startup({ ...startup, wake: () => this.#driver.wake() });
@@ -166,6 +192,7 @@ export class Member implements TypedGroupHost {
       disk: this.#disk,
       links,
       tickMs,
+      hidesAdditions: tuning.hidesAdditions === true,
       handle: (effect) => this.#handle(effect),
     });
   }
@@ -183,13 +210,18 @@ export class Member implements TypedGroupHost {
     return this.#options.dataDir;
   }
 
+  /** This member's name, which is generated if `cluster` is set and `name` is not. */
+  get name(): string {
+    return this.#options.name;
+  }
+
   /** This member's id. */
   get id(): MemberId {
     if (!this.#isAwaited) return this.engine.self;
     return this.members().find(({ name }) => name === this.#options.name)?.id ?? NOBODY;
   }
 
-  /** Whether the cluster has yet to begin. */
+  /** Whether this member is still waiting to bootstrap or join a cluster. */
   get #isAwaited(): boolean {
     return this.#startup.engine === undefined && this.#ended === undefined;
   }
@@ -210,6 +242,16 @@ export class Member implements TypedGroupHost {
   /** Used internally. */
   get isClosing(): boolean {
     return this.#ended !== undefined;
+  }
+
+  /**
+   * @internal Runs `cleanup` when the member stops, before it unlocks its directory. Cleanups run in
+   * reverse order. @throws QuorateError `closing`
+   */
+  addCleanup(cleanup: () => Promise<void>, { isLast = false } = {}): void {
+    this.#checkOpen();
+    if (isLast) this.#cleanups.push(cleanup);
+    else this.#cleanups.unshift(cleanup);
   }
 
   #checkOpen(): void {
@@ -247,6 +289,11 @@ export class Member implements TypedGroupHost {
 
   wallMs(): number {
     return wholeMs(this.#ports.clock.wallMs());
+  }
+
+  /** @internal */
+  wake(): void {
+    this.#driver.wake();
   }
 
   /** @internal */
@@ -308,7 +355,7 @@ export class Member implements TypedGroupHost {
     const known = this.engine.system.groupNamed(name);
     if (known === undefined)
       throw new QuorateError('unknown-group', `group ${name} does not exist`);
-    await this.#proposeSystem({ type: 'remove-group', id: known.id }, options);
+    await this.proposeSystem({ type: 'remove-group', id: known.id }, options);
     await this.#groups.gone(known.id);
   }
 
@@ -360,7 +407,7 @@ export class Member implements TypedGroupHost {
       engine: this.engine,
       disk,
       crypto,
-      propose: (command) => this.#proposeSystem(command, requestOptionsOf(options)),
+      propose: (command) => this.proposeSystem(command, requestOptionsOf(options)),
     };
     await placeGroup(host, { name, machine, source, group: options.group, bumpTerm });
     const enter: EnterGroup = (group, stated) => this.#openGroup(group, stated, options);
@@ -368,7 +415,7 @@ export class Member implements TypedGroupHost {
   }
 
   #openGroup(name: string, machine: Machine, options: RequestOptions): Promise<number> {
-    // The others may be started later, by hand: only who says so gives up.
+    // The other members may be started later by hand, so there is no timeout by default.
     const { timeoutMs = this.#options.requestTimeoutMs ?? Number.POSITIVE_INFINITY } = options;
     const deadlineMs = this.nowMs() + timeoutMs;
     return this.requests.ask<number>(
@@ -381,6 +428,25 @@ export class Member implements TypedGroupHost {
   /** Lists the members known to this member. */
   members(): readonly MemberInfo[] {
     return this.#isAwaited ? awaitedMembers(this.#options) : memberInfos(this.engine);
+  }
+
+  /**
+   * With `cluster`, resolves when the groups have caught up and the cluster could lose a replica.
+   * Call it after opening all groups, before reporting readiness. It has no timeout by default.
+   * Without `cluster`, it resolves once this member has joined.
+   * @throws QuorateError `timeout`, `aborted`, `closing`, `removed-member`
+   */
+  async ready(options: RequestOptions = {}): Promise<void> {
+    options = readOptions(options, requestOptionNames);
+    await (this.manager?.ready(options) ?? this.joined);
+  }
+
+  /**
+   * The roles, fault tolerance and backup age; undefined unless all members have `cluster`.
+   * @throws QuorateError `no-leader`, `timeout`, `closing`
+   */
+  async clusterStatus(): Promise<ManagedStatus | undefined> {
+    return this.manager?.status();
   }
 
   /**
@@ -430,11 +496,12 @@ export class Member implements TypedGroupHost {
    * @throws QuorateError `unreachable`, `timeout`, `aborted`, or what the handler throws
    */
   async ask(
-    member: MemberId,
+    nameOrId: MemberId | string,
     payload: Uint8Array,
     options: RequestOptions = {},
   ): Promise<Uint8Array> {
     checkBytes('a request', payload);
+    const member = memberIdIn(this, nameOrId);
     options = readOptions(options, requestOptionNames);
     const deadlineMs = this.nowMs() + (options.timeoutMs ?? this.defaultTimeoutMs);
     return this.requests.ask<Uint8Array>(
@@ -452,21 +519,20 @@ export class Member implements TypedGroupHost {
   /**
    * Permanently removes a member, which then shuts down. Its id is never reused. Resolves once it
    * has left every group open on this member, so that it is safe to stop another member.
-   * @throws QuorateError `unknown-member`, `unsafe-change`, `timeout`, `aborted`
+   * @param member its id, or its name
+   * @throws QuorateError `unsafe-change` if the other voters would have no live majority,
+   *   `unknown-member`, `ambiguous-member`, `timeout`, `aborted`
    */
-  async removeMember(id: MemberId, options: RequestOptions = {}): Promise<void> {
-    options = readOptions(options, requestOptionNames);
-    const untilMs = this.nowMs() + (options.timeoutMs ?? this.defaultTimeoutMs);
-    await this.#proposeSystem({ type: 'remove-member', id }, options);
-    // Who removes itself ends when it has left.
-    if (id === this.id) return;
-    const limits = { limitMs: Math.max(0, untilMs - this.nowMs()), signal: options.signal };
-    const outcome = await untilMembership(this, () => !this.engine.cluster.takesPart(id), limits);
-    if (outcome === 'holds') return;
-    const text = `member ${id} was removed, but is still in the configuration of a group`;
-    throw new QuorateError(outcome === 'late' ? 'timeout' : 'aborted', text, {
-      maybeApplied: true,
-    });
+  async removeMember(member: MemberId | string, options: RemoveMemberOptions = {}): Promise<void> {
+    options = readOptions(options, removeMemberOptionNames);
+    const request = { ...requestOptionsOf(options), force: options.force === true, member };
+    await removeMember(this, (command, limits) => this.proposeSystem(command, limits), request);
+  }
+
+  /** @internal */
+  removeForOperator(member: MemberId, force: boolean): Promise<void> {
+    const request = { member, force, isRemote: true };
+    return removeMember(this, (command, limits) => this.proposeSystem(command, limits), request);
   }
 
   /**
@@ -474,11 +540,12 @@ export class Member implements TypedGroupHost {
    * @throws QuorateError `unknown-member`, `timeout`, `aborted`
    */
   async setMemberAddress(
-    id: MemberId,
+    member: MemberId | string,
     address: string,
     options: RequestOptions = {},
   ): Promise<void> {
-    await this.#proposeSystem({ type: 'update-member', id, address }, options);
+    const id = memberIdIn(this, member);
+    await this.proposeSystem({ type: 'update-member', id, address }, options);
   }
 
   /**
@@ -487,11 +554,13 @@ export class Member implements TypedGroupHost {
    */
   reload(credentials: Credentials): void {
     this.#links.reload(credentials);
+    this.#reloaded = credentials;
   }
 
   /**
    * Signals `lead()` jobs to stop and waits for them, then transfers leadership, notifies peers,
-   * seals the log and stops. Pending requests reject with code `closing`.
+   * seals the log and stops. Pending requests reject with code `closing`. With `cluster`, it first
+   * leaves the cluster, or seals the backup if it is the last member.
    *
    * @param options.graceMs how long to wait for jobs. Default 5,000.
    */
@@ -500,15 +569,29 @@ export class Member implements TypedGroupHost {
     return this.#handOver;
   }
 
-  async #close(graceMs: number): Promise<void> {
+  /** Closes without leaving the cluster, because another process takes over. @internal */
+  closeInPlace(): Promise<void> {
+    this.#handOver ??= this.#close(GRACE_MS, true);
+    return this.#handOver;
+  }
+
+  /** Stops at once, with `error` as the reason. @internal */
+  stop(error: QuorateError): void {
+    this.#startup.engine?.stop(error);
+    this.#driver.wake();
+  }
+
+  async #close(graceMs: number, keepsPlace = false): Promise<void> {
     const jobs = this.jobs.end(graceMs, (delayMs, callback) => this.after(delayMs, callback));
-    // Without any the member begins to end at once.
+    // Without running jobs, shutdown starts synchronously.
     if (jobs !== undefined) await jobs;
+    if (this.manager !== undefined && !keepsPlace && !this.isClosing) await this.manager.leave();
     if (this.#ended === undefined) this.#driver.dispatch({ type: 'close' });
     await this.closed;
   }
 
-  async #proposeSystem(command: SystemCommand, options: RequestOptions): Promise<unknown> {
+  /** @internal */
+  async proposeSystem(command: SystemCommand, options: RequestOptions = {}): Promise<unknown> {
     options = readOptions(options, requestOptionNames);
     const deadlineMs = this.nowMs() + (options.timeoutMs ?? this.defaultTimeoutMs);
     const bytes = encodeSystemCommand(command);
@@ -547,6 +630,8 @@ export class Member implements TypedGroupHost {
         return this.#groups.get(effect.group)?.leadershipChanged({ role, term, leader, isLeader });
       }
       case 'membership':
+        // The change that removes this member also stops it, and listeners could read nothing.
+        if (this.isClosing) return;
         if (this.#startup.engine !== undefined) this.#groups.sweep(this.#startup.engine);
         for (const listener of this.#membershipListeners) listener();
         return;
@@ -578,7 +663,7 @@ export class Member implements TypedGroupHost {
     );
   }
 
-  /** The answer leaves with the next turn. */
+  /** The response is sent in the next turn. */
   #answerCall(call: number, answered: Promise<Uint8Array> | undefined): void {
     resultOf(answered, (result) => {
       this.#startup.engine?.answerCall(call, result);
@@ -586,11 +671,11 @@ export class Member implements TypedGroupHost {
     });
   }
 
-  /** Others may find this member from now on; who is gone for long is noticed. */
+  /** Announces this member to discovery and starts watching for dead members. */
   #beginDiscovery(): void {
     const { name, discovery, deadMembers = {}, logger = this.logger } = this.#options;
     if (discovery === undefined) return;
-    discovery.announce({ name, address: this.#advertise });
+    discovery.announce({ name, address: this.advertise });
     const { clock } = this.#ports;
     this.#watch = new DeadMemberWatch({
       clock,
@@ -603,18 +688,36 @@ export class Member implements TypedGroupHost {
     });
   }
 
+  #successors(): Successors | undefined {
+    const { engine } = this.#startup;
+    if (engine === undefined) return undefined;
+    const { secret, tls } = this.#options;
+    return {
+      members: engine.cluster.members.filter(({ id }) => id !== engine.self),
+      ...(secret === undefined ? {} : { secret }),
+      ...(tls?.credentials && { tls: { ...tls, credentials: this.#reloaded ?? tls.credentials } }),
+    };
+  }
+
   async #end(error: QuorateError | null): Promise<void> {
     if (this.#ended !== undefined) return;
+    this.wasRemoved = error?.code === 'removed-member';
+    if (this.wasRemoved && this.manager?.isLeaving === true) error = null;
     this.#ended = error;
+    this.manager?.stopped(error);
+    if (error?.code === 'removed-member') this.successors = this.#successors();
     this.#driver.stop();
     this.#watch?.stop();
-    // What is walked in a store must not be when that closes.
+    // Backups must stop iterating over stores before those close.
     this.backups.stop(new QuorateError('closing', 'this member has closed'));
     this.#backupCalls.stop();
     const { code, message } = error ?? new QuorateError('closing', 'this member has closed');
-    // The engine has answered what it knew of; of what is left nobody knows.
+    // The engine has settled the requests whose outcome it knew. The rest may have been applied.
     this.requests.failAll(new QuorateError(code, message, { maybeApplied: true, cause: error }));
     await new Promise<void>((resolve) => this.#links.close(() => resolve()));
+    for (const cleanup of this.#cleanups.splice(0)) {
+      await cleanup().catch((err: unknown) => this.logger.error({ err }, 'closing a store failed'));
+    }
     await this.#groups.closeAll();
     await new Promise<void>((resolve) => this.#disk.close(resolve));
     await new Promise<void>((resolve) => this.#lock.release(() => resolve()));

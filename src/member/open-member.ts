@@ -15,8 +15,8 @@ import type { MemberOptions } from './options.ts';
 import type { Tuning } from './startup-options.ts';
 
 /**
- * Opens a member on these ports: the door does it with the platform's.
- * @throws QuorateError as `openMember` says
+ * Opens a member on these ports. `openMember` calls it with the platform's ports.
+ * @throws QuorateError as documented on `openMember`
  */
 export async function openMemberOn(
   ports: Ports,
@@ -24,7 +24,7 @@ export async function openMemberOn(
   tuning: Tuning = {},
 ): Promise<Member> {
   options.signal?.throwIfAborted();
-  // An environment variable that is not set would make all members one.
+  // An unset environment variable would give all members the same name.
   if (typeof options.name !== 'string' || options.name === '') {
     throw new QuorateError(
       'invalid-config',
@@ -83,7 +83,7 @@ async function openLocked(
     await new Promise<void>((resolve) => lock.release(() => resolve()));
     throw error;
   }
-  // From here on the member itself lets go of all that, however it ends.
+  // From here on, the member releases these resources itself, however it stops.
   const opened = member;
   const close = (): void => void opened.close();
   signal?.addEventListener('abort', close, { once: true });
@@ -92,7 +92,7 @@ async function openLocked(
   return opened;
 }
 
-/** Whoever could pretend to have lost a disk could drive the members out, one after the other. */
+/** Without authentication, anyone could claim a lost disk and evict the members one by one. */
 function checkReplacing({ replaceLostDisk, secret, tls }: MemberOptions, advertise: string): void {
   const isProven = (secret !== undefined && secret !== '') || tls?.credentials !== undefined;
   if (replaceLostDisk !== true || isProven || isLoopback(parseAddress(advertise).host)) return;

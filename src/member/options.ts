@@ -86,9 +86,10 @@ export interface MemberOptions {
   readonly tags?: Readonly<Record<string, string>>;
   /**
    * A shared secret that authenticates peers without TLS. The secret is never transmitted, but
-   * traffic is not encrypted. Default: none.
+   * traffic is not encrypted. With a list, peers need one of its secrets, which allows rotation.
+   * Default: none.
    */
-  readonly secret?: string;
+  readonly secret?: string | readonly string[];
   /** Mutual TLS. `Member.reload` replaces the certificates without a restart. Default: none. */
   readonly tls?: LinkTls;
   /**

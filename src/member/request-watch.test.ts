@@ -27,8 +27,8 @@ function watched(slowRequestMs: number) {
   return { watch, lines, ask };
 }
 
-describe('what became of requests', () => {
-  it('is counted by kind, and by the code of what they failed with', () => {
+describe('request outcomes', () => {
+  it('are counted by kind and error code', () => {
     const { watch, ask } = watched(1000);
     ask(1);
     ask(1);
@@ -43,7 +43,7 @@ describe('what became of requests', () => {
     expect(watch.figures.read.answered).toBe(0);
   });
 
-  it('falls into the bucket whose bounds it lies between', () => {
+  it('are recorded in the right duration bucket', () => {
     const boundsMs = boundsSeconds.map((seconds) => seconds * 1000);
     const times = [0, 0.1, 0.25, 0.3, 0.6, 7, 100, 8000, 60_000, 1e12];
     for (const ms of times) {
@@ -55,7 +55,7 @@ describe('what became of requests', () => {
     }
   });
 
-  it('is logged where it was slow, so many lines a second, the rest counted', () => {
+  it('are logged when slow, up to a rate limit, and counted beyond it', () => {
     const { watch, lines, ask } = watched(100);
     ask(100);
     expect(lines).toEqual([]);

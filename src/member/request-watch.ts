@@ -1,18 +1,19 @@
 /**
- * Counts requests by outcome, measures how long they took, and logs each slow one. Every request passes
- * through here, so it costs only one reading of the clock and two additions; labels and text are made
- * when somebody reads the metrics.
+ * Counts requests by outcome, measures their duration, and logs slow ones. Every request passes
+ * through here, so it costs only one clock read and two additions; labels and text are built when
+ * the metrics are scraped.
  */
 
+import { has } from '../base/prototypes.ts';
 import type { Outcome } from '../engine/group/machine.ts';
 import type { GroupId } from '../engine/ids.ts';
 import type { Logger } from '../ports/logger.ts';
 
-/** What may be asked of a group. */
+/** The kinds of request to a group. */
 export const requestKinds = ['propose', 'read', 'call-leader', 'transfer-leadership'] as const;
 export type RequestKind = (typeof requestKinds)[number];
 
-/** A request that is being waited for. */
+/** Metadata of a pending request. */
 export interface RequestFacts {
   readonly kind: RequestKind;
   readonly group: GroupId;
@@ -25,34 +26,34 @@ export interface RequestFacts {
 const firstBoundMs = 0.25;
 const bucketCount = 16;
 
-/** Upper bounds of the buckets in seconds, the last one (everything) left out. */
+/** The buckets' upper bounds in seconds, excluding +Inf. */
 export const boundsSeconds: readonly number[] = Array.from(
   { length: bucketCount },
   (_, at) => (firstBoundMs * 2 ** at) / 1000,
 );
 
-/** How often each outcome came, and after how long. */
+/** The outcome counts and durations of one kind of request. */
 export class RequestMetrics {
-  /** By how long they took: the number within each bound that was beyond the one before. */
+  /** The number of requests in each duration bucket; not cumulative. */
   readonly buckets: Float64Array = new Float64Array(bucketCount + 1);
   secondsSum = 0;
   answered = 0;
-  /** By the error's code; those without one are a machine's own refusals. */
+  /** Failures by error code. Errors without a code are the state machine's own rejections. */
   readonly failed = new Map<string, number>();
 
   took(ms: number): void {
     this.secondsSum += ms / 1000;
     const bounds = Math.ceil(Math.min(ms / firstBoundMs, 2 ** bucketCount));
-    // How often the first bound must be doubled to reach it: a bound belongs to its bucket.
+    // ceil(log2(bounds)): upper bounds are inclusive.
     const bucket = bounds === 0 ? 0 : 32 - Math.clz32(bounds - 1);
     this.buckets[bucket]!++;
   }
 }
 
 export interface SlowRequestOptions {
-  /** Requests that take longer are logged; infinity for none. */
+  /** Requests that take longer are logged; Infinity disables this. */
   readonly slowRequestMs: number;
-  /** Lines a second at most: what is beyond is counted, and said with the next line. */
+  /** The log rate limit. Suppressed lines are counted and reported with the next line. */
   readonly linesPerSecondMax: number;
 }
 
@@ -72,7 +73,7 @@ export class RequestWatch {
   readonly #nowMs: () => number;
   readonly #logger: Logger;
   readonly #options: SlowRequestOptions;
-  /** Lines since `#sinceMs`, and those that were left out. */
+  /** The lines logged since `#sinceMs`, and the number suppressed. */
   #lines = 0;
   #leftOut = 0;
   #sinceMs = Number.NEGATIVE_INFINITY;
@@ -87,7 +88,7 @@ export class RequestWatch {
     this.#options = { ...slowRequestDefaults, ...init.options };
   }
 
-  /** A request has its outcome. */
+  /** Records a finished request. */
   ended(facts: RequestFacts, outcome: Outcome): void {
     if (facts.isLongPoll) return;
     const tookMs = this.#nowMs() - facts.beganMs;
@@ -127,5 +128,5 @@ export class RequestWatch {
 }
 
 function codeOf(error: Error): string {
-  return 'code' in error && typeof error.code === 'string' ? error.code : 'refused';
+  return has(error, 'code') && typeof error.code === 'string' ? error.code : 'refused';
 }

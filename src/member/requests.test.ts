@@ -4,7 +4,7 @@ import { silentLogger } from '../ports/logger.ts';
 import { RequestWatch } from './request-watch.ts';
 import { Requests } from './requests.ts';
 
-it('forgets a request that could not begin, also when its caller gives up later', async () => {
+it('forgets a request that failed to start, even if the caller aborts later', async () => {
   const watch = new RequestWatch({ nowMs: () => 0, logger: silentLogger });
   const requests = new Requests(watch, { endOfTurn: setImmediate });
   const signal = new CancelController();
@@ -16,7 +16,7 @@ it('forgets a request that could not begin, also when its caller gives up later'
   signal.fire('the caller gives up');
 });
 
-it('does not take back what was refused, though its caller gives up before he hears of it', async () => {
+it('does not cancel an already rejected request when the caller aborts', async () => {
   const watch = new RequestWatch({ nowMs: () => 0, logger: silentLogger });
   const requests = new Requests(watch, { endOfTurn: setImmediate });
   const signal = new CancelController();

@@ -1,6 +1,4 @@
-/**
- * Promises for requests that wait for the engine's answer.
- */
+/** Promises for requests that are waiting for the engine's response. */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { NamesOf } from '../base/known-options.ts';
@@ -38,7 +36,7 @@ interface Waiting {
 export class Requests {
   readonly watch: RequestWatch;
   #next = 1;
-  /** The request that is being handed to the engine just now; 0: none. */
+  /** The ticket being submitted to the engine right now, or 0. */
   #beginning = 0;
   readonly #waiting = new RecentTable<Waiting>();
   readonly #endOfTurn: Clock['endOfTurn'];
@@ -48,14 +46,14 @@ export class Requests {
     this.#endOfTurn = endOfTurn;
   }
 
-  /** How many wait. */
+  /** The number of pending requests. */
   get size(): number {
     return this.#waiting.size;
   }
 
   /**
-   * @param begin hands the request to the engine; `cancel` takes it back
-   * @param facts of a request of a group, to be counted and timed
+   * @param begin submits the request to the engine; `cancel` withdraws it
+   * @param facts set for a group's request, so that it is counted and timed
    */
   ask<Value>(
     options: RequestOptions,
@@ -90,7 +88,7 @@ export class Requests {
       try {
         begin(ticket);
       } catch (error) {
-        // Nobody will answer it, nor could it be taken back.
+        // The engine will never respond to it, and there is nothing to cancel.
         const waiting = this.#waiting.take(ticket);
         if (waiting !== undefined) this.#end(waiting, ticket, { ok: false, error: error as Error });
       }
@@ -107,13 +105,13 @@ export class Requests {
 
   #end(waiting: Waiting, ticket: number, outcome: Outcome): void {
     if (ticket !== this.#beginning || outcome.ok) return end(waiting, outcome);
-    // Nothing is under way that could be taken back.
+    // Nothing is in flight that an abort could cancel.
     forget(waiting);
-    // Who asks again at once, for as long as it takes, must leave the process time to do anything else.
+    // Reject in a later turn, so that a tight retry loop cannot starve the event loop.
     this.#endOfTurn(() => waiting.reject(outcome.error));
   }
 
-  /** Nothing will be answered any more. */
+  /** Rejects all pending requests. */
   failAll(error: QuorateError): void {
     for (const waiting of this.#waiting.values()) end(waiting, { ok: false, error });
     this.#waiting.clear();
@@ -126,7 +124,7 @@ function end(waiting: Waiting, outcome: Outcome): void {
   else waiting.reject(outcome.error);
 }
 
-/** Its caller's signal has nothing to say any more. */
+/** Stops listening to the caller's abort signal. */
 function forget({ signal, onAbort }: Waiting): void {
   if (onAbort !== undefined) signal?.removeEventListener('abort', onAbort);
 }

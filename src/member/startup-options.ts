@@ -1,21 +1,30 @@
 /** Converts member options to the engine's startup options. */
+
+import { withAdditions } from '../base/prototypes.ts';
 import type { LogOptions } from '../engine/log/settings.ts';
 import { type EngineSettings, engineDefaults } from '../engine/settings.ts';
 import type { Beginning, StartupOptions } from '../engine/startup.ts';
 import type { Ports } from '../ports/ports.ts';
 import type { MemberOptions } from './options.ts';
+import { macsOf } from './secrets.ts';
 
-/** Sizes and paces that are fit for most members as they are: tests make them small. */
+/** Internal limits and timings. The defaults suit most members; tests make them small. */
 export interface Tuning {
   readonly engine?: Partial<EngineSettings>;
   readonly log?: Omit<LogOptions, 'repair'>;
   /**
-   * Whether members come and go only by an operator's word, and a cluster is founded as it was told:
-   * so it is with those that serve etcd's clients.
+   * Whether only an operator changes the membership, and the cluster bootstraps exactly as
+   * configured. Set for members that serve etcd clients.
    */
   readonly isOperated?: boolean;
   /** Whether 0.1 may have created this cluster. Called only before something would be rejected. */
   readonly isLegacy?: () => boolean;
+  /** Hides additions to `Object.prototype` from the engine. Only for a member without user machines. */
+  readonly hidesAdditions?: boolean;
+  /** Set for a member of a self-managing cluster. */
+  readonly isManaged?: boolean;
+  /** Replaces `peers`, `join` and `discovery` with the addresses of one known cluster. */
+  readonly seeds?: { readonly clusterId: number; addresses(): readonly string[] };
 }
 
 export function startupOptions(
@@ -25,20 +34,24 @@ export function startupOptions(
 ): Omit<StartupOptions, 'wake'> {
   const { advertise, tuning } = about;
   const { log, ...settings } = { ...engineDefaults, ...options.settings };
+  const admits = options.admits ?? (() => true);
   const tickMs = options.tickMs ?? settings.tickMs;
   return {
     name: options.name,
     address: advertise,
     moves: options.moves ?? true,
-    admits: options.admits ?? (() => true),
+    admits: (address) => withAdditions(() => admits(address)),
     tags: options.tags ?? {},
-    beginning: beginningFrom(options, advertise),
+    beginning: tuning.seeds
+      ? { type: 'join', token: '', ...tuning.seeds }
+      : beginningFrom(options, advertise),
     replaceLostDisk: options.replaceLostDisk ?? false,
     isOperated: tuning.isOperated ?? false,
+    expectsChurn: tuning.isManaged ?? false,
     settings: { ...settings, ...tuning.engine, tickMs },
     log: { ...log, ...tuning.log, repair: options.repair ?? false },
     random: ports.random,
-    mac: macFrom(ports, options.secret),
+    mac: macsOf(ports.crypto, options.secret),
   };
 }
 
@@ -52,10 +65,4 @@ function beginningFrom(
   }
   const founders = peers ?? [{ name, address: advertise }];
   return { type: 'found', founders, token };
-}
-
-function macFrom({ crypto }: Ports, secret: string | undefined) {
-  if (secret === undefined) return undefined;
-  const key = new TextEncoder().encode(secret);
-  return (bytes: Uint8Array) => crypto.hmacSha256(key, bytes);
 }

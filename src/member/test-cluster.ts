@@ -24,15 +24,15 @@ export const testClusterOptionNames: NamesOf<TestClusterOptions> = {
   options: 'object',
 };
 
-/** What the platform gives it. */
+/** The platform's functions for opening members and creating a temporary directory. */
 export interface TestClusterHost {
   open(options: MemberOptions): Promise<Member>;
   directory(): Promise<{ readonly path: string; remove(): Promise<void> }>;
 }
 
-/** Elections after 0.2 to 0.4 s, and files that are quickly made. */
+/** Gives an election timeout of 0.2 to 0.4 s. */
 const tickMs = 10;
-/** Tests run beside much else, and what fails there for want of time says nothing. */
+/** Generous, because tests run on loaded machines, where a timeout proves nothing. */
 const requestTimeoutMs = 30_000;
 const settings: MemberSettings = {
   log: { segmentBytes: 2 ** 22, reserveBytes: 0, spareSegmentsMax: 0 },
@@ -111,7 +111,7 @@ export class TestCluster {
       settings: { ...settings, ...this.#options.settings },
       name,
       dataDir: `${this.#directory.path}/${name}`,
-      // Who comes back is looked for where it was.
+      // A restarted member reuses its port, where its peers expect it.
       listen: `127.0.0.1:${before?.port ?? 0}`,
       join: others.map(({ address }) => addressText(address)),
     });
@@ -120,7 +120,7 @@ export class TestCluster {
     return member;
   }
 
-  /** A newcomer is a learner first: a test shall find a cluster in which all vote. */
+  /** A new member starts as a learner, but tests expect every member to vote. */
   #untilVoter(member: Member): Promise<void> {
     return new Promise((resolve, reject) => {
       const stop: (() => void)[] = [];

@@ -8,16 +8,21 @@ import type { TxnOperation } from './request.ts';
 
 const nothing = new Uint8Array();
 
-/** All keys, for what concerns every one of them. */
+/** The range of all keys, for operations that affect every key. */
 const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
-/** Whether requests of one caller are allowed. All throw as `AuthStore.checkUser` says. */
+/**
+ * Authorizes one caller's request against the current state. All methods throw as
+ * `AuthStore.checkUser` does.
+ */
 export class Access {
   readonly #rules: AuthStore;
   readonly #identity: AuthIdentity | undefined;
   readonly #leaseKeys: (lease: bigint) => Iterable<Uint8Array>;
+  /** Caches the check, because a transaction can attach thousands of keys to one lease. */
+  #allowedLeases: Set<bigint> | undefined;
 
-  /** @param leaseKeys the keys that a lease holds */
+  /** @param leaseKeys returns the keys attached to a lease */
   constructor(
     rules: AuthStore,
     identity: AuthIdentity | undefined,
@@ -28,7 +33,7 @@ export class Access {
     this.#leaseKeys = leaseKeys;
   }
 
-  /** A request on keys, with everything that it contains. */
+  /** Checks a key-value request, including nested operations. */
   operation(request: TxnOperation): void {
     if (!this.#rules.enabled) return;
     const rules = this.#rules;
@@ -55,17 +60,22 @@ export class Access {
     }
   }
 
-  /** To end a lease, to keep it alive, or to attach a key to it. */
+  /** Checks permission to revoke a lease, keep it alive or attach a key to it. */
   lease(lease: bigint): void {
+    if (this.#allowedLeases?.has(lease)) return;
     this.#ofLease('write', lease);
+    this.#allowedLeases ??= new Set();
+    this.#allowedLeases.add(lease);
   }
 
-  /** To be told of a lease at all: its existence and time say something of the keys it holds. */
+  /**
+   * Checks permission to inspect a lease: its existence and TTL reveal something about its keys.
+   */
   leaseKeys(lease: bigint): void {
     this.#ofLease('read', lease);
   }
 
-  /** To take away the history of all keys. */
+  /** Checks permission to compact, which discards the history of all keys. */
   compact(): void {
     this.#rules.checkRange(this.#identity, 'write', everything);
   }

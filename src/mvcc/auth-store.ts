@@ -26,7 +26,7 @@ import {
 } from './auth-table.ts';
 import { KeyIntervals, keyInterval } from './key-intervals.ts';
 
-/** A change of the rules, as it is replicated. */
+/** A replicated change to the access rules. */
 export type AuthCommand =
   | { readonly type: 'auth-enable' }
   | { readonly type: 'auth-disable' }
@@ -58,16 +58,16 @@ export type AuthCommand =
       readonly rangeEnd: Uint8Array;
     };
 
-/** Who asks, and under which revision of the rules they were let in. */
+/** The caller, and the auth revision at which it was authenticated. */
 export interface AuthIdentity {
   readonly user: string;
   readonly revision: number;
 }
 
-/** The name of the user and of the role that may do everything. */
+/** The name of the user and the role that have all permissions. */
 export const ROOT = 'root';
 
-/** Names are parts of keys, which are limited. */
+/** Names are embedded in store keys, whose length is limited. */
 export const authNameBytesMax = 1024;
 
 interface Granted {
@@ -82,7 +82,7 @@ export class AuthStore {
   #revision = 1;
   #users = new Map<string, AuthUser>();
   #roles = new Map<string, AuthRole>();
-  /** What users may do, worked out when first asked for after a change. */
+  /** Each user's permissions, computed lazily and cleared on every change. */
   readonly #granted = new Map<string, Granted>();
 
   constructor(table: AuthTable) {
@@ -94,7 +94,7 @@ export class AuthStore {
     return this.#enabled;
   }
 
-  /** Raised by every change of the rules; 1 at first. */
+  /** Starts at 1 and is incremented by every change to the rules. */
   get revision(): number {
     return this.#revision;
   }
@@ -121,7 +121,7 @@ export class AuthStore {
     return [...this.#roles.keys()].sort(compareNames);
   }
 
-  /** Takes the rules from the table anew, which was replaced. */
+  /** Reloads the rules from the table, for example after its contents were replaced. */
   load(): void {
     this.#enabled = false;
     this.#revision = 1;
@@ -140,7 +140,10 @@ export class AuthStore {
     }
   }
 
-  /** Changes the rules. @throws QuorateError the refusals that etcd has; nothing is changed then */
+  /**
+   * Applies a change to the rules.
+   * @throws QuorateError the same errors as etcd, without changing anything
+   */
   apply(command: AuthCommand): void {
     switch (command.type) {
       case 'auth-enable':
@@ -178,13 +181,19 @@ export class AuthStore {
     if (!this.#users.has(identity.user)) refuse('access-denied');
   }
 
-  /** May this one do what only administrators may? @throws as {@link AuthStore.checkUser} */
+  /**
+   * Requires the root role.
+   * @throws as {@link AuthStore.checkUser}
+   */
   checkAdmin(identity: AuthIdentity | undefined): void {
     this.checkUser(identity);
     if (this.#enabled && !this.isRoot(identity!.user)) refuse('access-denied');
   }
 
-  /** May this one read, or write, all of that range? @throws as {@link AuthStore.checkUser} */
+  /**
+   * Requires read or write permission for the entire range.
+   * @throws as {@link AuthStore.checkUser}
+   */
   checkRange(
     identity: AuthIdentity | undefined,
     access: 'read' | 'write',
@@ -194,7 +203,7 @@ export class AuthStore {
     this.checkUser(identity);
     const granted = this.#grantedTo(identity!.user);
     if (granted.root) return;
-    // An empty range shows nothing, but asks about its first key.
+    // An empty range returns nothing, but still requires permission for its start key.
     const interval = keyInterval(key, rangeEnd) ?? keyInterval(key, new Uint8Array());
     if (!granted[access].covers(interval!)) refuse('access-denied');
   }
@@ -344,7 +353,7 @@ function refuse(code: ErrorCode): never {
   throw new QuorateError(code, `access control: ${code}`);
 }
 
-/** A name is part of a key of the table. */
+/** A name is embedded in a table key, so its length is limited. */
 function checkName(name: string): void {
   if (new TextEncoder().encode(name).length > authNameBytesMax) refuse('invalid-auth-management');
 }

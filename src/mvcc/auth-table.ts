@@ -24,7 +24,7 @@ export interface AuthRole {
   readonly permissions: readonly AuthPermission[];
 }
 
-/** Where the rules are kept; what is written belongs to the command that is being applied. */
+/** The storage for access rules. Writes are part of the command being applied. */
 export interface AuthTable {
   range(range: {
     readonly from: Uint8Array;
@@ -34,7 +34,7 @@ export interface AuthTable {
   remove(key: Uint8Array): void;
 }
 
-/** The first byte of the keys of this table; what follows it says what the row holds. */
+/** The first byte of this table's keys. The second byte is the row type. */
 export const authKeyPrefix = 0xe0;
 export const authRows = { facts: 0, user: 1, role: 2 } as const;
 const permissionTypes: readonly PermissionType[] = ['read', 'write', 'read-write'];

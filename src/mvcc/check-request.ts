@@ -18,13 +18,13 @@ import type {
   TxnRequest,
 } from './request.ts';
 
-/** How many comparisons, operations if they hold, or operations if not, a transaction may have. */
+/** The limit on a transaction's comparisons, success operations and failure operations, each. */
 export const transactionOperationsMax = 128;
 
 /**
- * @param operationsMax the limit on transactions; those inside others get what is left of it.
+ * @param operationsMax the limit for a transaction; nested ones get the remainder.
  * @throws QuorateError `key-not-provided`, `value-provided`, `lease-provided`,
- *   `invalid-sort-option`, `too-many-operations`, `duplicate-key`
+ * `invalid-sort-option`, `too-many-operations`, `duplicate-key`
  */
 export function checkRequest(
   request: TxnOperation,
@@ -37,12 +37,12 @@ export function checkRequest(
   if (areSeveral(request.failure)) findDuplicates(request.failure);
 }
 
-/** Most branches have one operation, which collides with no other. */
+/** Most branches have a single operation, which cannot conflict with another. */
 function areSeveral(operations: readonly TxnOperation[]): boolean {
   return operations.length > 1 || operations[0]?.type === 'txn';
 }
 
-/** Whether a transaction only reads; one with another inside it counts as writing, as in etcd. */
+/** Whether a transaction is read-only. As in etcd, a nested transaction counts as a write. */
 export function onlyReads({ success, failure }: TxnRequest): boolean {
   return success.every(isRange) && failure.every(isRange);
 }
@@ -94,8 +94,8 @@ interface Written {
 }
 
 /**
- * Refuses a key that is put twice on one way through the operations, or put and deleted. The two
- * branches of one transaction exclude each other, so they may overlap; deletions always may.
+ * Rejects a key that is put twice, or put and deleted, on one path through the operations. A
+ * transaction's two branches are mutually exclusive, so they may overlap; deletions always may.
  */
 function findDuplicates(operations: readonly TxnOperation[]): Written {
   const puts = new Map<string, Uint8Array>();
@@ -132,7 +132,7 @@ function refusal(code: ErrorCode): QuorateError {
   return new QuorateError(code, `invalid request: ${code}`);
 }
 
-/** Whether a request may take room, in either branch of a transaction. */
+/** Whether a request may consume storage space, in either branch of a transaction. */
 export function takesRoom(request: TxnOperation | LeaseRevokeRequest): boolean {
   if (request.type !== 'txn') return request.type === 'put';
   return request.success.some(takesRoom) || request.failure.some(takesRoom);

@@ -29,13 +29,13 @@ import type {
   TxnResponse,
 } from './request.ts';
 
-/** Writes down how much is left of leases, so that a new leader does not begin them anew. */
+/** Records the remaining TTL of leases, so that a new leader does not restart them. */
 export interface LeaseCheckpointCommand {
   readonly type: 'lease-checkpoint';
   readonly leases: readonly { readonly id: bigint; readonly remainingSeconds: number }[];
 }
 
-/** Raises an alarm, or ends it. */
+/** Raises or clears an alarm. */
 export interface AlarmCommand {
   readonly type: 'alarm';
   readonly action: 'activate' | 'deactivate';
@@ -55,7 +55,7 @@ export type KvCommand =
   | LeaseCheckpointCommand
   | AlarmCommand;
 
-/** What a command answers. `revision` is the latest one afterwards. */
+/** The result of a command. `revision` is the latest revision after it. */
 export type KvOutcome =
   | PutResponse
   | DeleteRangeResponse
@@ -71,19 +71,19 @@ export type KvOutcome =
   | { readonly type: 'lease-checkpoint'; readonly revision: number }
   | { readonly type: 'alarm'; readonly revision: number; readonly alarms: readonly Alarm[] };
 
-/** Who asked for a command, and under which revision of the rules of access; nobody if undefined. */
+/** The user who issued a command, and the auth revision at that time. Undefined if anonymous. */
 export interface CommandCaller {
   readonly user: string;
   readonly revision: number;
 }
 
-/** A command with who asked for it. */
+/** A command with its caller. */
 export interface CallerCommand {
   readonly caller: CommandCaller | undefined;
   readonly command: KvCommand;
 }
 
-/** By the first byte of an encoded command. */
+/** The kind stored in the first byte of an encoded command. */
 export const commandKinds = {
   put: 1,
   'delete-range': 2,
@@ -95,10 +95,10 @@ export const commandKinds = {
   alarm: 8,
 } as const;
 
-/** Kinds of commands that are not the model's, 32 … 127. */
+/** Kinds 32 … 127 are reserved for commands that are not the model's. */
 export const foreignKinds = 32;
 
-/** Set in the first byte of a command for which somebody asked. */
+/** Set in the first byte of a command that names its caller. */
 const callerFlag = 0x80;
 
 const alarmTypes: readonly AlarmType[] = ['no-space', 'corrupt'];

@@ -1,23 +1,24 @@
 /**
- * Compaction: drops everything below a revision that was replaced or deleted. It becomes unreadable at
- * once, when the command is applied. Each replica then removes it in small steps when it has time, and
- * continues after a restart.
+ * Compaction drops everything that was overwritten or deleted before a revision. The data becomes
+ * unreadable as soon as the command is applied. Each replica then removes it in small background
+ * steps, and resumes after a restart.
  *
- * A step does not look at the whole store, only at what was written between the last compaction and
- * this one: each record names the one that it superseded, which is now obsolete; and a deletion is
- * obsolete itself. What happened at the revision of the compaction stays until the next one, for
- * watches may begin there.
+ * The sweep scans only the records written between the previous compaction and this one: each names
+ * the record it superseded, which is now obsolete, and a tombstone is obsolete itself. Changes at
+ * the compaction revision stay until the next compaction, because watches may start there.
  */
 import { equalBytes } from '../base/compare-bytes.ts';
-import { readEntry } from './key-index.ts';
+import { readEntry, sliceBytes } from './key-index.ts';
 import { type Revision, revisionKey, revisionOf } from './layout.ts';
 import type { PresentParts } from './model-parts.ts';
 import { decodeRecord } from './record.ts';
 
-/** Where the work stands. */
+/** The background sweep and its progress. */
 export class Compaction {
   readonly #parts: Pick<PresentParts, 'store' | 'facts' | 'index'>;
-  /** A sweep that is under way: up to where, even if more is to be compacted by now, and what is next. */
+  /**
+   * The sweep in progress: its next record, and its target, which later compactions do not move.
+   */
   #sweep: { readonly target: number; readonly next: Revision } | undefined;
 
   constructor(parts: Pick<PresentParts, 'store' | 'facts' | 'index'>) {
@@ -31,14 +32,14 @@ export class Compaction {
   }
 
   /**
-   * Looks at up to `recordsMax` records and removes what is obsolete. To be called between commands;
-   * answers whether there is more to do.
+   * Scans up to `recordsMax` records and removes obsolete ones. Call it only between commands.
+   * Returns whether there is more to do.
    */
   step(recordsMax: number): boolean {
     if (!this.pending) return false;
     const { store, facts, index } = this.#parts;
     const target = this.#sweep?.target ?? facts.compactRevision;
-    // Deletions at the last compaction's revision were left standing by it.
+    // The previous compaction kept the tombstones at its own revision.
     const from = this.#sweep?.next ?? { main: Math.max(facts.compactedThrough, 0), sub: 0 };
     const obsolete: Uint8Array[] = [];
     const deleted: { readonly key: Uint8Array; readonly at: Uint8Array }[] = [];
@@ -55,7 +56,9 @@ export class Compaction {
       }
       if (record.deleted && revision.main < target) deleted.push({ key: record.key, at });
       last = revision;
-      if (++looked >= recordsMax) break;
+      // A long key takes one index lookup per slice.
+      looked += 1 + Math.floor(record.key.length / sliceBytes);
+      if (looked >= recordsMax) break;
     }
     for (const at of obsolete) store.remove(at);
     for (const { key, at } of deleted) {

@@ -10,13 +10,13 @@ import { factsPrefix } from './layout.ts';
 
 export type AlarmType = 'no-space' | 'corrupt';
 
-/** Something is wrong with a member, which everybody has to heed. */
+/** A problem on one member that all members must act on. */
 export interface Alarm {
   readonly memberId: bigint;
   readonly alarm: AlarmType;
 }
 
-/** What a transaction reads and changes of them. */
+/** The metadata that a transaction reads and updates. */
 export interface WrittenFacts {
   revision: number;
   readonly compactRevision: number;
@@ -31,13 +31,13 @@ const alarmTypes: readonly AlarmType[] = ['no-space', 'corrupt'];
 export class Facts implements WrittenFacts {
   /** The latest revision: 1 before anything was written. */
   revision = 1;
-  /** Nothing can be read below it; −1 while nothing was compacted, as etcd has it. */
+  /** Earlier revisions cannot be read. As in etcd, −1 before the first compaction. */
   compactRevision = -1;
-  /** All that is obsolete by this revision has been removed; never above `compactRevision`. */
+  /** Everything obsolete at this revision has been removed. Never above `compactRevision`. */
   compactedThrough = -1;
-  /** Layers of long keys in the index. */
+  /** The number of index layers allocated for long keys. */
   layers = 0;
-  /** A sum over all that was ever written: replicas with the same history share it. */
+  /** A running checksum of all writes, equal on replicas with the same history. */
   hash = 0;
   /** In the order in which they were raised. */
   alarms: readonly Alarm[] = [];
@@ -67,7 +67,7 @@ export class Facts implements WrittenFacts {
     this.#saved = bytes;
   }
 
-  /** Raises an alarm, or ends it; answers which ones that are. */
+  /** Raises or clears an alarm, and returns the affected alarms. */
   changeAlarm(action: 'activate' | 'deactivate', { memberId, alarm }: Alarm): readonly Alarm[] {
     const isMeant = (raised: Alarm): boolean =>
       raised.memberId === memberId && raised.alarm === alarm;
@@ -80,7 +80,7 @@ export class Facts implements WrittenFacts {
     return meant;
   }
 
-  /** Puts the facts into the layer, if they have changed. */
+  /** Writes the metadata to the store's memory layer, if it has changed. */
   save(): void {
     const writer = new ByteWriter(64)
       .byte(version)

@@ -26,7 +26,7 @@ export class KeyHashing {
   readonly #walk: IterableIterator<StorePair>;
   #hash = crc32c(Uint8Array.of(0x6b, 0x65, 0x79));
 
-  /** @param snapshot taken over, and closed at the end or by {@link KeyHashing.close}. */
+  /** @param snapshot owned by this object; closed at the end or by {@link KeyHashing.close}. */
   constructor(
     snapshot: StoreSnapshot,
     facts: { readonly compactRevision: number; readonly hashRevision: number },
@@ -39,7 +39,7 @@ export class KeyHashing {
     });
   }
 
-  /** Takes up to `recordsMax` more; answers the result when there are no more. */
+  /** Hashes up to `recordsMax` more records. Returns the result once all are hashed. */
   step(recordsMax: number): HashKv | undefined {
     for (let looked = 0; looked < recordsMax; looked++) {
       const step = this.#walk.next();
@@ -56,7 +56,7 @@ export class KeyHashing {
     return undefined;
   }
 
-  /** Gives up. */
+  /** Cancels hashing and releases the snapshot. */
   close(): void {
     this.#walk.return?.();
     this.#snapshot.close();

@@ -1,6 +1,6 @@
 /**
- * The changes between two revisions, for watches that are behind. The events of one revision always come
- * together, however many there are.
+ * Reads the changes between two revisions, for watches that are catching up. The events of one
+ * revision are never split, however many there are.
  */
 import { QuorateError } from '../base/errors.ts';
 import { type ModelParts, readPrevious } from './key-writer.ts';
@@ -12,20 +12,20 @@ import { keyValue, recordAt } from './states.ts';
 export interface HistoryRequest {
   /** The first revision; not below the compaction. */
   readonly from: number;
-  /** The last revision; the present one at most. */
+  /** The last revision, capped at the current one. */
   readonly to: number;
-  /** How many want to hear of a key; 0: nobody. One of every key by default. */
+  /** The number of watchers of a key; 0 skips it. By default 1 for every key. */
   readonly interest?: (key: Uint8Array) => number;
-  /** Ends with the revision in which so many events are reached, each as often as it is wanted. */
+  /** Stops after the revision that reaches this many events, counted once per watcher. */
   readonly eventsMax: number;
-  /** Ends with the revision in which so many records were looked at, or so many bytes of values. */
+  /** Stops after the revision that reaches this many scanned records, or bytes of values. */
   readonly recordsMax: number;
   readonly bytesMax: number;
 }
 
 export interface HistoryPart {
   readonly events: readonly KeyEvent[];
-  /** Where to go on: everything below has been told; beyond `to` when all has. */
+  /** The revision to resume from. Greater than `to` once all events were returned. */
   readonly next: number;
 }
 
@@ -79,7 +79,7 @@ function eventOf(parts: HistoryParts, revision: Revision, record: KeyRecord): Ke
   };
 }
 
-/** The events of one revision that has very many: read when somebody looks at them. */
+/** The events of one very large revision, read lazily from the store. */
 export class RevisionEvents implements KeyEvents {
   readonly #parts: HistoryParts;
   readonly #revision: number;

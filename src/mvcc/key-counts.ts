@@ -9,26 +9,28 @@
  */
 import { assert } from '../base/assert.ts';
 import { ByteReader, ByteWriter } from '../base/binary.ts';
-import { compareBytes } from '../base/compare-bytes.ts';
+import { compareBytes, equalBytes } from '../base/compare-bytes.ts';
 import type { StoreView } from '../ports/store.ts';
 import type { StoreEditor } from '../storage/staged-layer.ts';
-import { sliceBytes, walkIndex } from './key-index.ts';
+import { headOf, walkIndex } from './key-index.ts';
 import { countPrefix, prefixed } from './layout.ts';
 import { isLive } from './record.ts';
 
 /** A bucket with more is split in two. */
 const bucketKeysMax = 128;
+/** A split stops early after reading this many slices of long keys, about 1 MB. */
+const splitSlicesMax = 512;
 
 export interface Bucket {
   readonly from: Uint8Array;
   count: number;
-  /** Changes when some of its keys have become another bucket's. */
+  /** Incremented when a split moves some of its keys to another bucket. */
   shape: number;
-  /** A bucket that could not be split, for all its keys begin with one long slice. */
-  whole: boolean;
+  /** The count above which to split. Keys that share their first slice cannot be separated, and raise it. */
+  splitAbove: number;
 }
 
-/** Counts keys that are there now, not those that were. */
+/** Counts live keys only, not deleted ones. */
 export class KeyCounts {
   #store: StoreEditor;
   #buckets: Bucket[] = [];
@@ -36,7 +38,7 @@ export class KeyCounts {
   #removed: Bucket[] = [];
   #total = 0;
 
-  /** @param like whose counts it has; by default those in the store */
+  /** @param like the counts to copy; by default they are loaded from the store */
   constructor(store: StoreEditor, like?: KeyCounts) {
     this.#store = store;
     if (like !== undefined) {
@@ -52,37 +54,43 @@ export class KeyCounts {
       to: Uint8Array.of(countPrefix + 1),
     })) {
       const count = new ByteReader(value).number();
-      this.#buckets.push({ from: key.subarray(1), count, shape: 0, whole: false });
+      this.#buckets.push({ from: key.subarray(1), count, shape: 0, splitAbove: bucketKeysMax });
       this.#total += count;
     }
     if (this.#buckets[0]?.from.length !== 0) {
       assert(this.#buckets.length === 0, 'the first bucket of keys is missing');
-      this.#buckets.push({ from: new Uint8Array(0), count: 0, shape: 0, whole: false });
+      this.#buckets.push({
+        from: new Uint8Array(0),
+        count: 0,
+        shape: 0,
+        splitAbove: bucketKeysMax,
+      });
     }
   }
 
-  /** All keys. */
+  /** The total number of live keys. */
   get total(): number {
     return this.#total;
   }
 
-  /** A key has come into being; it is in the index already. */
+  /** Counts a new key, which must already be in the index. */
   added(key: Uint8Array): void {
     const at = this.find(key);
     const bucket = this.#buckets[at]!;
     bucket.count++;
     this.#total++;
     this.#unsaved.add(bucket);
-    if (bucket.count > bucketKeysMax && !bucket.whole) this.#split(at);
+    if (bucket.count > bucket.splitAbove) this.#split(at);
   }
 
-  /** A key was deleted. */
+  /** Stops counting a deleted key. */
   removed(key: Uint8Array): void {
     const at = this.find(key);
     const bucket = this.#buckets[at]!;
     assert(bucket.count > 0, 'a key that was not counted was deleted');
     bucket.count--;
     this.#total--;
+    bucket.splitAbove = Math.min(bucket.splitAbove, Math.max(bucketKeysMax, 2 * bucket.count));
     this.#unsaved.add(bucket);
     if (bucket.count > 0 || at === 0) return;
     this.#buckets.splice(at, 1);
@@ -90,12 +98,12 @@ export class KeyCounts {
     this.#removed.push(bucket);
   }
 
-  /** From now on it counts what is in that store, which holds the same keys. */
+  /** Switches to another store, which must hold the same keys. */
   moveTo(store: StoreEditor): void {
     this.#store = store;
   }
 
-  /** Whether so many keys lie in buckets that are wholly in a range, without counting more. */
+  /** Whether the buckets entirely inside a range hold at least `many` keys. Stops early. */
   hasMany(from: Uint8Array, to: Uint8Array | undefined, many: number): boolean {
     const last = to === undefined ? this.#buckets.length : this.find(to);
     let count = 0;
@@ -105,7 +113,7 @@ export class KeyCounts {
     return count >= many;
   }
 
-  /** How many keys there are from `from` on, up to and without `to`; undefined: no end. */
+  /** Counts the keys in [from, to). An undefined `to` means no upper bound. */
   count(from: Uint8Array, to: Uint8Array | undefined): number {
     if (to !== undefined && compareBytes(from, to) >= 0) return 0;
     const first = this.find(from);
@@ -126,7 +134,7 @@ export class KeyCounts {
     this.#unsaved.clear();
   }
 
-  /** Counts inside one bucket, without a walk where all of it is asked for. */
+  /** Counts within one bucket, without a scan if the range covers all of it. */
   #within(at: number, from: Uint8Array, to: Uint8Array | undefined): number {
     const bucket = this.#buckets[at]!;
     const next = this.#buckets[at + 1];
@@ -140,7 +148,6 @@ export class KeyCounts {
     return countLive(this.#store, from, to);
   }
 
-  /** How many buckets there are. */
   get buckets(): number {
     return this.#buckets.length;
   }
@@ -149,7 +156,7 @@ export class KeyCounts {
     return this.#buckets[at]!;
   }
 
-  /** The place of the bucket that a key lies in. */
+  /** The index of the bucket that contains a key. */
   find(key: Uint8Array): number {
     let low = 1;
     let high = this.#buckets.length;
@@ -164,32 +171,50 @@ export class KeyCounts {
   #split(at: number): void {
     const bucket = this.#buckets[at]!;
     const to = this.#buckets[at + 1]?.from;
-    const half = bucket.count >>> 1;
-    let lower = 0;
-    let border: Uint8Array | undefined;
-    for (const { key, entry } of walkIndex(this.#store, { from: bucket.from, to })) {
-      // A border is cut to what a key of the store has room for; what is then equal lies above it.
-      const cut = key.length > sliceBytes ? key.subarray(0, sliceBytes) : key;
-      if (lower >= half && compareBytes(cut, bucket.from) > 0) {
-        border = cut;
-        if (cut !== key) lower = countLive(this.#store, bucket.from, border);
-        break;
-      }
-      if (isLive(entry)) lower++;
-    }
-    if (border === undefined || lower === 0 || lower >= bucket.count) {
-      bucket.whole = true;
+    const found = findBorder(this.#store, bucket, to);
+    if (found === undefined) {
+      // Doubling keeps the cost of these scans constant per key.
+      bucket.splitAbove = 2 * bucket.count;
       return;
     }
-    const upper = { from: border.slice(), count: bucket.count - lower, shape: 0, whole: false };
+    const { border, lower } = found;
+    const count = bucket.count - lower;
+    const upper = { from: border.slice(), count, shape: 0, splitAbove: bucketKeysMax };
     bucket.count = lower;
+    bucket.splitAbove = lower > bucketKeysMax ? 2 * lower : bucketKeysMax;
     bucket.shape++;
     this.#buckets.splice(at + 1, 0, upper);
     this.#unsaved.add(bucket).add(upper);
   }
 }
 
-/** Counts keys by walking over them. */
+/**
+ * Where to split a bucket, and how many keys precede that. A border must fit in a store key, so it
+ * lies between keys whose first slices differ.
+ */
+function findBorder(
+  view: StoreView,
+  { from, count }: Bucket,
+  to: Uint8Array | undefined,
+): { readonly border: Uint8Array; readonly lower: number } | undefined {
+  let found: ReturnType<typeof findBorder>;
+  let previous: Uint8Array | undefined;
+  let lower = 0;
+  let slices = 0;
+  for (const pair of walkIndex(view, { from, to })) {
+    const { head, depth } = headOf(pair);
+    if (previous === undefined || (head !== previous && !equalBytes(head, previous))) {
+      if (lower > 0) found = { border: head, lower };
+      slices += depth;
+    }
+    if (found !== undefined && (lower >= count >>> 1 || slices > splitSlicesMax)) break;
+    previous = head;
+    if (isLive(pair.entry) && ++lower === count) break;
+  }
+  return found;
+}
+
+/** Counts live keys by scanning the index. */
 export function countLive(view: StoreView, from: Uint8Array, to: Uint8Array | undefined): number {
   let count = 0;
   for (const { entry } of walkIndex(view, { from, to })) if (isLive(entry)) count++;

@@ -9,7 +9,7 @@ import { decodeRecord } from './record.ts';
 import type { KeyValue } from './request.ts';
 import { keyValue } from './states.ts';
 
-/** Which changes of a key are wanted. */
+/** Selects the changes of a key to read. */
 export interface KeyHistoryRequest {
   readonly key: Uint8Array;
   /** Only changes before this revision; 0: all. */
@@ -17,7 +17,7 @@ export interface KeyHistoryRequest {
   readonly changesMax: number;
 }
 
-/** A change of a key: what it became, or that it was deleted. */
+/** A change of a key: a put or a deletion. */
 export interface PastChange {
   readonly deleted: boolean;
   readonly kv: KeyValue;
@@ -32,7 +32,7 @@ export interface KeyHistoryPart {
   readonly compacted: boolean;
 }
 
-/** Reads changes of a key down to the last compaction; what the key was then is the first of them. */
+/** Reads a key's changes back to the last compaction. The oldest is its state at that point. */
 export function readKeyHistory(
   view: StoreView,
   compactRevision: number,
@@ -48,7 +48,7 @@ export function readKeyHistory(
       if (changes.length >= changesMax) return { changes, more: true, compacted: false };
       changes.push({ deleted: record.deleted, kv: keyValue(at, record) });
     }
-    // What lies behind the compaction may be there until it is swept away.
+    // Compacted records may still exist until they are swept, so stop here.
     const isLast = at.main <= compactRevision;
     if (isLast) return { changes, more: false, compacted: record.previous !== undefined };
     at = record.previous;

@@ -12,48 +12,87 @@
 import { assert } from '../base/assert.ts';
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { compareBytes, equalBytes, prefixEnd } from '../base/compare-bytes.ts';
-import { joinBytes } from '../base/join-bytes.ts';
-import type { StoreView } from '../ports/store.ts';
+import type { StorePair, StoreView } from '../ports/store.ts';
 import type { StoreEditor } from '../storage/staged-layer.ts';
 import { indexPrefix, longIndexPrefix } from './layout.ts';
 import { decodeEntry, encodeEntry, type IndexEntry } from './record.ts';
 
-/** Leaves room in the store's keys for what comes before it in the index and among attachments. */
+/** Leaves space in a store key for the prefixes of the index and of lease attachments. */
 export const sliceBytes = 1800;
 
-/** A key of the index and its entry as it is stored. */
+/** A key and its encoded index entry. */
 export interface IndexPair {
   readonly key: Uint8Array;
-  /** Where the entry is in the store; to be copied by whoever keeps it for long. */
+  /** The entry's key in the store. Copy it before retaining it. */
   readonly place: Uint8Array;
   readonly entry: Uint8Array;
 }
 
-/** From `from` on, up to and without `to`; undefined: no end. */
+/** The range [from, to). An undefined `to` means no upper bound. */
 export interface KeyBounds {
   readonly from: Uint8Array;
   readonly to: Uint8Array | undefined;
   readonly reverse?: boolean;
 }
 
-/** Looks a key up; its entry as it is stored. */
+/** Returns a key's encoded index entry. */
 export function findEntry(view: StoreView, key: Uint8Array): Uint8Array | undefined {
   const place = findPlace(view, key);
   return place && view.get(place);
 }
 
-/** The entry of a key, read. */
+/** Returns a key's decoded index entry. */
 export function readEntry(view: StoreView, key: Uint8Array): IndexEntry | undefined {
   const found = findEntry(view, key);
   return found && decodeEntry(found);
 }
 
-/** Walks over the keys in their order, or the other way round. */
-export function walkIndex(view: StoreView, bounds: KeyBounds): IterableIterator<IndexPair> {
-  return walkLayer(view, 0, new Uint8Array(0), bounds);
+/**
+ * Iterates over the keys in order, or in reverse. A key can be thousands of layers deep, so this
+ * neither recurses nor copies the prefix at each layer.
+ */
+export function* walkIndex(view: StoreView, bounds: KeyBounds): IterableIterator<IndexPair> {
+  const { reverse = false } = bounds;
+  const scans: Scan[] = [];
+  const top = layerRows(view, 0, bounds);
+  if (top !== undefined)
+    scans.push({ rows: top, path: undefined, from: bounds.from, to: bounds.to });
+  try {
+    while (scans.length > 0) {
+      const scan = scans[scans.length - 1]!;
+      const step = scan.rows.next();
+      if (step.done === true) {
+        scans.pop();
+        continue;
+      }
+      const { path } = scan;
+      const { key: place, value } = step.value;
+      const rest = place.subarray(path === undefined ? 1 : 1 + layerBytes);
+      if (rest.length <= sliceBytes) {
+        yield path === undefined
+          ? { key: rest, place, entry: value }
+          : new LongPair(path, step.value);
+        continue;
+      }
+      const slice = rest.subarray(0, sliceBytes);
+      const from = remainder(scan.from, slice) ?? nothing;
+      const to = scan.to && remainder(scan.to, slice);
+      const rows = layerRows(view, readLayer(value), { from, to, reverse });
+      if (rows === undefined) continue;
+      const depth = (path?.depth ?? 0) + 1;
+      scans.push({
+        rows,
+        from,
+        to,
+        path: { slice, parent: path, first: path?.first ?? slice, depth },
+      });
+    }
+  } finally {
+    for (const { rows } of scans) rows.return?.();
+  }
 }
 
-/** Where the entry of a key is, or would be, in the store; undefined if its layer is not there. */
+/** The store key for a key's entry, existing or not. Undefined if its layer does not exist. */
 export function findPlace(view: StoreView, key: Uint8Array): Uint8Array | undefined {
   let layer = 0;
   let rest = key;
@@ -66,10 +105,10 @@ export function findPlace(view: StoreView, key: Uint8Array): Uint8Array | undefi
   return layerKey(layer, rest);
 }
 
-/** The writing side. */
+/** Writes to the index. */
 export class KeyIndex {
   readonly #store: StoreEditor;
-  /** The number of the next layer. */
+  /** The highest layer number allocated so far. */
   layers: number;
 
   constructor(store: StoreEditor, layers: number) {
@@ -77,14 +116,16 @@ export class KeyIndex {
     this.layers = layers;
   }
 
-  /** Puts an entry in its place, which is made if it is not given; answers the place. */
+  /**
+   * Writes an entry and returns its store key. Creates layers as needed unless `found` is given.
+   */
   set(key: Uint8Array, entry: IndexEntry, found?: Uint8Array): Uint8Array {
     const place = found ?? this.#makePlace(key);
     this.#store.put(place, encodeEntry(entry));
     return place;
   }
 
-  /** Takes a key out, with the layers that held nothing else. */
+  /** Removes a key, and any layers that become empty. */
   remove(key: Uint8Array): void {
     const links: { readonly link: Uint8Array; readonly layer: number }[] = [];
     let layer = 0;
@@ -124,44 +165,75 @@ export class KeyIndex {
   }
 }
 
-function* walkLayer(
-  view: StoreView,
-  layer: number,
-  before: Uint8Array,
-  { from, to, reverse = false }: KeyBounds,
-): IterableIterator<IndexPair> {
-  const start = from.length > sliceBytes ? from.subarray(0, sliceBytes) : from;
-  const first = layerKey(layer, start);
-  // A long end lies behind the link of its slice, which is still within.
-  const longEnd = to !== undefined && to.length > sliceBytes;
-  const end =
-    to === undefined
-      ? prefixEnd(layerKey(layer, new Uint8Array(0)))!
-      : longEnd
-        ? prefixEnd(linkKey(layer, to.subarray(0, sliceBytes)))!
-        : layerKey(layer, to);
-  if (compareBytes(first, end) >= 0) return;
-  const skip = layer === 0 ? 1 : 1 + layerBytes;
-  for (const { key, value } of view.range({ from: first, to: end, reverse })) {
-    const slice = key.subarray(skip);
-    if (slice.length > sliceBytes) {
-      const whole = slice.subarray(0, sliceBytes);
-      yield* walkLayer(view, readLayer(value), joinBytes([before, whole]), {
-        from: startsWith(from, whole) ? from.subarray(sliceBytes) : new Uint8Array(0),
-        to:
-          to !== undefined && longEnd && startsWith(to, whole)
-            ? to.subarray(sliceBytes)
-            : undefined,
-        reverse,
-      });
-    } else if (from.length <= sliceBytes || compareBytes(slice, from) >= 0) {
-      const whole = before.length === 0 ? slice : joinBytes([before, slice]);
-      yield { key: whole, place: key, entry: value };
+/** The slices that lead to a layer, last first. */
+interface Path {
+  readonly slice: Uint8Array;
+  readonly parent: Path | undefined;
+  readonly first: Uint8Array;
+  readonly depth: number;
+}
+
+/** A layer that is being scanned, with what remains of the bounds at its depth. */
+interface Scan {
+  readonly rows: IterableIterator<StorePair>;
+  readonly path: Path | undefined;
+  readonly from: Uint8Array;
+  readonly to: Uint8Array | undefined;
+}
+
+/** Assembles its key on first use, because counting and splitting do not need it. */
+class LongPair implements IndexPair {
+  readonly path: Path;
+  readonly place: Uint8Array;
+  readonly entry: Uint8Array;
+  #key: Uint8Array | undefined;
+
+  constructor(path: Path, { key, value }: StorePair) {
+    this.path = path;
+    this.place = key;
+    this.entry = value;
+  }
+
+  get key(): Uint8Array {
+    if (this.#key !== undefined) return this.#key;
+    const rest = this.place.subarray(1 + layerBytes);
+    const key = new Uint8Array(this.path.depth * sliceBytes + rest.length);
+    key.set(rest, this.path.depth * sliceBytes);
+    for (let at: Path | undefined = this.path; at !== undefined; at = at.parent) {
+      key.set(at.slice, (at.depth - 1) * sliceBytes);
     }
+    this.#key = key;
+    return key;
   }
 }
 
-/** The number of a layer, in the keys of those below the first. */
+/** The first {@link sliceBytes} of a pair's key, and how many slices follow them. */
+export function headOf(pair: IndexPair): { readonly head: Uint8Array; readonly depth: number } {
+  if (pair instanceof LongPair) return { head: pair.path.first, depth: pair.path.depth };
+  return { head: pair.key, depth: 0 };
+}
+
+function layerRows(
+  view: StoreView,
+  layer: number,
+  { from, to, reverse = false }: KeyBounds,
+): IterableIterator<StorePair> | undefined {
+  // A long start sorts after its first slice, and so begins at that slice's link.
+  const first =
+    from.length > sliceBytes ? linkKey(layer, from.subarray(0, sliceBytes)) : layerKey(layer, from);
+  // A long end sorts after its first slice's link, so the range must include that link.
+  const end =
+    to === undefined
+      ? prefixEnd(layerKey(layer, nothing))!
+      : to.length > sliceBytes
+        ? prefixEnd(linkKey(layer, to.subarray(0, sliceBytes)))!
+        : layerKey(layer, to);
+  return compareBytes(first, end) < 0 ? view.range({ from: first, to: end, reverse }) : undefined;
+}
+
+const nothing = new Uint8Array(0);
+
+/** The size of the layer number in the keys of all layers but the first. */
 const layerBytes = 4;
 
 function layerKey(layer: number, slice: Uint8Array): Uint8Array {
@@ -185,6 +257,8 @@ function readLayer(link: Uint8Array): number {
   return new ByteReader(link).number();
 }
 
-function startsWith(key: Uint8Array, slice: Uint8Array): boolean {
-  return key.length > slice.length && equalBytes(key.subarray(0, slice.length), slice);
+/** What follows the slice in a bound that extends it. */
+function remainder(bound: Uint8Array, slice: Uint8Array): Uint8Array | undefined {
+  const extendsIt = bound.length > sliceBytes && equalBytes(bound.subarray(0, sliceBytes), slice);
+  return extendsIt ? bound.subarray(sliceBytes) : undefined;
 }

@@ -4,7 +4,7 @@ import { KeyIntervals, keyInterval } from './key-intervals.ts';
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const interval = (key: string, end: string) => keyInterval(bytes(key), bytes(end))!;
 
-describe('what was granted', () => {
+describe('granted key ranges', () => {
   const granted = new KeyIntervals([
     interval('a', 'b'),
     interval('b', 'c'),
@@ -29,7 +29,7 @@ describe('what was granted', () => {
     expect(granted.covers(interval(key, end))).toBe(covered);
   });
 
-  it('has no interval for a range that is empty', () => {
+  it('an empty range has no interval', () => {
     expect(keyInterval(bytes('b'), bytes('a'))).toBeUndefined();
     expect(keyInterval(bytes('b'), bytes('b'))).toBeUndefined();
   });

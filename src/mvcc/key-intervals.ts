@@ -1,18 +1,18 @@
 /**
- * Sets of keys as a union of half-open intervals, for access rules: whether a range that is asked
- * for lies inside what was granted, also where only several grants together cover it.
+ * Sets of keys as unions of half-open intervals, for access rules. Checks whether a requested range
+ * is granted, even if only several grants together cover it.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 
-/** From `from` up to, and without, `to`; `to` undefined: every key from there on. */
+/** The interval [from, to). An undefined `to` means no upper bound. */
 export interface KeyInterval {
   readonly from: Uint8Array;
   readonly to: Uint8Array | undefined;
 }
 
 /**
- * What a key and a range end mean, as in ranges: no end is the one key, an end of one zero byte is
- * everything from the key on. Undefined for an empty range, whose end is not behind its key.
+ * Converts an etcd key and range end: an empty end is the single key, and one zero byte means no
+ * upper bound. Undefined for an empty range, whose end is not after its key.
  */
 export function keyInterval(key: Uint8Array, rangeEnd: Uint8Array): KeyInterval | undefined {
   if (rangeEnd.length === 0) {
@@ -24,7 +24,7 @@ export function keyInterval(key: Uint8Array, rangeEnd: Uint8Array): KeyInterval 
   return compareBytes(key, rangeEnd) < 0 ? { from: key, to: rangeEnd } : undefined;
 }
 
-/** An unchanging set of keys. */
+/** An immutable set of keys. */
 export class KeyIntervals {
   /** Sorted, neither overlapping nor touching. */
   readonly #intervals: readonly KeyInterval[];

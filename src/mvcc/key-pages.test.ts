@@ -26,7 +26,7 @@ const write: fc.Arbitrary<Write> = fc.oneof(
   },
 );
 
-/** What was read, straight from the store: a snapshot has no pages. */
+/** Reads directly from the store, through a snapshot, which has no page cache. */
 function walked(model: Model, request: RangeRequest): unknown {
   const snapshot = model.snapshot();
   try {
@@ -48,7 +48,7 @@ const step = fc.oneof(
   },
 );
 
-test('a range from pages is the range of a walk, whatever was changed between', () => {
+test('a cached range equals a scan after any sequence of changes', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), fc.nat(2), (steps, room) => {
       const pages = { keysMin: 1, bytesMax: [1, 20_000, 2 ** 20][room]! };
@@ -69,7 +69,7 @@ test('a range from pages is the range of a walk, whatever was changed between', 
   );
 });
 
-test('inside a transaction a range sees the writes before it, and nobody sees a refused one', () => {
+test('a range in a transaction sees its earlier writes, and rejected writes stay invisible', () => {
   const model = fresh({ pages: { keysMin: 1, bytesMax: 2 ** 20 } });
   for (const name of ['a', 'b', 'c']) model.apply(put(name, '1'));
   const all = get('a', { end: 'z' });
@@ -83,7 +83,7 @@ test('inside a transaction a range sees the writes before it, and nobody sees a 
   expect(valuesOf(model.range(all).kvs)).toEqual(['1', '2']);
 });
 
-test('few keys are walked, and values too large for a page too', () => {
+test('scans instead of caching for few keys, or for values too large for a page', () => {
   const few = fresh({});
   for (let at = 0; at < 40; at++) few.apply(put(nameOf(at), 'v'));
   expect(encodedPairs(few.range(get('k', { end: 'l', limit: 31 })))).toBeUndefined();
@@ -100,7 +100,7 @@ test('few keys are walked, and values too large for a page too', () => {
   expect(large.range(request)).toEqual(walked(large, request));
 });
 
-test('keys and numbers of every size are found again', () => {
+test('round-trips keys and numbers of every size', () => {
   const model = fresh({ pages: { keysMin: 1, bytesMax: 2 ** 20 } });
   model.apply(grant(-1n));
   for (const length of [1, 126, 127, 128, 129, 1799, 1801, 17_000]) {

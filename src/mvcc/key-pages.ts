@@ -9,46 +9,46 @@
 import { compareBytes } from '../base/compare-bytes.ts';
 import type { StoreView } from '../ports/store.ts';
 import type { Bucket, KeyCounts } from './key-counts.ts';
-import { readEntry, walkIndex } from './key-index.ts';
+import { readEntry, sliceBytes, walkIndex } from './key-index.ts';
 import { comparePairKey, type Pairs, PairWriter } from './pair-bytes.ts';
 import { decodeEntry, type IndexEntry } from './record.ts';
 import { keyValue, recordAt } from './states.ts';
 
-/** What a cache may hold, and from when on it is used. */
+/** The cache's size limit, and the threshold for using it. */
 export interface PageLimits {
-  /** Bytes of all pages. */
+  /** The total size of all pages. */
   readonly bytesMax: number;
-  /** Ranges that find fewer keys are better off with a walk. */
+  /** Ranges with fewer keys are faster to scan. */
   readonly keysMin: number;
 }
 
 export const defaultPageLimits: PageLimits = { bytesMax: 64 * 2 ** 20, keysMin: 32 };
 
-/** A bucket whose pairs take more is not kept: values are large there, and reads of the store few. */
+/** Larger buckets are not cached: their values are large, so they need few store reads anyway. */
 const pageBytesMax = 2 ** 20;
 
-/** A range over more buckets is walked: it would put everything else out of the cache. */
+/** A range over more buckets is scanned, because it would evict everything else from the cache. */
 const bucketsMax = 256;
 
-/** With more stale keys a page is better read as a whole. */
+/** With more stale keys, it is cheaper to rebuild the page. */
 const staleMax = 32;
 
-/** What answers write before and behind the pairs of a range: their own prefix, header and count. */
+/** Space reserved before and after a range's pairs for the response's prefix, header and count. */
 export const roomBytes = 64;
 
 interface Page extends Pairs {
-  /** The bucket's, when the page was read. */
+  /** The bucket's `shape` when the page was built. */
   readonly shape: number;
   readonly stale: Uint8Array[];
-  /** Nothing is kept of a bucket that is too large. */
+  /** If set, the page holds no pairs. */
   readonly tooLarge: boolean;
 }
 
-/** What a range found. */
+/** The result of a cached range read. */
 export interface PagedPairs {
-  /** The pairs, with {@link roomBytes} before and behind them. */
+  /** The pairs, with {@link roomBytes} of free space before and after them. */
   readonly bytes: Uint8Array;
-  /** The keys in the range, whatever the limit was. */
+  /** The number of keys in the range, regardless of the limit. */
   readonly count: number;
 }
 
@@ -56,7 +56,7 @@ export class KeyPages {
   readonly #view: StoreView;
   readonly #counts: KeyCounts;
   readonly #limits: PageLimits;
-  /** The one that was used longest ago comes first. */
+  /** In least recently used order. */
   readonly #pages = new Map<Bucket, Page>();
   readonly #writer = new PairWriter();
   #bytes = 0;
@@ -67,24 +67,26 @@ export class KeyPages {
     this.#limits = limits;
   }
 
-  /** Bytes that it holds. */
+  /** The total size of the cached pages. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** A key is about to be changed, or has been. */
+  /** Marks a key as stale. May be called before or after it changes. */
   touched(key: Uint8Array): void {
     if (this.#pages.size === 0) return;
     const bucket = this.#counts.bucketAt(this.#counts.find(key));
     const page = this.#pages.get(bucket);
     if (page === undefined) return;
-    if (page.stale.length < staleMax) page.stale.push(key.slice());
-    else this.#drop(bucket, page);
+    // Stale keys do not count towards the limit, so long ones are not retained.
+    const isRetained = page.tooLarge || key.length <= sliceBytes;
+    if (page.stale.length >= staleMax || !isRetained) this.#drop(bucket, page);
+    else page.stale.push(page.tooLarge ? noPairs.bytes : key.slice());
   }
 
   /**
-   * The pairs from `from` on, up to and without `to` (undefined: no end), at most `limit` (0: all);
-   * undefined where a walk is to do it.
+   * Reads at most `limit` pairs (0: all) in [from, to); an undefined `to` means no upper bound.
+   * Returns undefined if the caller should scan instead.
    */
   read(from: Uint8Array, to: Uint8Array | undefined, limit: number): PagedPairs | undefined {
     const counts = this.#counts;
@@ -120,25 +122,25 @@ export class KeyPages {
     return { bytes: all, count };
   }
 
-  /** Whether neither few keys nor very many are asked for. */
+  /** Whether the range is neither too small nor too large for the cache. */
   #worthwhile(first: number, last: number, limit: number): boolean {
     const enough = limit > 0 ? limit : Number.POSITIVE_INFINITY;
     let keys = 0;
-    // The first bucket may have almost nothing to give.
+    // The first bucket may contribute almost no keys.
     let at = first + 1;
     for (; at <= last && keys < enough; at++) keys += this.#counts.bucketAt(at).count;
     if (at - first > bucketsMax) return false;
     return Math.min(enough, keys + this.#counts.bucketAt(first).count) >= this.#limits.keysMin;
   }
 
-  /** The page of a bucket, as it is now. */
+  /** Returns a bucket's page, building or refreshing it as needed. */
   #page(at: number): Page {
     const bucket = this.#counts.bucketAt(at);
     const known = this.#pages.get(bucket);
     let page = known;
     if (page === undefined || page.shape !== bucket.shape) page = this.#build(at, bucket);
     else if (page.stale.length > 0) page = page.tooLarge ? page : this.#refresh(page);
-    // Put in again, it is the last to go.
+    // Reinsert to mark it as the most recently used.
     if (known !== undefined) this.#drop(bucket, known);
     this.#pages.set(bucket, page);
     this.#bytes += page.bytes.length;
@@ -201,7 +203,7 @@ interface Run {
 
 const noPairs: Pairs = { bytes: new Uint8Array(0), starts: [0] };
 
-/** The place of the first pair whose key is not before `key`. */
+/** The index of the first pair whose key is at least `key`. */
 function lowerBound({ bytes, starts }: Pairs, key: Uint8Array): number {
   let low = 0;
   let high = starts.length - 1;

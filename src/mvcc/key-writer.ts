@@ -36,7 +36,7 @@ export interface ModelParts {
   readonly pages: KeyPages;
 }
 
-/** A key that is there, and its entry in the index. */
+/** A live key and its index entry. */
 export interface FoundKey {
   readonly key: Uint8Array;
   readonly place: Uint8Array;
@@ -48,10 +48,10 @@ export class KeyWriter {
   readonly #main: number;
   readonly #tells: boolean;
   #events: KeyEvent[] = [];
-  /** How much was written. */
+  /** The number of changes written. */
   changes = 0;
 
-  /** @param tells whether there are to be events */
+  /** @param tells whether to collect watch events */
   constructor(parts: ModelParts, tells = true) {
     this.#parts = parts;
     this.#main = parts.facts.revision + 1;
@@ -63,28 +63,28 @@ export class KeyWriter {
     return this.#events;
   }
 
-  /** The revision that a reader inside the transaction is at. */
+  /** The revision that reads inside the transaction see. */
   get revision(): number {
     return this.changes === 0 ? this.#main - 1 : this.#main;
   }
 
-  /** Ends the transaction: from now on what it wrote is the present. */
+  /** Ends the transaction, making its revision the current one. */
   finish(): void {
     this.#parts.facts.revision = this.revision;
   }
 
-  /** What a key is now, if it is there. */
+  /** The key's index entry, if the key exists. */
   live(key: Uint8Array): IndexEntry | undefined {
     const entry = entryOf(this.#parts, key);
     return entry === undefined || entry.deleted ? undefined : entry;
   }
 
-  /** The state of an entry, with the value. */
+  /** Reads an entry's key-value pair, including the value. */
   read(entry: IndexEntry): KeyValue {
     return keyValue(entry.latest, recordAt(this.#parts.store, entry.latest));
   }
 
-  /** @param createRevision of a new key */
+  /** @param createRevision used if the key is new */
   put(key: Uint8Array, value: Uint8Array, lease: bigint, createRevision = this.#main): void {
     const { counts, leases, store } = this.#parts;
     const found = findPlace(store, key);
@@ -104,7 +104,7 @@ export class KeyWriter {
     if (before === undefined) counts.added(key);
   }
 
-  /** Deletes a key that is there. */
+  /** Deletes a key, which must exist. */
   remove(key: Uint8Array): void {
     const place = findPlace(this.#parts.store, key);
     const entry = place && entryAt(this.#parts, place);
@@ -112,7 +112,7 @@ export class KeyWriter {
     this.removeFound({ key, place: place!, entry });
   }
 
-  /** The same, where the key has just been looked up. */
+  /** Like {@link remove}, for a key that was just looked up. */
   removeFound({ key, place, entry }: FoundKey): void {
     this.#write(key, nothing, deletedState, entry, place);
     if (entry.lease !== 0n) this.#parts.leases.detach(entry.lease, place);
@@ -132,24 +132,26 @@ export class KeyWriter {
     const { place, record } = writeState(this.#parts, change);
     if (!this.#tells) return place;
     const event = new Change(this.#parts, latest.main, record);
-    // An array that something is pushed to gets room for many, and most transactions change one key.
+    // Pushing to an empty array over-allocates, and most transactions change only one key.
     if (this.#events.length === 0) this.#events = [event];
     else this.#events.push(event);
     return place;
   }
 }
 
-/** Writes what a key becomes at a revision, its record and its entry; answers where that lies. */
+/**
+ * Writes a key's record and index entry at a revision. Returns the record and the entry's place.
+ */
 export function writeState(
   parts: Pick<ModelParts, 'store' | 'index' | 'facts'>,
   change: {
     readonly key: Uint8Array;
     readonly value: Uint8Array;
     readonly state: KeyState;
-    /** The entry until now, unless its key was deleted and that is compacted. */
+    /** The previous entry, unless it is a compacted tombstone. */
     readonly before: IndexEntry | undefined;
     readonly latest: Revision;
-    /** The place of the key in the index, where that is known. */
+    /** The key's place in the index, if known. */
     readonly found?: Uint8Array | undefined;
   },
 ): { readonly place: Uint8Array; readonly record: Uint8Array } {
@@ -198,7 +200,7 @@ export function entryOf(
   return place && entryAt(parts, place);
 }
 
-/** The same, where the place of the key is known. */
+/** Like {@link entryOf}, if the key's place is known. */
 function entryAt(
   { store, facts }: Pick<ModelParts, 'store' | 'facts'>,
   place: Uint8Array,
@@ -206,14 +208,14 @@ function entryAt(
   const bytes = store.get(place);
   if (bytes === undefined) return undefined;
   const entry = decodeEntry(bytes);
-  // Whether the compaction has already come by to remove it is no affair of the replicated state.
+  // Replicated state must not depend on whether this replica has swept the tombstone yet.
   const gone = entry.deleted && entry.latest.main < facts.compactRevision;
   return gone ? undefined : entry;
 }
 
 /**
- * Myers' rule: if the last two jumps were equally far, the new one goes as far as both together and
- * one step more; else it is one step.
+ * Myers' rule: if the last two jumps have equal length, the new one spans both plus one step.
+ * Otherwise it is one step.
  */
 function jumpsAfter(
   parts: Pick<ModelParts, 'store' | 'facts'>,
@@ -247,8 +249,8 @@ const nothing = new Uint8Array(0);
 const deletedState: KeyState = { deleted: true, createRevision: 0, version: 0, lease: 0n };
 
 /**
- * An event as it was applied. There may be a hundred thousand that nobody watches, so each is no more
- * than its record until somebody asks; what the key was before is read from the store then.
+ * An applied event. There may be a hundred thousand that are not watched, so each holds only its
+ * encoded record. It is decoded, and the previous value read from the store, on demand.
  */
 class Change implements KeyEvent {
   readonly #parts: Pick<ModelParts, 'store' | 'facts'>;
@@ -282,11 +284,11 @@ class Change implements KeyEvent {
 }
 
 /**
- * What a key was before revision `main`, in which it was changed; undefined where that is compacted.
- * The change before may be one of the same revision: etcd lets some transactions put a key in one
- * inner transaction and delete it in the next.
+ * Reads a key's state before its change in revision `main`; undefined if that was compacted. The
+ * preceding change may be in the same revision: etcd lets some transactions put a key in one nested
+ * transaction and delete it in the next.
  *
- * @param before the revision that the change names as the one before it.
+ * @param before the `previous` pointer of the change's record.
  */
 export function readPrevious(
   { store, facts }: Pick<ModelParts, 'store' | 'facts'>,

@@ -52,7 +52,7 @@ export function revisionKey(main: number, sub: number): Uint8Array {
   return key;
 }
 
-/** The revision that a key of the store stands for. */
+/** Decodes a store key made by {@link revisionKey}. */
 export function revisionOf(key: Uint8Array): Revision {
   const high = (key[1]! << 16) | (key[2]! << 8) | key[3]!;
   const low = ((key[4]! << 24) | (key[5]! << 16) | (key[6]! << 8) | key[7]!) >>> 0;
@@ -60,7 +60,7 @@ export function revisionOf(key: Uint8Array): Revision {
   return { main: high * 2 ** 32 + low, sub };
 }
 
-/** Where all revisions end. */
+/** The exclusive upper bound of all revision keys. */
 export const revisionsEnd: Uint8Array = Uint8Array.of(revisionPrefix + 1);
 
 /** A key of the store that begins with `prefix`. */
@@ -71,17 +71,17 @@ export function prefixed(prefix: number, rest: Uint8Array): Uint8Array {
   return key;
 }
 
-/** One view for all ids: to make one costs more than the rest of a lease's look-up. */
+/** Shared by all ids, because creating a view costs more than the rest of a lease lookup. */
 const idBytes = new Uint8Array(8);
 const idView = new DataView(idBytes.buffer);
 
-/** A lease's id as 8 bytes; ids are signed, and those below 0 come last. */
+/** Encodes a lease id as 8 bytes. Ids are signed, and negative ones sort last. */
 export function leaseBytes(id: bigint): Uint8Array {
   idView.setBigInt64(0, id);
   return idBytes.slice();
 }
 
-/** The id in 8 bytes. */
+/** Decodes a lease id from 8 bytes. */
 export function leaseId(bytes: Uint8Array, at = 0): bigint {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getBigInt64(at);
 }

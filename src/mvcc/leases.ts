@@ -12,22 +12,22 @@ import type { StoreEditor } from '../storage/staged-layer.ts';
 import { attachmentPrefix, indexPrefix, leaseBytes, leaseId, leasePrefix } from './layout.ts';
 import type { LeaseRevokeRequest } from './request.ts';
 
-/** What is replicated of a lease. */
+/** The replicated state of a lease. */
 export interface Lease {
   readonly id: bigint;
   readonly ttlSeconds: number;
-  /** What was left of it at the last checkpoint; 0: there was none, all of it. */
+  /** The remaining TTL at the last checkpoint. 0 means no checkpoint: the full TTL remains. */
   readonly remainingSeconds: number;
   /**
-   * Its revocation has begun: it has so many keys that they are deleted in several transactions.
-   * Nothing can be attached any more.
+   * Whether it is being revoked over several transactions because it has many keys. No more keys
+   * can be attached.
    */
   readonly revoking: boolean;
 }
 
 export class Leases {
   readonly #store: StoreEditor;
-  /** All keys of the revocation that is applied next, until any is attached or detached. */
+  /** The cached keys of the next revocation. Invalidated when any key is attached or detached. */
   #found: { readonly request: LeaseRevokeRequest; readonly keys: Uint8Array[] } | undefined;
 
   constructor(store: StoreEditor) {
@@ -39,14 +39,17 @@ export class Leases {
     return bytes && decodeLease(id, bytes);
   }
 
-  /** The lease that a key may be attached to. @throws QuorateError `lease-not-found` */
+  /**
+   * Returns the lease, if keys may be attached to it.
+   * @throws QuorateError `lease-not-found`
+   */
   usable(id: bigint): Lease {
     const lease = this.find(id);
     if (lease === undefined || lease.revoking) throw refusal('lease-not-found', id);
     return lease;
   }
 
-  /** All leases, in the order of their bytes. Nothing may be changed during the walk. */
+  /** All leases, ordered by encoded id. The store must not change during iteration. */
   all(): IterableIterator<Lease> {
     return allLeases(this.#store);
   }
@@ -58,13 +61,15 @@ export class Leases {
     this.#set({ id, ttlSeconds, remainingSeconds: 0, revoking: false });
   }
 
-  /** Notes how much is left, so that a new leader need not begin anew. An unknown lease is passed over. */
+  /**
+   * Records the remaining TTL, so that a new leader does not restart it. Ignores unknown leases.
+   */
   checkpoint(id: bigint, remainingSeconds: number): void {
     const lease = this.find(id);
     if (lease !== undefined && !lease.revoking) this.#set({ ...lease, remainingSeconds });
   }
 
-  /** Whether the revocation that is applied next has so many keys. */
+  /** Whether the next revocation has at least `many` keys. */
   revokesMany(request: LeaseRevokeRequest, many: number): boolean {
     const keys = this.keys(request.id, many);
     this.#found = keys.length < many ? { request, keys } : undefined;
@@ -72,8 +77,8 @@ export class Leases {
   }
 
   /**
-   * Begins or continues a revocation: the keys to be deleted now, sorted, at most `keysMax`; if there
-   * are more, the lease stays until they are gone too.
+   * Starts or continues a revocation. Returns at most `keysMax` sorted keys to delete now. If there
+   * are more, the lease remains until they are deleted too.
    *
    * @throws QuorateError `lease-not-found`
    */
@@ -107,7 +112,7 @@ export class Leases {
     return keys;
   }
 
-  /** @param place where the key is in the index, which is never too long. */
+  /** @param place the key's place in the index, which always fits in a store key. */
   attach(id: bigint, key: Uint8Array, place: Uint8Array): void {
     this.#found = undefined;
     this.#store.put(attachmentKey(id, place), place[0] === indexPrefix ? nothing : key);

@@ -6,7 +6,7 @@ import { longRangeKeysMin } from './long-range.ts';
 
 const nameOf = (at: number): string => `k${String(at).padStart(4, '0')}`;
 
-test('a range in steps is the range at the moment in which it was asked for', () => {
+test('an incremental range returns the state at the time of the request', () => {
   const model = fresh({});
   for (let at = 0; at < 500; at++) model.apply(put(nameOf(at), 'v'.repeat(at % 50)));
   const bound = fc.nat(600).map(nameOf);
@@ -54,7 +54,7 @@ test('a range in steps is the range at the moment in which it was asked for', ()
   );
 });
 
-test('a transaction of long ranges is read in steps from one state', () => {
+test('a transaction of long ranges is read incrementally from one snapshot', () => {
   const model = fresh({});
   for (let at = 0; at < 300; at++) model.apply(put(nameOf(at)));
   const ranges = [
@@ -76,7 +76,7 @@ test('a transaction of long ranges is read in steps from one state', () => {
   );
 });
 
-test('only what is long is read in steps, and what is refused is refused', () => {
+test('only long ranges are read incrementally, and invalid ones are still rejected', () => {
   const model = fresh({});
   for (let at = 0; at < 30; at++) model.apply(put(nameOf(at)));
   const all = { end: '\0' };

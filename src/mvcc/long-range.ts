@@ -1,6 +1,6 @@
 /**
- * A range over very many keys, read from a frozen state in small steps. Reading and encoding a hundred
- * thousand keys at once would block everybody else for half a second. Sorting is done in steps, too.
+ * Reads a very large range incrementally from a snapshot. Reading and encoding a hundred thousand
+ * keys at once would block the event loop for half a second. Sorting is incremental too.
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import { sortedInSteps } from '../base/sorted-in-steps.ts';
@@ -23,10 +23,10 @@ import type { KeyValue, RangeRequest, RangeResponse } from './request.ts';
 /** Ranges with fewer keys are read at once. */
 export const longRangeKeysMin = 10_000;
 
-/** Pairs are gathered in pieces of about so many bytes, which are copied once. */
+/** Pairs are collected in chunks of about this size, which are copied once. */
 const pieceBytes = 2 ** 20;
 
-/** How many keys a range has now, if it has to look at so many that it is to be read in steps. */
+/** The current key count of a range that must be read incrementally; otherwise undefined. */
 export function longCount(
   counts: KeyCounts,
   request: RangeRequest,
@@ -42,22 +42,22 @@ function canBeLong(request: RangeRequest, keysMin: number): boolean {
   const { key, rangeEnd, limit } = request;
   const end = rangeEndOf(rangeEnd);
   if (end === 'one key' || (end !== 'no end' && compareBytes(key, end) >= 0)) return false;
-  // How many there are by now is known.
+  // The current count is available without a scan.
   if (request.countOnly) return request.revision > 0;
   return limit === 0 || limit >= keysMin || !planOf(request).endsWithLimit;
 }
 
-/** A state to read from, which is as it was when it was asked for. */
+/** The snapshot to read from, taken at the time of the request. */
 export interface LongRangeState {
   readonly snapshot: StoreView;
-  /** Its revision, and the one that is asked for, which is in it. */
+  /** The snapshot's revision, and the requested revision, which it contains. */
   readonly present: number;
   readonly revision: number;
-  /** How many keys the range has, where that is known. */
+  /** The number of keys in the range, if known. */
   readonly count: number | undefined;
 }
 
-/** To be closed. */
+/** An incremental range read. The caller must close it. */
 export class LongRange {
   readonly #request: RangeRequest;
   readonly #plan: RangePlan;
@@ -67,11 +67,11 @@ export class LongRange {
   readonly #work: Generator<void, RangeResponse>;
   readonly #writer = new PairWriter();
   readonly #pieces: Uint8Array[] = [];
-  /** How many keys may still be looked at in this step. */
+  /** How many more keys this step may visit. */
   #keysLeft = 0;
   #answer: RangeResponse | undefined;
 
-  /** @param closed called when it is closed: the snapshot is needed no longer */
+  /** @param closed called on close, when the snapshot is no longer needed */
   constructor(request: RangeRequest, state: LongRangeState, closed: () => void) {
     const end = rangeEndOf(request.rangeEnd);
     this.#request = request;
@@ -86,7 +86,7 @@ export class LongRange {
     this.#work = this.#read();
   }
 
-  /** Looks at some keys, or puts some of the answer together; answers whether there is more to do. */
+  /** Visits some keys or assembles part of the response. Returns whether there is more to do. */
   step(keysMax: number): boolean {
     this.#keysLeft = keysMax;
     const { done, value } = this.#work.next();
@@ -94,7 +94,7 @@ export class LongRange {
     return done !== true;
   }
 
-  /** What was found, once there is nothing more to do. */
+  /** The response. Available once `step` has returned false. */
   answer(): RangeResponse {
     return this.#answer!;
   }
@@ -108,7 +108,7 @@ export class LongRange {
     const { countOnly } = this.#request;
     const { sorted, endsWithLimit, cutFirst } = this.#plan;
     const limit = this.#request.limit > 0 ? this.#request.limit : Number.POSITIVE_INFINITY;
-    // Where something is left to be sorted, etcd cuts behind the first that is too many.
+    // If the result is sorted afterwards, etcd first truncates it to limit + 1 keys.
     const most = cutFirst ? limit + (sorted ? 1 : 0) : Number.POSITIVE_INFINITY;
     const toSort: KeyValue[] = [];
     let met = 0;
@@ -119,7 +119,7 @@ export class LongRange {
       if (found === 'absent') continue;
       met++;
       if (found === 'outside' || countOnly) continue;
-      // What lies beyond the limit is counted all the same.
+      // Keys beyond the limit are still counted.
       if (++fitting > most) {
         if (endsWithLimit && this.#state.count !== undefined) break;
       } else if (sorted) toSort.push(found);
@@ -142,7 +142,7 @@ export class LongRange {
     if (this.#writer.length >= pieceBytes) this.#pieces.push(this.#writer.finish().bytes);
   }
 
-  /** All pieces as one, with room for what surrounds them. */
+  /** Concatenates the chunks, leaving space for the rest of the response on both sides. */
   *#joined(): Generator<void, Uint8Array> {
     this.#pieces.push(this.#writer.finish().bytes);
     const bytes = this.#pieces.reduce((sum, { length }) => sum + length, 0);

@@ -1,4 +1,5 @@
 /** A read-only transaction over so many keys that its ranges are read in steps, all from one state. */
+import { has } from '../base/prototypes.ts';
 import type { StoreSnapshot } from '../ports/store.ts';
 import type { ModelParts } from './key-writer.ts';
 import { LongRange, longCount } from './long-range.ts';
@@ -11,7 +12,7 @@ import type {
   TxnResponse,
 } from './request.ts';
 
-/** The ranges of the branch that was chosen; with how many keys each has now, if that is many. */
+/** The ranges of the chosen branch. Long ones have their current key count. */
 interface ChosenRanges {
   readonly succeeded: boolean;
   readonly ranges: readonly {
@@ -21,7 +22,7 @@ interface ChosenRanges {
 }
 
 /**
- * Chooses what a transaction reads; undefined where its ranges have fewer keys than that together.
+ * Chooses a transaction's branch; undefined if its ranges have fewer than `keysMin` keys in total.
  * @throws QuorateError as `transact`
  */
 export function longRanges(
@@ -39,7 +40,7 @@ export function longRanges(
   return { succeeded, ranges: ranges.map((range) => ({ request: range, count: countOf(range) })) };
 }
 
-/** To be closed. */
+/** An incremental read-only transaction. The caller must close it. */
 export class LongTransaction {
   readonly #snapshot: StoreSnapshot;
   readonly #revision: number;
@@ -48,7 +49,7 @@ export class LongTransaction {
   readonly #responses: RangeResponse[] = [];
   #current: LongRange | undefined;
 
-  /** @param init `read` reads a short range, of the present state, at once */
+  /** @param init its `read` reads a short range from the current state in one step */
   constructor(
     init: ChosenRanges & {
       readonly snapshot: StoreSnapshot;
@@ -68,7 +69,7 @@ export class LongTransaction {
   step(keysMax: number): boolean {
     const range = this.#ranges[this.#responses.length];
     if (range === undefined) return false;
-    if ('kvs' in range) {
+    if (has(range, 'kvs')) {
       this.#responses.push(range);
       return true;
     }

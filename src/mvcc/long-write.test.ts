@@ -20,7 +20,7 @@ function fill({ model }: ModelWorld): void {
   model.apply(del(keyOf(17)));
 }
 
-/** All that is in the store, as one text, which is compared much faster. */
+/** The store's contents as one string, which is much faster to compare. */
 const dump = ({ store }: ModelWorld): string =>
   Array.from(store.range({}), ({ key, value }) =>
     Buffer.concat([key, value]).toString('hex'),
@@ -45,14 +45,14 @@ const commands: readonly KvCommand[] = [
   txn([del('k00100', 'k01500'), put('k'), get('k', { end: 'l' }), txn([del('k01400', 'l')])]),
 ];
 
-test('a long command worked ahead on does and answers what it does in one go', () => {
+test('a prepared long command has the same effect and response as a direct apply', () => {
   for (const command of commands) {
     const [atOnce, ahead] = [new ModelWorld(1, many), new ModelWorld(1, many)];
     for (const world of [atOnce, ahead]) fill(world);
     let steps = 0;
     while (ahead.model.prepare(command)) {
       steps++;
-      // The store takes in meanwhile what was there before.
+      // Meanwhile, the earlier writes are flushed.
       if (steps === 2) ahead.flush(1);
     }
     expect(steps).toBeGreaterThan(2);
@@ -75,7 +75,7 @@ test('a long command worked ahead on does and answers what it does in one go', (
   }
 });
 
-test('what was worked ahead on is forgotten where another command comes', () => {
+test('discards prepared work if a different command is applied', () => {
   const world = new ModelWorld();
   fill(world);
   const command = del('k', 'l');
@@ -104,7 +104,7 @@ test.each([
   },
 );
 
-test('a refusal is told when the command is applied, and changes nothing', () => {
+test('reports a rejection on apply, and changes nothing', () => {
   const world = new ModelWorld();
   fill(world);
   const command = txn([del('k', 'l'), put('m', '', { lease: 99n })]);

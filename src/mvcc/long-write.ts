@@ -18,10 +18,10 @@ import type { PresentParts } from './model-parts.ts';
 import { type Deletion, type DeletionOutcome, deletion, type Steps } from './operations.ts';
 import type { KeyEvents, TxnOperation } from './request.ts';
 
-/** What changes fewer keys is done at once. */
+/** Commands that change fewer keys are applied in one step. */
 const longWriteKeysMin = 1_000;
 
-/** Ranges of a transaction are read by themselves: a cache would not outlive it. */
+/** Disables the page cache, which would not outlive the transaction. */
 const noPages: PageLimits = { bytesMax: 0, keysMin: Number.POSITIVE_INFINITY };
 
 export class LongWrite {
@@ -33,7 +33,7 @@ export class LongWrite {
   readonly #work: Steps<DeletionOutcome>;
   #outcome: DeletionOutcome | undefined;
 
-  /** Undefined for a command that does not take long. It has not been checked yet. */
+  /** Returns undefined for a short command. The command has not been validated yet. */
   static begin(
     present: PresentParts,
     command: Deletion,
@@ -65,12 +65,15 @@ export class LongWrite {
     this.#work = deletion(this.#parts, this.#writer, command);
   }
 
-  /** Whether all is done but for {@link takeEffect}. */
+  /** Whether only {@link takeEffect} remains. */
   get isDone(): boolean {
     return this.#outcome !== undefined;
   }
 
-  /** Does a little; answers whether there is more to do. What is refused is refused again when it is applied. */
+  /**
+   * Does one step and returns whether there is more to do. A rejection is ignored here, because it
+   * recurs when the command is applied.
+   */
   step(): boolean {
     if (this.isDone) return false;
     try {
@@ -83,7 +86,7 @@ export class LongWrite {
     return false;
   }
 
-  /** Makes it the present: the parts from now on, and what a command answers. */
+  /** Publishes the staged changes. Returns the model's new parts and the command's result. */
   takeEffect(pageLimits: PageLimits): {
     readonly parts: PresentParts;
     readonly applied: {
@@ -108,7 +111,7 @@ export class LongWrite {
   }
 }
 
-/** Whether a command may change so many keys, in either branch of a transaction. */
+/** Whether a command may change at least `keysMin` keys, in either branch of a transaction. */
 function changesMany(counts: KeyCounts, operation: TxnOperation, keysMin: number): boolean {
   if (operation.type === 'txn') {
     const isLong = (each: TxnOperation): boolean => changesMany(counts, each, keysMin);

@@ -128,7 +128,7 @@ function keysOf(
 ) {
   const key = bytesOf(first);
   if (end !== undefined) return { key, rangeEnd: bytesOf(end) };
-  // There is no end behind a prefix of nothing but bytes 255: all keys from there on.
+  // A prefix of only 0xff bytes has no successor, so the range has no upper bound.
   return { key, rangeEnd: prefix === true ? (prefixEnd(key) ?? Uint8Array.of(0)) : nothing };
 }
 

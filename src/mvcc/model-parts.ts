@@ -7,13 +7,13 @@ import { defaultPageLimits, KeyPages } from './key-pages.ts';
 import type { ModelParts } from './key-writer.ts';
 import { Leases } from './leases.ts';
 
-/** A model's parts as they are for all to see. */
+/** A model's committed parts, as opposed to those of a staged write. */
 export interface PresentParts extends ModelParts {
   readonly store: LayeredStore;
   readonly facts: Facts;
 }
 
-/** What a model in this store is made of. */
+/** Loads a model's parts from a store. */
 export function partsOf(store: LayeredStore, pageLimits = defaultPageLimits): PresentParts {
   const facts = new Facts(store);
   const counts = new KeyCounts(store);

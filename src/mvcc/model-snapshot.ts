@@ -1,4 +1,4 @@
-/** A frozen state of the model, for answers and exports that take a while. */
+/** A snapshot of the model, for long-running reads and exports. */
 import { prefixEnd } from '../base/compare-bytes.ts';
 import type { StorePair, StoreSnapshot } from '../ports/store.ts';
 import { checkRequest } from './check-request.ts';
@@ -14,7 +14,7 @@ export interface RevisionRecord {
   readonly record: KeyRecord;
 }
 
-/** To be closed. */
+/** The caller must close it. */
 export class ModelSnapshot {
   readonly revision: number;
   readonly compactRevision: number;
@@ -29,7 +29,7 @@ export class ModelSnapshot {
     this.compactRevision = compactRevision;
   }
 
-  /** @throws as the model's */
+  /** @throws as `Model.range` */
   range(request: RangeRequest): RangeResponse {
     checkRequest(request);
     const { revision, compactRevision } = this;
@@ -38,8 +38,8 @@ export class ModelSnapshot {
   }
 
   /**
-   * All records in the order of their revisions. What the last compaction has not removed yet is
-   * among them: see `hash-kv.ts` for what counts.
+   * All records in revision order, including compacted ones that are not swept yet. See
+   * `hash-kv.ts` for which ones count.
    */
   *records(from = 0): IterableIterator<RevisionRecord> {
     const pairs = this.#snapshot.range({ from: revisionKey(from, 0), to: revisionsEnd });
@@ -52,7 +52,7 @@ export class ModelSnapshot {
     return allLeases(this.#snapshot);
   }
 
-  /** Entries of the store that begin with a byte, such as those of the rules of access. */
+  /** The store's rows with this first byte, such as the access rules. */
   rows(prefix: number): IterableIterator<StorePair> {
     const from = Uint8Array.of(prefix);
     return this.#snapshot.range({ from, to: prefixEnd(from)! });

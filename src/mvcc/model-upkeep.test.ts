@@ -1,4 +1,4 @@
-/** Compaction, leases, alarms, history, and what may not take long however much there is. */
+/** Compaction, leases, alarms, history, and operations that must stay fast on large data. */
 import { describe, expect, test } from 'vitest';
 import { apply, found, fresh, refusal } from '../../test/mvcc/actions.ts';
 import { ModelWorld } from '../../test/mvcc/model-world.ts';
@@ -7,7 +7,7 @@ import type { KvCommand } from './command.ts';
 import { revokedKeysMax } from './operations.ts';
 
 describe('compaction', () => {
-  test('the compacted revision can be read, those below cannot', () => {
+  test('the compacted revision is readable, but earlier ones are not', () => {
     const model = fresh();
     apply(model, put('a', '1'), put('a', '2'), put('a', '3'), { type: 'compact', revision: 3 });
     for (let step = 0; step < 5; step++) {
@@ -38,7 +38,7 @@ describe('compaction', () => {
     expect(rest).toEqual(['1', '10', '30', 'f0']);
   });
 
-  test('goes on after a restart', () => {
+  test('resumes after a restart', () => {
     const world = new ModelWorld();
     for (let at = 0; at < 50; at++) apply(world.model, put('a'), put('b'), del('b'));
     apply(world.model, { type: 'compact', revision: 151 });
@@ -51,7 +51,7 @@ describe('compaction', () => {
     expect(records.length).toBe(2);
   });
 
-  test('a deletion at its revision is still told', () => {
+  test('keeps the event of a deletion at the compacted revision', () => {
     const model = fresh();
     apply(model, put('a', '1'), del('a'), put('b'), { type: 'compact', revision: 3 });
     while (model.compactionStep(1));
@@ -72,7 +72,7 @@ describe('compaction', () => {
 });
 
 describe('leases', () => {
-  test('are granted once, and longer than 9,000,000,000 s never', () => {
+  test('cannot be granted twice, or for more than 9,000,000,000 s', () => {
     const model = fresh();
     apply(model, grant(-5n, 7));
     expect(refusal(() => model.apply(grant(-5n)))).toBe('lease-exists');
@@ -89,7 +89,7 @@ describe('leases', () => {
     expect(model.revision).toBe(1);
   });
 
-  test('a revocation deletes the keys in their order, in one transaction', () => {
+  test('a revocation deletes the keys in key order, in one transaction', () => {
     const model = fresh();
     const long = 'b'.repeat(3000);
     apply(model, grant(1n), ...['c', long, 'a'].map((key) => put(key, '', { lease: 1n })));
@@ -102,7 +102,7 @@ describe('leases', () => {
     expect(model.lease(1n)).toBeUndefined();
   });
 
-  test('one with very many keys is revoked in parts', () => {
+  test('a lease with very many keys is revoked in batches', () => {
     const model = fresh();
     apply(model, grant(1n));
     const count = revokedKeysMax + 10;
@@ -129,7 +129,7 @@ describe('alarms', () => {
     alarm: of,
   });
 
-  test('without space nothing is put or granted, but deleted and compacted', () => {
+  test('NOSPACE rejects puts and grants, but allows deletes and compaction', () => {
     const model = fresh();
     apply(model, put('a'), put('a'), alarm('activate', 'no-space'), alarm('activate', 'no-space'));
     expect(model.alarms.length).toBe(1);
@@ -143,7 +143,7 @@ describe('alarms', () => {
     apply(model, put('a'));
   });
 
-  test('a corrupt cluster refuses everything, after a restart too', () => {
+  test('CORRUPT rejects everything, even after a restart', () => {
     const world = new ModelWorld();
     apply(world.model, put('a'), alarm('activate', 'corrupt'));
     world.flush(1);
@@ -173,7 +173,7 @@ test('history never splits a revision', () => {
   expect(size(part(5, {}))).toEqual([0, 5]);
 });
 
-test('what a key was is found quickly however often it has changed since', () => {
+test('a historical read is fast however often the key has changed since', () => {
   const world = new ModelWorld();
   for (let at = 0; at < 3000; at++) apply(world.model, put('hot', `${at}`));
   let reads = 0;
@@ -192,7 +192,7 @@ test('what a key was is found quickly however often it has changed since', () =>
   }
 });
 
-test('the count of a range takes no walk over it', () => {
+test('counting a range does not scan it', () => {
   const world = new ModelWorld();
   const key = (at: number): string => `k${`${at}`.padStart(5, '0')}`;
   for (let at = 0; at < 5000; at++) apply(world.model, put(key((at * 7) % 5000)));
@@ -231,7 +231,7 @@ test('the count of a range takes no walk over it', () => {
   expect(walked).toBeLessThan(500);
 });
 
-test('a snapshot of the model stays as it was', () => {
+test('a model snapshot is unaffected by later changes', () => {
   const world = new ModelWorld();
   apply(world.model, grant(3n), put('a', '1'), put('b', '1'));
   world.flush(1);

@@ -1,4 +1,4 @@
-/** What implementers of etcd's API get wrong about reading and writing keys, one test each. */
+/** Details of etcd's key-value semantics that implementations often get wrong, one test each. */
 import { describe, expect, test } from 'vitest';
 import { apply, found, fresh, refusal } from '../../test/mvcc/actions.ts';
 import { all, bytes, compare, del, get, grant, put, text, txn } from '../../test/mvcc/requests.ts';
@@ -6,21 +6,21 @@ import type { KvCommand } from './command.ts';
 import type { DeleteRangeResponse, RangeRequest, TxnOperation, TxnResponse } from './request.ts';
 
 describe('revisions', () => {
-  test('the first is 1, the first write makes 2', () => {
+  test('start at 1, and the first write creates revision 2', () => {
     const model = fresh();
     expect(model.range(all()).revision).toBe(1);
     expect(model.apply(put('a')).outcome.revision).toBe(2);
     expect(model.revision).toBe(2);
   });
 
-  test('deleting nothing raises none, nor does a transaction that writes nothing', () => {
+  test('are not incremented by an empty delete or a transaction without writes', () => {
     const model = fresh();
     apply(model, put('a'));
     expect(model.apply(del('x', '\0')).outcome).toMatchObject({ deleted: 0, revision: 2 });
     expect(model.apply(txn([get('a')])).outcome.revision).toBe(2);
   });
 
-  test('all writes of a transaction share one', () => {
+  test('are shared by all writes of a transaction', () => {
     const model = fresh();
     const { outcome, events } = model.apply(txn([put('b'), get('b'), put('a'), del('c')]));
     expect(outcome).toMatchObject({ revision: 2 });
@@ -35,16 +35,16 @@ describe('range', () => {
   const model = fresh();
   apply(model, put('a', '3'), put('b', '2'), put('c', '1'), put('b', '2'), put('d', '0'), del('d'));
 
-  test('an empty key is refused, an inverted range is empty', () => {
+  test('rejects an empty key, and returns nothing for an inverted range', () => {
     expect(refusal(() => model.range(get('', { end: '\0' })))).toBe('key-not-provided');
     expect(model.range(get('c', { end: 'a' }))).toMatchObject({ kvs: [], count: 0 });
   });
 
-  test('a zero byte ends no range', () => {
+  test('treats a range end of one zero byte as unbounded', () => {
     expect(found(model, get('b', { end: '\0' }))).toEqual(['b=2@5.2', 'c=1@4.1']);
   });
 
-  test('the count ignores limit and bounds, more is decided behind them', () => {
+  test('count ignores the limit and revision filters, and more is computed after them', () => {
     expect(model.range(all({ limit: 1 }))).toMatchObject({ count: 3, more: true });
     expect(model.range(all({ limit: 1, minModRevision: 5 }))).toMatchObject({
       count: 3,
@@ -54,7 +54,7 @@ describe('range', () => {
     expect(model.range(get('a', { minModRevision: 5 }))).toMatchObject({ count: 1, kvs: [] });
   });
 
-  test('another target than the key sorts upwards without being told', () => {
+  test('sorts ascending by default for targets other than the key', () => {
     const order = (fields: Parameters<typeof all>[0]): string =>
       model
         .range(all(fields))
@@ -68,20 +68,20 @@ describe('range', () => {
     expect(order({ sortTarget: 'value', sortOrder: 'ascend', keysOnly: true, limit: 1 })).toBe('c');
   });
 
-  test('without an order the limit cuts before the target sorts, as in etcd', () => {
+  test('applies the limit before sorting if no order is given, as in etcd', () => {
     const request = all({ sortTarget: 'value', limit: 1 });
     expect(found(model, request)).toEqual(['b=2@5.2']);
     expect(found(model, { ...request, maxModRevision: 9 })).toEqual(['c=1@4.1']);
   });
 
-  test('unknown orders are refused', () => {
+  test('rejects unknown sort options', () => {
     for (const wrong of [{ sortTarget: 'x' }, { sortOrder: 'x' }]) {
       const request = { ...all(), ...wrong } as RangeRequest;
       expect(refusal(() => model.range(request))).toBe('invalid-sort-option');
     }
   });
 
-  test('earlier revisions are read as they were, the header tells the present one', () => {
+  test('reads earlier revisions, and reports the current revision in the header', () => {
     expect(found(model, all({ revision: 3 }))).toEqual(['a=3@2.1', 'b=2@3.1']);
     expect(model.range(all({ revision: 6 }))).toMatchObject({ count: 4, revision: 7 });
     expect(model.range(all({ revision: 3, limit: 1 }))).toMatchObject({ count: 2, more: true });
@@ -91,7 +91,7 @@ describe('range', () => {
 });
 
 describe('put', () => {
-  test('what is left as it was must be there', () => {
+  test('requires an existing key for ignoreValue and ignoreLease', () => {
     const model = fresh();
     expect(refusal(() => model.apply(put('a', '', { ignoreValue: true })))).toBe('key-not-found');
     expect(refusal(() => model.apply(put('a', 'x', { ignoreLease: true })))).toBe('key-not-found');
@@ -109,7 +109,7 @@ describe('put', () => {
     expect(model.revision).toBe(4);
   });
 
-  test('contradictions are refused', () => {
+  test('rejects contradictory options', () => {
     const model = fresh();
     expect(refusal(() => model.apply(put('')))).toBe('key-not-provided');
     expect(refusal(() => model.apply(put('a', 'x', { ignoreValue: true })))).toBe('value-provided');
@@ -126,7 +126,7 @@ describe('put', () => {
     expect(model.keyCount).toBe(2);
   });
 
-  test('takes any number of keys in their order, and none twice', () => {
+  test('deletes any number of keys in order, each exactly once', () => {
     const model = fresh();
     const keys = Array.from({ length: 2_001 }, (_, i) => `k${String(i).padStart(4, '0')}`);
     // One that was deleted before, and one too long for the first layer of the index.
@@ -145,7 +145,7 @@ describe('put', () => {
     expect(model.keyCount).toBe(2);
   });
 
-  test('answers what was there before', () => {
+  test('returns the previous values', () => {
     const model = fresh();
     apply(model, put('a', '1'));
     const { outcome, events } = model.apply(put('a', '2', { prevKv: true }));
@@ -167,7 +167,7 @@ describe('transactions', () => {
   const many = (count: number): TxnOperation[] =>
     Array.from({ length: count }, (_, at) => put(`k${at}`));
 
-  test('have at most 128 of each kind; those inside get what is left', () => {
+  test('allow 128 entries per list, and nested ones get the remainder', () => {
     const model = fresh();
     const outcome = (request: TxnOperation): string =>
       refusal(() => model.apply(request as KvCommand));
@@ -197,11 +197,11 @@ describe('transactions', () => {
     ['in then and in else', [txn([put('a')], [put('a')])]],
     ['deleted twice', [del('a', 'c'), del('b', 'd')]],
     ['in a range that ends before it', [del('0', 'a'), put('a')]],
-  ])('%s is none', (_, operations) => {
+  ])('%s is not a duplicate', (_, operations) => {
     expect(refusal(() => fresh().apply(txn(operations)))).toBe('nothing');
   });
 
-  test('a missing key has no value to compare, and 0 for all else', () => {
+  test('a missing key fails value comparisons, and its other fields compare as 0', () => {
     const model = fresh();
     apply(model, put('b', 'x'));
     const holds = (...compares: ReturnType<typeof compare>[]): boolean =>
@@ -222,7 +222,7 @@ describe('transactions', () => {
     expect([holds('c'), holds('\0')]).toMatchObject([{ succeeded: true }, { succeeded: false }]);
   });
 
-  test('comparisons inside look at the state before, reads at the writes before them', () => {
+  test('nested comparisons see the initial state, and reads see earlier writes', () => {
     const model = fresh();
     const inner = txn(
       [put('b', 'there')],
@@ -241,7 +241,7 @@ describe('transactions', () => {
     });
   });
 
-  test('are checked in full before the first write', () => {
+  test('are fully validated before the first write', () => {
     const model = fresh();
     apply(model, put('x'), put('x'), { type: 'compact', revision: 3 });
     const before = model.hash;

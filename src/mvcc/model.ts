@@ -15,6 +15,7 @@
 
 import { prefixEnd } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
+import { has } from '../base/prototypes.ts';
 import type { StoreSize, StoreSnapshot } from '../ports/store.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
 import { checkRequest, takesRoom, transactionOperationsMax } from './check-request.ts';
@@ -33,9 +34,18 @@ import { LongTransaction, longRanges } from './long-transaction.ts';
 import { LongWrite } from './long-write.ts';
 import { type PresentParts, partsOf } from './model-parts.ts';
 import { ModelSnapshot } from './model-snapshot.ts';
-import { type Deletion, deletion, finished, liveEntries, put, transact } from './operations.ts';
+import {
+  chosenSteps,
+  type Deletion,
+  deletion,
+  finished,
+  liveEntries,
+  put,
+  transact,
+} from './operations.ts';
 import { checkRevision, type Readable, readRange } from './range.ts';
 import { type IndexEntry, isLive } from './record.ts';
+import { checkRepeatedReads } from './repeated-reads.ts';
 import type {
   CompactRequest,
   KeyEvents,
@@ -49,7 +59,7 @@ import type {
 } from './request.ts';
 import { valueAt } from './states.ts';
 
-/** The longest that a lease may be granted for: etcd's, about 285 years. */
+/** The maximum lease TTL, as in etcd: about 285 years. */
 export const leaseTtlSecondsMax = 9_000_000_000;
 
 /** What a command did. */
@@ -73,7 +83,7 @@ export type KeyChange =
 /** How a model is set up; the same on every replica. */
 export interface ModelOptions {
   readonly transactionOperationsMax?: number;
-  /** What is kept in memory for ranges of many keys: not a matter of the replicated state. */
+  /** Limits of the cache for large ranges, which is not replicated state. */
   readonly pages?: PageLimits;
 }
 
@@ -83,15 +93,15 @@ export class Model {
   readonly #pageLimits: PageLimits;
   #parts: PresentParts;
   #compaction: Compaction;
-  /** The command that is being worked ahead on. */
+  /** The command that {@link Model.prepare} is staging. */
   #ahead: LongWrite | undefined;
   /**
-   * Whose replica this is. One that knows it still answers reads when another is the damaged one; else
-   * any alarm of that kind ends all reads.
+   * This replica's member id. If set, reads continue when a CORRUPT alarm names another member;
+   * otherwise any such alarm blocks all reads.
    */
   memberId: (() => bigint) | undefined;
 
-  /** @param store open; the model's alone but for the keys that begin with 0x40 or 0xe0. */
+  /** @param store an open store. The model owns all keys but those starting with 0x40 or 0xe0. */
   constructor(store: LayeredStore, options: ModelOptions = {}) {
     this.#store = store;
     this.#operationsMax = options.transactionOperationsMax ?? transactionOperationsMax;
@@ -100,7 +110,7 @@ export class Model {
     this.#compaction = new Compaction(this.#parts);
   }
 
-  /** Forgets what it holds in memory: the store has been given another state. */
+  /** Discards in-memory state after the store's contents were replaced. */
   reload(): void {
     this.#ahead = undefined;
     this.#parts = partsOf(this.#store, this.#pageLimits);
@@ -117,12 +127,12 @@ export class Model {
     return this.#parts.facts.compactRevision;
   }
 
-  /** How many keys there are. */
+  /** The number of live keys. */
   get keyCount(): number {
     return this.#parts.counts.total;
   }
 
-  /** A sum over everything that was ever written: replicas that applied the same share it. */
+  /** A running checksum of all writes, equal on replicas that applied the same commands. */
   get hash(): number {
     return this.#parts.facts.hash;
   }
@@ -132,7 +142,10 @@ export class Model {
     return this.#parts.facts.alarms;
   }
 
-  /** The keys as they are now, or were. @throws QuorateError as {@link checkRequest}, `compacted`, `future-revision`, `corrupt-cluster` */
+  /**
+   * Reads a range at the current or an earlier revision.
+   * @throws QuorateError as {@link checkRequest}, `compacted`, `future-revision`, `corrupt-cluster`
+   */
   range(request: RangeRequest): RangeResponse {
     checkRequest(request);
     this.refuseIfDamaged();
@@ -140,8 +153,8 @@ export class Model {
   }
 
   /**
-   * The same in steps, for a range of so many keys that it would take too long at once; undefined for
-   * all others. To be closed.
+   * An incremental {@link Model.range}, for a range too large to read at once; otherwise undefined.
+   * The caller must close it.
    * @throws QuorateError as {@link Model.range}
    */
   longRange(request: RangeRequest, keysMin = longRangeKeysMin): LongRange | undefined {
@@ -165,7 +178,7 @@ export class Model {
     return finished(transact(this.#parts, new KeyWriter(this.#parts), request));
   }
 
-  /** The same in steps, as {@link Model.longRange}, where its ranges have very many keys together. */
+  /** An incremental {@link Model.read}, like {@link Model.longRange}, if its ranges are large. */
   longRead(request: TxnRequest, keysMin = longRangeKeysMin): LongTransaction | undefined {
     if (this.#parts.counts.total * this.#operationsMax < keysMin) return undefined;
     checkRequest(request, this.#operationsMax);
@@ -182,9 +195,8 @@ export class Model {
   }
 
   /**
-   * Does some of what a command takes long for, and changes nothing that can be seen; answers whether
-   * there is more to do before it is applied, which then takes no time. The next command that is
-   * applied has to be this one, the same object.
+   * Stages part of a long command without any visible change. Returns whether there is more to do;
+   * once there is not, applying it is fast. The next command applied must be this same object.
    */
   prepare(command: KvCommand, keysMin?: number): boolean {
     if (!isDeletion(command)) return false;
@@ -212,6 +224,12 @@ export class Model {
     }
   }
 
+  /** Rejects a transaction that would cost far more than the data it reads. @throws QuorateError `too-many-operations` */
+  checkCost(command: KvCommand): void {
+    if (command.type !== 'txn') return;
+    checkRepeatedReads(this.#readable(), command, () => chosenSteps(this.#parts, command));
+  }
+
   /** The index entry of a key that exists. */
   entry(key: Uint8Array): IndexEntry | undefined {
     const entry = readEntry(this.#store, key);
@@ -228,13 +246,18 @@ export class Model {
     return liveEntries(this.#parts, from, to, limit).map(({ key }) => key);
   }
 
+  /** The number of existing keys in a range. It reads only the keys near its ends. */
+  countKeys(from: Uint8Array, to: Uint8Array): number {
+    return this.#parts.counts.count(from, to);
+  }
+
   /** The existing keys of a range; undefined if it has more than `limit`, deleted ones included. */
   keysOfShortRange(from: Uint8Array, to: Uint8Array, limit: number): Uint8Array[] | undefined {
     const keys: Uint8Array[] = [];
     let left = limit;
-    for (const { key, entry } of walkIndex(this.#store, { from, to })) {
+    for (const pair of walkIndex(this.#store, { from, to })) {
       if (left-- === 0) return undefined;
-      if (isLive(entry)) keys.push(key);
+      if (isLive(pair.entry)) keys.push(pair.key);
     }
     return keys;
   }
@@ -249,7 +272,7 @@ export class Model {
   change(changes: readonly KeyChange[]): KeyEvents {
     const writer = new KeyWriter(this.#parts);
     for (const change of changes) {
-      if ('value' in change)
+      if (has(change, 'value'))
         writer.put(change.key, change.value, change.lease, change.createRevision);
       else
         for (const found of liveEntries(this.#parts, change.key, change.rangeEnd))
@@ -276,24 +299,27 @@ export class Model {
     return this.alarms.some(({ alarm }) => alarm === 'no-space');
   }
 
-  /** What happened, for watches. @throws QuorateError `compacted` */
+  /**
+   * Reads past events, for watches.
+   * @throws QuorateError `compacted`
+   */
   history(request: HistoryRequest): HistoryPart {
     return readHistory(this.#parts, request);
   }
 
-  /** What a key has been, as far as that was not compacted away. */
+  /** Reads a key's history since the last compaction. */
   keyHistory(request: KeyHistoryRequest): KeyHistoryPart {
     this.refuseIfDamaged();
     return readKeyHistory(this.#store, this.compactRevision, request);
   }
 
-  /** The lease, unless it is not there or is being revoked. */
+  /** The lease, unless it does not exist or is being revoked. */
   lease(id: bigint): Lease | undefined {
     const lease = this.#parts.leases.find(id);
     return lease?.revoking === false ? lease : undefined;
   }
 
-  /** All leases, those too whose revocation has begun. Nothing may be applied during the walk. */
+  /** All leases, including those being revoked. No command may be applied during iteration. */
   leases(): IterableIterator<Lease> {
     return this.#parts.leases.all();
   }
@@ -308,14 +334,14 @@ export class Model {
     return this.#compaction.pending;
   }
 
-  /** Removes some of what was compacted; answers whether there is more to do. */
+  /** Removes some compacted data. Returns whether there is more to do. */
   compactionStep(recordsMax: number): boolean {
-    // What is being worked ahead on rests on the state as it is.
+    // A staged write depends on the state not changing.
     return this.#ahead === undefined ? this.#compaction.step(recordsMax) : this.compacting;
   }
 
   /**
-   * Begins to hash the keys up to a revision; 0: the present one.
+   * Starts hashing the keys up to a revision; 0 means the current one.
    *
    * @throws QuorateError `compacted`, `future-revision`
    */
@@ -326,12 +352,12 @@ export class Model {
     return new KeyHashing(this.#snapshot(), { compactRevision, hashRevision });
   }
 
-  /** The present state, to be read at leisure; to be closed. */
+  /** Takes a snapshot of the current state. The caller must close it. */
   snapshot(): ModelSnapshot {
     return new ModelSnapshot(this.#snapshot(), this.#parts.facts);
   }
 
-  /** To be called right before the store is flushed, or a snapshot of it taken. */
+  /** Must be called right before the store is flushed or snapshotted. */
   save(): void {
     const { facts, counts, index } = this.#parts;
     facts.layers = index.layers;
@@ -340,7 +366,7 @@ export class Model {
     this.#store.commit();
   }
 
-  /** Bytes on disk, and of those in use; what the layer holds counts as used. */
+  /** The bytes on disk and the bytes in use. The memory layer counts as in use. */
   size(): StoreSize {
     const { fileBytes, usedBytes } = this.#store.size();
     return { fileBytes, usedBytes: usedBytes + this.#store.layerBytes };
@@ -421,7 +447,7 @@ export class Model {
     return { type: 'lease-grant', revision: this.revision, id, ttlSeconds };
   }
 
-  /** For reads, which are no matter of the replicated state. */
+  /** The corruption check for reads. It may differ by replica, as reads are not replicated. */
   refuseIfDamaged(): void {
     const own = this.memberId?.();
     const isOwn = (memberId: bigint): boolean => own === undefined || own === memberId;

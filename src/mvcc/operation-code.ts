@@ -20,7 +20,7 @@ const sortTargets: readonly SortTarget[] = ['key', 'version', 'create', 'mod', '
 const results: readonly CompareResult[] = ['equal', 'greater', 'less', 'not-equal'];
 const targets = ['version', 'create', 'mod', 'value', 'lease'] as const;
 
-/** Transactions inside each other; far more than their limit of operations allows. */
+/** The nesting limit for transactions, far above what the operation limit allows. */
 const depthMax = 200;
 
 export function writeOperation(writer: ByteWriter, operation: TxnOperation): void {
@@ -174,7 +174,7 @@ function readOperand(reader: ByteReader): CompareOperand {
   }
 }
 
-/** Clients may send numbers below 0, which mean something here and there. */
+/** Clients may send negative numbers, which are meaningful in some fields. */
 function writeSigned(writer: ByteWriter, value: number): void {
   writer.flag(value < 0).number(Math.abs(value));
 }

@@ -5,9 +5,11 @@
  *
  * Large deletes yield periodically for incremental execution; see `long-write.ts`.
  */
+
 import { compareBytes } from '../base/compare-bytes.ts';
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import { joinBytes } from '../base/join-bytes.ts';
+import { has } from '../base/prototypes.ts';
 import { findPlace, walkIndex } from './key-index.ts';
 import { type FoundKey, KeyWriter, type ModelParts } from './key-writer.ts';
 import { rangeEndOf } from './layout.ts';
@@ -30,22 +32,22 @@ import type {
 } from './request.ts';
 
 /**
- * So many keys are looked up before they are deleted, then the next: with all of a large range in
- * memory, the collector would take longer than the deletion. It is also what a step deletes, or how many
- * operations of a transaction it does.
+ * Keys are looked up and deleted in batches of this size: with an entire large range in memory,
+ * garbage collection would take longer than the deletion. It is also the number of deletions, or of
+ * transaction operations, in one step.
  */
 const deletedAtOnce = 250;
 
 /**
- * A lease with more keys than this is revoked in several transactions, so that it stalls nobody: the
- * command has to be repeated until the outcome says that nothing remains.
+ * A lease with more keys is revoked in several transactions, so that it does not block other
+ * requests. The command must be repeated until the outcome reports that nothing remains.
  */
 export const revokedKeysMax = 4_096;
 
 /** Work that may pause. */
 export type Steps<Answer> = Generator<void, Answer, void>;
 
-/** Does all of it at once. */
+/** Runs all steps to completion. */
 export function finished<Answer>(steps: Steps<Answer>): Answer {
   for (;;) {
     const { done, value } = steps.next();
@@ -55,7 +57,7 @@ export function finished<Answer>(steps: Steps<Answer>): Answer {
 
 /** @throws QuorateError `lease-not-found`, `key-not-found` */
 export function put(parts: ModelParts, writer: KeyWriter, request: PutRequest): PutResponse {
-  // A put by itself looks for the lease first, one in a transaction for the key, as in etcd.
+  // As in etcd, a standalone put checks the lease first, and one in a transaction the key.
   if (request.lease !== 0n) parts.leases.usable(request.lease);
   checkPut(writer, request);
   return doPut(writer, request);
@@ -83,7 +85,10 @@ function* deleteRange(
   return { type: 'delete-range', revision: writer.revision, deleted, prevKvs };
 }
 
-/** Ends a lease with its keys, or with some of them. @throws QuorateError `lease-not-found` */
+/**
+ * Revokes a lease and deletes its keys, or the next batch of them.
+ * @throws QuorateError `lease-not-found`
+ */
 function* revoke(
   parts: ModelParts,
   writer: KeyWriter,
@@ -97,11 +102,14 @@ function* revoke(
   return { type: 'lease-revoke', revision: writer.revision, remaining: more };
 }
 
-/** What may change many keys. */
+/** The commands that may change many keys. */
 export type Deletion = DeleteRangeRequest | TxnRequest | LeaseRevokeRequest;
 export type DeletionOutcome = DeleteRangeResponse | TxnResponse | LeaseRevokeResponse;
 
-/** Any of these. @throws QuorateError as each, before anything is written */
+/**
+ * Executes any {@link Deletion}.
+ * @throws QuorateError as the specific operation does, before anything is written
+ */
 export function deletion(
   parts: ModelParts,
   writer: KeyWriter,
@@ -132,7 +140,10 @@ export function* transact(
   return { type: 'txn', revision: writer.revision, succeeded: path.succeeded, responses };
 }
 
-/** The ranges that a transaction reads which does nothing else. @throws QuorateError as {@link transact} */
+/**
+ * The ranges that a read-only transaction will read.
+ * @throws QuorateError as {@link transact}
+ */
 export function chosenRanges(
   parts: ModelParts,
   request: TxnRequest,
@@ -144,9 +155,14 @@ export function chosenRanges(
   return { succeeded: path.succeeded, ranges };
 }
 
+/** The operations that a transaction will run, without validating them. */
+export function chosenSteps(parts: ModelParts, request: TxnRequest): Step[] {
+  return stepsOf(choose(parts, new KeyWriter(parts), request));
+}
+
 type Step = Exclude<TxnOperation, TxnRequest>;
 
-/** A transaction with its branch chosen, and likewise those inside it. */
+/** A transaction with its branch chosen, recursively. */
 interface Path {
   readonly succeeded: boolean;
   readonly steps: readonly (Step | Path)[];
@@ -161,7 +177,7 @@ function choose(parts: ModelParts, writer: KeyWriter, request: TxnRequest): Path
   return { succeeded, steps };
 }
 
-/** First all puts, then all ranges, as in etcd: that decides which refusal a client is told. */
+/** Validates all puts, then all ranges, as in etcd. The order decides which error a client gets. */
 function check(parts: ModelParts, writer: KeyWriter, path: Path): void {
   const steps = stepsOf(path);
   for (const step of steps) {
@@ -178,7 +194,7 @@ function check(parts: ModelParts, writer: KeyWriter, path: Path): void {
 /** The steps of a path and of those inside it, in order. */
 function stepsOf({ steps }: Path, all: Step[] = []): Step[] {
   for (const step of steps) {
-    if ('steps' in step) stepsOf(step, all);
+    if (has(step, 'steps')) stepsOf(step, all);
     else all.push(step);
   }
   return all;
@@ -188,9 +204,9 @@ function* execute(parts: ModelParts, writer: KeyWriter, path: Path): Steps<TxnOp
   const responses: TxnOperationResponse[] = [];
   for (const step of path.steps) {
     if (responses.length % deletedAtOnce === deletedAtOnce - 1) yield;
-    if ('steps' in step) {
+    if (has(step, 'steps')) {
       const inner = yield* execute(parts, writer, step);
-      // etcd leaves the revision of an inner transaction's header out.
+      // etcd omits the revision from a nested transaction's header.
       responses.push({ type: 'txn', revision: 0, succeeded: step.succeeded, responses: inner });
     } else if (step.type === 'put') responses.push(doPut(writer, step));
     else if (step.type === 'range') responses.push(readRange(readable(parts, writer), step));
@@ -232,7 +248,7 @@ function doPut(writer: KeyWriter, request: PutRequest): PutResponse {
 
 function holds(parts: ModelParts, writer: KeyWriter, compare: Compare): boolean {
   const entries = liveEntries(parts, compare.key, compare.rangeEnd);
-  // There is no value that a key which is not there could be compared by.
+  // A value comparison always fails for a missing key.
   if (entries.length === 0) {
     return (
       compare.operand.target !== 'value' && verdict(compare, order(compare, undefined, writer))
@@ -241,7 +257,7 @@ function holds(parts: ModelParts, writer: KeyWriter, compare: Compare): boolean 
   return entries.every(({ entry }) => verdict(compare, order(compare, entry, writer)));
 }
 
-/** How a key stands to the operand; one that is not there has 0 for everything. */
+/** Compares a key's field with the operand. All fields of a missing key are 0. */
 function order({ operand }: Compare, entry: IndexEntry | undefined, writer: KeyWriter): number {
   switch (operand.target) {
     case 'version':
@@ -272,7 +288,7 @@ function verdict({ result }: Compare, difference: number): boolean {
   }
 }
 
-/** The keys of a range that are there now, in order; at most `keysMax`. */
+/** The live keys of a range, in order; at most `keysMax`. */
 export function liveEntries(
   { store }: ModelParts,
   key: Uint8Array,
@@ -291,10 +307,10 @@ export function liveEntries(
   const to = end === 'no end' ? undefined : end;
   if (to !== undefined && compareBytes(key, to) >= 0) return entries;
   const bounds = { from: key, to };
-  for (const { key: found, place, entry: bytes } of walkIndex(store, bounds)) {
-    const entry = decodeEntry(bytes);
+  for (const pair of walkIndex(store, bounds)) {
+    const entry = decodeEntry(pair.entry);
     if (entry.deleted) continue;
-    entries.push({ key: found, place: place.slice(), entry });
+    entries.push({ key: pair.key, place: pair.place.slice(), entry });
     if (entries.length === keysMax) break;
   }
   return entries;

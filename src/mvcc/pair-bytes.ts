@@ -13,14 +13,14 @@ import type { KeyValue } from './request.ts';
 const pairTag = 0x12;
 const tags = { key: 0x0a, create: 0x10, mod: 0x18, version: 0x20, value: 0x2a, lease: 0x30 };
 
-/** Pairs that lie side by side, and where each of them begins. */
+/** Contiguous encoded pairs, with the offset of each. */
 export interface Pairs {
   readonly bytes: Uint8Array;
-  /** One more than there are pairs: the last is where they end. */
+  /** Has one extra element: the end of the last pair. */
   readonly starts: readonly number[];
 }
 
-/** Gathers pairs in one buffer that grows by doubling. */
+/** Collects pairs in one buffer that grows by doubling. */
 export class PairWriter {
   #bytes = new Uint8Array(0);
   #at = 0;
@@ -44,7 +44,7 @@ export class PairWriter {
     this.#starts.push(this.#at);
   }
 
-  /** Copies some of the pairs that were written elsewhere, from the `low`th up to the `high`th. */
+  /** Copies the already encoded pairs with indexes in [low, high). */
   copy({ bytes, starts }: Pairs, low: number, high: number): void {
     if (low === high) return;
     const from = starts[low]!;
@@ -56,7 +56,7 @@ export class PairWriter {
     this.#at += end - from;
   }
 
-  /** What was written, in a buffer of its own; the writer begins anew. */
+  /** Returns the pairs in a new buffer, and resets the writer. */
   finish(): Pairs {
     const pairs = { bytes: this.#bytes.slice(0, this.#at), starts: this.#starts };
     this.#at = 0;
@@ -102,7 +102,7 @@ export class PairWriter {
   }
 }
 
-/** How the key of the pair at `from` stands to `key`: as `compareBytes` of the two. */
+/** Compares the key of the pair at offset `from` with `key`, like `compareBytes`. */
 export function comparePairKey(bytes: Uint8Array, from: number, key: Uint8Array): number {
   let at = from + 1;
   while (bytes[at++]! >= 128);
@@ -124,12 +124,12 @@ export function comparePairKey(bytes: Uint8Array, from: number, key: Uint8Array)
   return length - key.length;
 }
 
-/** The pairs in `bytes[from … end − 1]` as objects, which lie in the same buffer. */
+/** Decodes the pairs in `bytes[from … end − 1]`. Keys and values are views of that buffer. */
 export function readPairs(bytes: Uint8Array, from: number, end: number): KeyValue[] {
   return [...eachPair(bytes, from, end)];
 }
 
-/** The same, one at a time. */
+/** Like {@link readPairs}, but lazy. */
 export function* eachPair(bytes: Uint8Array, from: number, end: number): Generator<KeyValue, void> {
   const reader = new PairReader(bytes, from);
   while (reader.at < end) yield reader.pair();

@@ -17,20 +17,20 @@ import { decodeEntry, decodeRecord } from './record.ts';
 import type { KeyValue, RangeRequest, RangeResponse, SortTarget } from './request.ts';
 import { keyValue, recordAt, stateAt } from './states.ts';
 
-/** A state that can be read: the present one, or a snapshot. */
+/** A readable state: the current one, or a snapshot. */
 export interface Readable {
   readonly view: StoreView;
   /** The latest revision in it. */
   readonly revision: number;
-  /** Below this revision nothing can be read; 0 if nothing was compacted. */
+  /** Earlier revisions cannot be read; −1 if nothing was compacted. */
   readonly compactRevision: number;
-  /** The counts of the present state; a snapshot has none. */
+  /** The key counts of the current state; a snapshot has none. */
   readonly counts: KeyCounts | undefined;
-  /** The cache of the present state; a snapshot has none. */
+  /** The page cache of the current state; a snapshot has none. */
   readonly pages: KeyPages | undefined;
 }
 
-/** So many changes since a revision are worth less than a walk over the index for the count. */
+/** Up to this many changes, deriving a historical count from them is cheaper than an index scan. */
 const changesMax = 10_000;
 
 /** @throws QuorateError `compacted`, `future-revision` */
@@ -92,14 +92,14 @@ export function readRange(state: Readable, request: RangeRequest): RangeResponse
 const encoded = new WeakMap<RangeResponse, Uint8Array>();
 
 /**
- * The pairs of an answer in the form of `pair-bytes.ts`, where they are at hand, with `roomBytes` of
- * `key-pages.ts` before and behind them: a buffer that belongs to whoever sends this answer.
+ * A response's pairs in the encoding of `pair-bytes.ts`, if available, padded on both sides by
+ * `roomBytes` of `key-pages.ts`. The sender of the response owns the buffer.
  */
 export function encodedPairs(response: RangeResponse): Uint8Array | undefined {
   return encoded.get(response);
 }
 
-/** Most answers are sent as they lie in the pages: objects are made of them only if someone looks. */
+/** Most responses are sent in their cached encoding, so `kvs` is decoded only on access. */
 export function encodedAnswer(
   revision: number,
   { bytes, count, more }: PagedPairs & { readonly more: boolean },
@@ -163,7 +163,9 @@ function countAt(
   return count;
 }
 
-/** By how many the keys of a range have grown since a revision; undefined if that is a long story. */
+/**
+ * The net change in a range's key count since a revision; undefined if there are too many changes.
+ */
 function changeSince(
   state: Readable,
   from: Uint8Array,
@@ -188,16 +190,16 @@ function changeSince(
 export interface RangePlan {
   readonly target: SortTarget;
   readonly descending: boolean;
-  /** The order of the keys is not enough. */
+  /** Whether the result needs sorting, because key order is not enough. */
   readonly sorted: boolean;
-  /** The keys are walked backwards. */
+  /** Whether keys are scanned in reverse. */
   readonly reverse: boolean;
-  /** The limit cuts what the walk finds, and what is left is sorted. */
+  /** Whether the limit is applied before sorting. */
   readonly cutFirst: boolean;
-  /** Whether the walk may end as soon as it has found as many keys as are wanted. */
+  /** Whether the scan may stop once it reaches the limit. */
   readonly endsWithLimit: boolean;
   readonly valueNeeded: boolean;
-  /** Undefined where all revisions will do. */
+  /** The revision filters, or undefined if there are none. */
   readonly bounds: RangeRequest | undefined;
 }
 
@@ -208,10 +210,10 @@ export function planOf(request: RangeRequest): RangePlan {
     request.maxModRevision !== 0 ||
     request.minCreateRevision !== 0 ||
     request.maxCreateRevision !== 0;
-  // Another target than the key is sorted by ascending if no order was given.
+  // Targets other than the key are sorted ascending if no order is given.
   const descending = sortOrder === 'descend';
-  // A walk in the order that was asked for may end at the limit. Where a target is named and no
-  // order, etcd cuts what it finds in the order of the keys, and sorts the rest; so does this.
+  // A scan in the requested order may stop at the limit. Given a target but no order, etcd
+  // truncates in key order and then sorts what is left; so does this.
   const sorted = target !== 'key';
   const cutFirst = !sorted || (sortOrder === 'none' && !bounded);
   return {
@@ -226,14 +228,17 @@ export function planOf(request: RangeRequest): RangePlan {
   };
 }
 
-/** A key of the index as it was at a revision: not there then, or outside the bounds, or as it is told. */
+/**
+ * Reads an indexed key at a revision. Returns `absent` if it did not exist then, or `outside` if
+ * the revision filters exclude it.
+ */
 export function lookAt(
   view: StoreView,
-  { key, entry: bytes }: IndexPair,
+  pair: IndexPair,
   { bounds, valueNeeded }: RangePlan,
   revision: number,
 ): KeyValue | 'absent' | 'outside' {
-  const entry = decodeEntry(bytes);
+  const entry = decodeEntry(pair.entry);
   if (entry.latest.main > revision) {
     const past = stateAt(view, entry, revision);
     if (past === undefined) return 'absent';
@@ -247,10 +252,10 @@ export function lookAt(
     return 'outside';
   }
   if (valueNeeded) return keyValue(entry.latest, recordAt(view, entry.latest));
-  return { key, value: nothing, createRevision, modRevision, version, lease };
+  return { key: pair.key, value: nothing, createRevision, modRevision, version, lease };
 }
 
-/** The order in which a range is told. */
+/** The comparator for a range's results. */
 export function comparePairs({
   target,
   descending,

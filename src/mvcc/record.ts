@@ -11,7 +11,7 @@ import { ByteReader, type ByteWriter } from '../base/binary.ts';
 import { PackedWriter } from '../base/packed-writer.ts';
 import { leaseBytes, leaseId, type Revision } from './layout.ts';
 
-/** A predecessor, and how many revisions its key had when it was made. */
+/** A pointer to an earlier revision of a key, with the key's `depth` at that revision. */
 export interface Jump extends Revision {
   readonly depth: number;
 }
@@ -80,7 +80,7 @@ export function decodeRecord(bytes: Uint8Array): KeyRecord {
   return { deleted, key, value, createRevision, version, lease, previous, jump };
 }
 
-/** The jump of an encoded record, without looking at the rest of it. */
+/** Reads an encoded record's jump without decoding the rest. */
 export function recordJump(bytes: Uint8Array): Jump | undefined {
   const set = bytes[0]!;
   if ((set & flags.jump) === 0) return undefined;
@@ -128,7 +128,7 @@ export function decodeEntry(bytes: Uint8Array): IndexEntry {
   return { deleted, latest, createRevision, version, depth, lease, jump, nextJump };
 }
 
-/** Whether an encoded entry or record is that of a key which is there, without decoding it. */
+/** Whether an encoded entry or record is not a tombstone, without decoding it. */
 export function isLive(bytes: Uint8Array): boolean {
   return (bytes[0]! & flags.deleted) === 0;
 }

@@ -20,8 +20,8 @@ export type SortOrder = 'none' | 'ascend' | 'descend';
 export type SortTarget = 'key' | 'version' | 'create' | 'mod' | 'value';
 
 /**
- * `rangeEnd` empty: the one key. A single zero byte: every key from `key` on. Else up to, and
- * without, `rangeEnd`.
+ * An empty `rangeEnd` selects the single key, and one zero byte every key from `key` on. Otherwise
+ * `rangeEnd` is the exclusive end.
  */
 export interface RangeRequest {
   readonly type: 'range';
@@ -44,7 +44,7 @@ export interface RangeRequest {
 
 export interface RangeResponse {
   readonly type: 'range';
-  /** The current revision, not the one that was asked for. */
+  /** The current revision, not the requested one. */
   readonly revision: number;
   readonly kvs: readonly KeyValue[];
   readonly more: boolean;
@@ -83,7 +83,7 @@ export interface DeleteRangeResponse {
 
 export type CompareResult = 'equal' | 'greater' | 'less' | 'not-equal';
 
-/** The right side of a comparison says what is compared. */
+/** The right-hand side of a comparison, which also selects the field to compare. */
 export type CompareOperand =
   | { readonly target: 'version'; readonly version: number }
   | { readonly target: 'create'; readonly createRevision: number }
@@ -121,7 +121,7 @@ export interface CompactRequest {
   readonly revision: number;
 }
 
-/** The id is chosen by whoever proposes it, never 0n. */
+/** The proposer chooses the id, which is never 0n. */
 export interface LeaseGrantRequest {
   readonly type: 'lease-grant';
   readonly id: bigint;
@@ -136,19 +136,19 @@ export interface LeaseRevokeRequest {
 export interface LeaseRevokeResponse {
   readonly type: 'lease-revoke';
   readonly revision: number;
-  /** Keys are left, and the lease: to be revoked again. */
+  /** Whether the lease still has keys, and must be revoked again. */
   readonly remaining: boolean;
 }
 
-/** What changed a key: a put, or a deletion, whose `kv` has only key and modRevision. */
+/** A change of a key: a put, or a deletion, whose `kv` has only key and modRevision. */
 export interface KeyEvent {
   readonly type: 'put' | 'delete';
   readonly kv: KeyValue;
-  /** What the key was before; undefined for a creation, or where it was compacted away. */
+  /** The key's previous state; undefined if the key is new, or that state was compacted. */
   readonly prevKv: KeyValue | undefined;
 }
 
-/** Several, of one revision, in order: an array, or what reads them only when somebody looks. */
+/** The events of one revision, in order: an array, or a lazy reader. */
 export interface KeyEvents extends Iterable<KeyEvent> {
   readonly length: number;
   at(index: number): KeyEvent | undefined;

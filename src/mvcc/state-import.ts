@@ -32,11 +32,14 @@ export class StateImport {
   constructor(store: LayeredStore, compactRevision: number) {
     this.#store = store;
     this.#parts = partsOf(store);
-    // All that is obsolete by then is still to be looked for: `compactedThrough` stays where it is.
+    // Obsolete records still have to be swept, so `compactedThrough` is not advanced.
     this.#parts.facts.compactRevision = compactRevision;
   }
 
-  /** All leases come before the keys. @throws QuorateError `lease-exists`, `snapshot-damaged` */
+  /**
+   * Imports a lease. All leases must precede the keys.
+   * @throws QuorateError `lease-exists`, `snapshot-damaged`
+   */
   lease({ id, ttlSeconds, remainingSeconds }: Omit<Lease, 'revoking'>): void {
     if (id === 0n || ttlSeconds > leaseTtlSecondsMax || remainingSeconds > leaseTtlSecondsMax) {
       throw damaged(`invalid lease ${id} with a TTL of ${ttlSeconds} s`);
@@ -46,7 +49,7 @@ export class StateImport {
     if (remainingSeconds > 0) leases.checkpoint(id, remainingSeconds);
   }
 
-  /** @throws QuorateError `snapshot-damaged` for one that does not come after the last. */
+  /** @throws QuorateError `snapshot-damaged` if revisions are not strictly increasing. */
   change(latest: Revision, key: Uint8Array, value: Uint8Array, state: KeyState): void {
     const { main, sub } = this.#last;
     if (latest.main < main || (latest.main === main && latest.sub <= sub)) {
@@ -95,10 +98,10 @@ export class StateImport {
   }
 
   /**
-   * Ends it; the store is then to be flushed.
+   * Completes the import. The caller must then flush the store.
    *
-   * @param bump by how much the revision shall be higher, so that clients who saw later ones than
-   *   the snapshot has never see a revision again
+   * @param bump how much to raise the revision, so that clients that saw revisions later than the
+   * snapshot's never see one reused
    * @returns the revision and the count of keys
    */
   finish(bump: { readonly by: number; readonly markCompacted: boolean }): {

@@ -9,13 +9,13 @@ import { type Revision, revisionKey } from './layout.ts';
 import { decodeRecord, type IndexEntry, type KeyRecord } from './record.ts';
 import type { KeyValue } from './request.ts';
 
-/** A record and where it stands. */
+/** A record and its revision. */
 export interface FoundRecord {
   readonly at: Revision;
   readonly record: KeyRecord;
 }
 
-/** The record of a revision that must be there. */
+/** Reads the record of a revision, which must exist. */
 export function recordAt(view: StoreView, at: Revision): KeyRecord {
   const bytes = view.get(revisionKey(at.main, at.sub));
   assert(bytes !== undefined, () => `the record of revision ${at.main}.${at.sub} is missing`);
@@ -23,8 +23,8 @@ export function recordAt(view: StoreView, at: Revision): KeyRecord {
 }
 
 /**
- * The latest revision of a key up to and with `revision`, which is not below the last compaction;
- * undefined if the key was not there then.
+ * A key's latest record at or before `revision`, which must not be below the last compaction.
+ * Undefined if the key did not exist then.
  */
 export function stateAt(
   view: StoreView,
@@ -48,7 +48,7 @@ export function stateAt(
   }
 }
 
-/** The state that a key had at the revision found; one that was compacted away was a deletion. */
+/** The key's state at the revision found. A record that compaction removed was a tombstone. */
 function settled(view: StoreView, at: Revision): FoundRecord | undefined {
   const bytes = view.get(revisionKey(at.main, at.sub));
   if (bytes === undefined) return undefined;

@@ -2,9 +2,11 @@
 
 import { create } from '@bufbuild/protobuf';
 import { QuorateError } from '../base/errors.ts';
+import { removalRequest } from '../etcd/forced-removal.ts';
 import { methodOf } from '../etcd/methods.ts';
 import * as pb from '../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Method } from '../grpc/method.ts';
+import { findMember } from '../member/cluster/member-lookup.ts';
 import type { TxnRequest } from '../mvcc/request.ts';
 import type { Logger } from '../ports/logger.ts';
 import {
@@ -60,12 +62,20 @@ export class EtcdOperation implements Operation {
     await this.#change(methods.add, request);
   }
 
-  async remove(id: string): Promise<void> {
-    await this.#change(methods.remove, create(pb.MemberRemoveRequestSchema, { ID: idOf(id) }));
+  async remove(member: string, { force }: { readonly force?: boolean } = {}): Promise<void> {
+    await this.#change(methods.remove, removalRequest(await this.#idOf(member), force === true));
   }
 
-  async promote(id: string): Promise<void> {
-    await this.#change(methods.promote, create(pb.MemberPromoteRequestSchema, { ID: idOf(id) }));
+  async promote(member: string): Promise<void> {
+    const ID = await this.#idOf(member);
+    await this.#change(methods.promote, create(pb.MemberPromoteRequestSchema, { ID }));
+  }
+
+  async #idOf(member: string): Promise<bigint> {
+    const { members } = await this.#list();
+    const candidates = members.map(({ ID, name }) => ({ longId: ID, name }));
+    // The list may be stale, so let the cluster validate the id.
+    return findMember(candidates, String(member))?.longId ?? idOf(member);
   }
 
   async transact(request: TxnRequest, timeoutMs: number): Promise<unknown> {
@@ -84,7 +94,7 @@ export class EtcdOperation implements Operation {
     this.#connections.close();
   }
 
-  /** As any of them knows it: also while nobody leads. */
+  /** Lists the members through the first endpoint that responds. Works without a leader. */
   async #list(): Promise<pb.MemberListResponse> {
     let failure: unknown;
     for (const endpoint of this.#target.endpoints) {
@@ -108,5 +118,5 @@ export class EtcdOperation implements Operation {
 
 function idOf(text: string): bigint {
   if (/^[0-9a-f]{1,16}$/.test(text)) return BigInt(`0x${text}`);
-  throw new QuorateError('member-not-found', `invalid member id ${text}`);
+  throw new QuorateError('member-not-found', `member ${text} not found`);
 }

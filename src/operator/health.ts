@@ -1,15 +1,18 @@
 /** Decides whether a cluster accepts writes, by trying one that changes nothing. */
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
+import type { ManagedStatus } from '../member/cluster/manager.ts';
 import type { TxnRequest } from '../mvcc/request.ts';
 import type { OperatedMember } from './operation.ts';
 
 /** The result of `Operator.health`. */
 export interface ClusterHealth {
-  /** Whether the cluster accepts writes. */
+  /** Whether the cluster accepts writes, and no member is quarantined or split from its peers. */
   readonly healthy: boolean;
   /** The reasons why the cluster is unhealthy. */
   readonly problems: readonly string[];
   readonly members: readonly OperatedMember[];
+  /** Set if the members were opened with `cluster`, and have a leader. */
+  readonly cluster?: ManagedStatus;
 }
 
 const key = new TextEncoder().encode('health');

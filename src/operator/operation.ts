@@ -1,4 +1,5 @@
 /** The membership operations common to servers and embedded members. */
+import type { ManagedStatus } from '../member/cluster/manager.ts';
 import type { TxnRequest } from '../mvcc/request.ts';
 
 /** The status of a cluster member. */
@@ -34,9 +35,17 @@ export interface Operation {
    * @param address a URL for servers, else `host:port`
    */
   add(address: string, options: { readonly learner: boolean }): Promise<void>;
-  remove(id: string): Promise<void>;
-  /** Promotes a learner to a voter. */
-  promote(id: string): Promise<void>;
+  /**
+   * Permanently removes a member, unless the other voters would have no live majority.
+   * @param member its name, or its id in decimal or hexadecimal
+   * @param options `force` skips the majority check. etcd itself ignores it.
+   * @throws QuorateError `ambiguous-member`; `unsafe-change`, or `unhealthy-cluster` from a server
+   */
+  remove(member: string, options?: { readonly force?: boolean }): Promise<void>;
+  /** Promotes a learner, given by name or id, to a voter. */
+  promote(member: string): Promise<void>;
+  /** The roles and backup of a cluster that manages its own membership, if it has a leader. */
+  managed?(): Promise<ManagedStatus | undefined>;
   /** Runs an idempotent transaction, for health checks. */
   transact(request: TxnRequest, timeoutMs: number): Promise<unknown>;
   close(): void;

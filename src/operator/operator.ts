@@ -1,5 +1,6 @@
 /** The operator API: cluster status and membership changes, for servers and embedded members. */
 
+import { readOptions } from '../base/lenient-options.ts';
 import type { Client } from '../client/client.ts';
 import { parseClientUrls } from '../etcd/urls.ts';
 import type { Logger } from '../ports/logger.ts';
@@ -15,7 +16,7 @@ import type { Operation } from './operation.ts';
 import { RemoteOperation } from './remote-operation.ts';
 
 /** The administration API of a cluster. Created by `connectOperator()`. */
-export interface Operator extends Omit<Operation, 'close' | 'transact'> {
+export interface Operator extends Omit<Operation, 'close' | 'transact' | 'managed'> {
   /** Checks whether the cluster accepts writes, without changing any key. */
   health(): Promise<ClusterHealth>;
   /** The cluster's store. Embedded members have one only if they were opened with `openStore()`. */
@@ -49,9 +50,9 @@ export function operateServers(
   return operator(new EtcdOperation(ports, target), store, options);
 }
 
-/** @param client of the embedded members, which is closed with the operator */
+/** @param client a client of the embedded members; it is closed with the operator */
 export function operateMembers(
-  ports: OperatorPorts,
+  ports: Pick<OperatorPorts, 'clock' | 'random' | 'logger'>,
   client: Client,
   options: StoreOptions & { readonly instance: string },
 ): Operator {
@@ -67,11 +68,15 @@ function operator(
   return {
     store,
     members: () => operation.members(),
-    health: async () =>
-      checkHealth(await operation.members(), (probe) => operation.transact(probe, timeoutMs)),
+    async health() {
+      const [members, cluster] = await Promise.all([operation.members(), operation.managed?.()]);
+      const health = await checkHealth(members, (probe) => operation.transact(probe, timeoutMs));
+      return cluster === undefined ? health : { ...health, cluster };
+    },
     add: (address, options) => operation.add(address, options),
-    remove: (id) => operation.remove(id),
-    promote: (id) => operation.promote(id),
+    remove: async (member, options = {}) =>
+      operation.remove(member, readOptions(options, { force: true })),
+    promote: (member) => operation.promote(member),
     async close() {
       operation.close();
       await store.close();

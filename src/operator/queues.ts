@@ -12,7 +12,7 @@ type RawQueue = Queue<Uint8Array>;
 
 const statesOf: Readonly<Record<ItemAction, readonly ItemState[]>> = {
   retry: ['failed'],
-  discard: ['failed'],
+  discard: ['completed', 'failed', 'cancelled'],
   cancel: ['waiting', 'delayed', 'running', 'sleeping'],
 };
 const batchItems = 100;
@@ -29,7 +29,7 @@ export function payloadOf(bytes: Uint8Array): { encoding: 'utf8' | 'base64'; tex
 /** @throws QuorateError `item-not-found` if the item is gone or in another state */
 export async function applyToItem(queue: RawQueue, action: ItemAction, id: string): Promise<void> {
   if (await queue[action](id)) return;
-  const kind = action === 'cancel' ? 'unfinished' : 'failed';
+  const kind = { retry: 'failed', cancel: 'unfinished', discard: 'finished' }[action];
   throw new QuorateError(
     'item-not-found',
     `cannot ${action} "${id}": queue "${queue.name}" has no ${kind} item with this id`,

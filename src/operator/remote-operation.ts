@@ -1,9 +1,14 @@
 /** Implements the operator API for embedded members, through any member's listener. */
 
 import { QuorateError } from '../base/errors.ts';
+import type { ManagedStatus } from '../member/cluster/manager.ts';
+import { decimalId, embeddedMemberId } from '../member/cluster/member-lookup.ts';
 import type { TxnRequest } from '../mvcc/request.ts';
 import type { RemoteBackend } from '../store/backends/remote-backend.ts';
 import type { OperatedMember, Operation } from './operation.ts';
+
+/** Each attempt gives the voters 1.5 s. A connection that is silent for 4 s is closed. */
+const removalAttemptsMax = 3;
 
 export class RemoteOperation implements Operation {
   readonly #backend: RemoteBackend;
@@ -14,17 +19,25 @@ export class RemoteOperation implements Operation {
   }
 
   async members(): Promise<readonly OperatedMember[]> {
-    const { members, asked, problems = [] } = await this.#backend.cluster({ type: 'status' });
-    return members.map(({ id, name, address, role, leader, reachable }) => ({
-      id: String(id),
+    const {
+      members,
+      asked,
+      problems = [],
+    } = await this.#backend.cluster({ type: 'status', faults: true });
+    return members.map(({ id, name, address, role, leader, reachable, faults = [] }) => ({
+      id: decimalId(id, members),
       name,
       addresses: [address],
       clientUrls: [],
       role: role === 'voter' ? 'voter' : 'learner',
       leader,
       reachable,
-      problems: id === asked ? problems : [],
+      problems: id === asked ? problems : faults,
     }));
+  }
+
+  async managed(): Promise<ManagedStatus | undefined> {
+    return (await this.#backend.cluster({ type: 'status', roles: true })).managed;
   }
 
   async add(address: string, { learner }: { readonly learner: boolean }): Promise<void> {
@@ -36,12 +49,35 @@ export class RemoteOperation implements Operation {
     await this.#backend.cluster({ type: 'announce-learner', address });
   }
 
-  async remove(id: string): Promise<void> {
-    await this.#backend.cluster({ type: 'remove', member: Number(id) });
+  async remove(member: string, { force }: { readonly force?: boolean } = {}): Promise<void> {
+    const id = await this.#idOf(member);
+    for (let attempt = 1; ; attempt++) {
+      try {
+        await this.#backend.cluster({ type: 'remove', member: id, force: force === true });
+        return;
+      } catch (error) {
+        const isRejected =
+          error instanceof QuorateError && error.code === 'unsafe-change' && !error.maybeApplied;
+        if (!isRejected || attempt === removalAttemptsMax || !(await this.#othersAreConnected(id)))
+          throw error;
+      }
+    }
   }
 
-  async promote(id: string): Promise<void> {
-    await this.#backend.cluster({ type: 'promote', member: Number(id) });
+  /** A voter that is connected but did not respond may only have a blocked event loop. */
+  async #othersAreConnected(leaving: number): Promise<boolean> {
+    const { members } = await this.#backend.cluster({ type: 'status' });
+    const voters = members.filter(({ id, role }) => id !== leaving && role === 'voter');
+    return 2 * voters.filter(({ reachable }) => reachable).length > voters.length;
+  }
+
+  async promote(member: string): Promise<void> {
+    await this.#backend.cluster({ type: 'promote', member: await this.#idOf(member) });
+  }
+
+  async #idOf(member: string | number): Promise<number> {
+    if (typeof member === 'number') return member;
+    return embeddedMemberId(await this.#backend.cluster({ type: 'status' }), String(member));
   }
 
   transact(request: TxnRequest, timeoutMs: number): Promise<unknown> {

@@ -17,7 +17,7 @@ export class NodeClock implements Clock {
     assert(delayMs >= 0 && delayMs <= timerDelayMsMax, () => `invalid delay: ${delayMs} ms`);
     const dueMs = performance.now() + delayMs;
     let timer: NodeJS.Timeout;
-    // Node counts whole milliseconds from the start of the turn, and so may be early by up to one.
+    // Node counts whole milliseconds from the start of the turn, so it may fire up to 1 ms early.
     const ring = (): void => {
       const leftMs = dueMs - performance.now();
       if (leftMs > 0) timer = setTimeout(ring, leftMs);

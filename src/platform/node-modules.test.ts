@@ -1,10 +1,10 @@
-/** What a server loads is a part of what its start costs. */
+/** The modules that a server loads contribute to its startup time. */
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
 
-test('a server loads nothing of fetch, and nothing that only few clients need', () => {
+test('a server loads neither fetch nor rarely needed modules', () => {
   const serve = pathToFileURL(path.resolve(import.meta.dirname, '../../dist/cli/serve.js'));
   const script = `await import('${serve}'); console.log(process.moduleLoadList.join('\\n'));`;
   const { stdout } = spawnSync(process.execPath, ['--input-type=module', '--eval', script], {

@@ -1,5 +1,7 @@
 /** All ports of this process, on Node. */
+import { hostname } from 'node:os';
 import { QuorateError } from '../base/errors.ts';
+import type { Bucket, BucketOptions, OpenedBucket } from '../ports/bucket.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
 import { NodeCrypto } from './crypto/node-crypto.ts';
@@ -11,13 +13,18 @@ import { NodePackets } from './net/node-packets.ts';
 import { NodeStreams } from './net/node-streams.ts';
 import { NodeClock } from './node-clock.ts';
 
+/** The ports, and what a replica of a self-managing cluster needs besides. */
+export interface NodePorts extends Ports {
+  readonly hostName: string;
+  openBucket(bucket: string | BucketOptions | Bucket): Promise<OpenedBucket>;
+}
+
 /**
- * The real world.
- *
- * @param options.dataDir the root of the disk; made by `disk.makeDirectory('')`.
- * @param options.logger by default warnings and errors as lines of JSON on the standard error output
+ * Creates the real ports.
+ * @param options.dataDir the root of the disk; created by `disk.makeDirectory('')`.
+ * @param options.logger by default, logs warnings and errors to stderr as JSON lines
  */
-export function nodePorts(options: { dataDir: string; logger?: Logger }): Ports {
+export function nodePorts(options: { dataDir: string; logger?: Logger }): NodePorts {
   if (typeof options.dataDir !== 'string') {
     throw new QuorateError(
       'invalid-config',
@@ -33,5 +40,8 @@ export function nodePorts(options: { dataDir: string; logger?: Logger }): Ports 
     packets: new NodePackets(),
     crypto: new NodeCrypto(),
     logger: options.logger ?? jsonLogger({ level: 'warn' }),
+    hostName: hostname(),
+    openBucket: async (bucket) =>
+      (await import('./bucket/open-bucket.ts')).openBucket(bucket, options.dataDir),
   };
 }

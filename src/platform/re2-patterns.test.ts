@@ -14,7 +14,7 @@ describe('patterns', () => {
     ['^(?P<zone>eu|us)-?', 'us-1', true],
     ['^a{,2}$', 'a{,2}', true],
     ['^\\x41\\x{1F600}$', 'A😀', true],
-    // What the syntax of RE2 has and JavaScript's has not.
+    // RE2 syntax that JavaScript lacks.
     ['^\\p{Greek}+$', 'ελ', true],
     ['^\\Qa.b\\E$', 'axb', false],
     ['^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$', '01234567-89ab-cdef-0123-456789abcdef', true],
@@ -22,11 +22,11 @@ describe('patterns', () => {
     expect(re2Patterns.compile(expression)?.matches(text)).toBe(expected);
   });
 
-  it.each(['(', ')', '[a', '*a', 'a{2,1}', '(?=a)', '\\', '(a)\\1'])('refuse %s', (expression) => {
+  it.each(['(', ')', '[a', '*a', 'a{2,1}', '(?=a)', '\\', '(a)\\1'])('reject %s', (expression) => {
     expect(re2Patterns.compile(expression)).toBeUndefined();
   });
 
-  it('refuse what would take long to make', () => {
+  it('are rejected if they would be slow to compile', () => {
     for (const expression of [
       '.{1000}'.repeat(140),
       '(.{0,1000}b)'.repeat(80),

@@ -2,7 +2,7 @@
 import { RE2JS } from 're2js';
 import type { Pattern, Patterns } from '../ports/patterns.ts';
 
-/** Steps of a compiled expression; a thousand of them take a few milliseconds to make. */
+/** The maximum program size in steps. Compiling a thousand takes a few milliseconds. */
 const stepsMax = 4_096;
 
 /** See {@link Patterns}. */
@@ -22,11 +22,11 @@ export const re2Patterns: Patterns = {
 const token = /\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*\]|\{(\d+)(?:,(\d*))?\}|./gsu;
 
 /**
- * About how many steps an expression takes when compiled, which must be known before: what is
- * counted is written out, so that a line of text can take seconds.
+ * Estimates an expression's compiled size before compiling it. Counted repetitions are expanded, so
+ * a short expression can take seconds to compile.
  */
 function stepsOf(expression: string): number {
-  /** For each group that is open: its steps so far. */
+  /** The steps so far in each open group. */
   const groups = [0];
   let last = 0;
   const add = (steps: number): void => {

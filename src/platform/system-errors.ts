@@ -5,10 +5,10 @@
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import { isError } from '../base/type-checks.ts';
 
-/** An error with the system's name, as Node's functions give it. */
+/** An error with a system error code, as thrown by Node. */
 export type SystemError = Error & { readonly code?: string };
 
-/** The system's name of an error, or the empty string. */
+/** Returns an error's system code, or the empty string. */
 export function systemCode(error: unknown): string {
   if (!isError(error)) return '';
   const { code } = error as SystemError;
@@ -32,15 +32,15 @@ const diskCodes: Readonly<Record<string, ErrorCode>> = {
 };
 
 /**
- * What was worked on: `path` as the caller names it, and where that is for people to look at. The
- * directory of a disk itself has no name there: errors tell where it is.
+ * The target of an operation: `path` as the caller names it, and `at`, its location for messages. A
+ * disk's root has an empty `path`, so errors report `at` instead.
  */
 export interface Place {
   readonly path: string;
   readonly at?: string;
 }
 
-/** What a disk's operation failed with. `doing` is a phrase such as `reading`. */
+/** Converts the error of a disk operation. `doing` is a phrase such as `reading`. */
 export function diskError(
   error: unknown,
   facts: Place & { readonly doing: string; readonly inUse?: readonly string[] },
@@ -53,7 +53,9 @@ export function diskError(
   return new QuorateError(code, `${doing} ${at}: ${system || error}`, { cause: error, details });
 }
 
-/** What a sync failed with: a full disk has a name of its own only when nothing was lost. */
+/**
+ * Converts a sync error. It is never `disk-full`, since that code implies that no data was lost.
+ */
 export function syncError(error: unknown, { path, at = path }: Place): QuorateError {
   const system = systemCode(error);
   const details = { path: path || at, system };
@@ -72,7 +74,7 @@ const socketCodes: Readonly<Record<string, ErrorCode>> = {
   EAI_AGAIN: 'name-not-resolved',
   EAI_NODATA: 'name-not-resolved',
   ECONNREFUSED: 'connection-refused',
-  // Of a socket in the file system.
+  // A Unix socket file that does not exist.
   ENOENT: 'connection-refused',
   ECONNRESET: 'connection-reset',
   ECONNABORTED: 'connection-reset',
@@ -85,7 +87,7 @@ const socketCodes: Readonly<Record<string, ErrorCode>> = {
   EMSGSIZE: 'packet-too-large',
 };
 
-/** What a socket's operation failed with; `otherwise` names what the table does not know. */
+/** Converts the error of a socket operation. `otherwise` is the code for unmapped errors. */
 export function socketError(
   error: unknown,
   facts: { doing: string; otherwise: ErrorCode },

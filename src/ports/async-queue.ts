@@ -1,4 +1,5 @@
 /** A queue from callbacks to `for await`, with backpressure. Either side can end it. */
+import { has } from '../base/prototypes.ts';
 
 interface Waiting<T> {
   resolve(result: IteratorResult<T>): void;
@@ -82,7 +83,7 @@ export class AsyncQueue<T> implements AsyncIterableIterator<T> {
   #finish(waiting: Waiting<T>): void {
     const end = this.#end;
     this.#end = {};
-    if (end !== undefined && 'error' in end) waiting.reject(end.error);
+    if (end !== undefined && has(end, 'error')) waiting.reject(end.error);
     else waiting.resolve({ done: true, value: undefined });
   }
 }

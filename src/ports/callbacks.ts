@@ -12,11 +12,11 @@
  */
 import type { QuorateError } from '../base/errors.ts';
 
-/** Takes the end of an operation that has no result: `null`, or why it failed. */
+/** The callback of an operation without a result. It receives `null` or the error. */
 export type Done = (error: QuorateError | null) => void;
 
-/** Takes the result of an operation, or why there is none; tell them apart by `instanceof`. */
+/** A callback that receives a result or an error. Distinguish them with `instanceof`. */
 export type Answer<T> = (answer: T | QuorateError) => void;
 
-/** Withdraws what was asked for; harmless when it has already happened, or when called twice. */
+/** Cancels an operation. It is safe to call twice, or after completion. */
 export type Cancel = () => void;

@@ -6,17 +6,17 @@
  */
 import type { Cancel } from './callbacks.ts';
 
-/** The longest delay that a timer takes: a little under 25 days, the limit of Node's timers. */
+/** The maximum timer delay: just under 25 days, the limit of Node's timers. */
 export const timerDelayMsMax = 2 ** 31 - 1;
 
 /** A process's clocks and timers. */
 export interface Clock {
   /**
-   * Milliseconds since a moment that means nothing, ≥ 0, with fractions; never goes back while
-   * the process lives, and starts anew with the process.
+   * Fractional milliseconds since an arbitrary origin, ≥ 0. Never decreases within a process, and
+   * restarts with each process.
    */
   monotonicMs(): number;
-  /** Milliseconds since 1970 in UTC, for people and for logs; may jump both ways. */
+  /** Milliseconds since the Unix epoch, for display and logs. May jump in either direction. */
   wallMs(): number;
   /**
    * Calls `callback` once, no earlier than `delayMs` (0 … {@link timerDelayMsMax}, fractions
@@ -25,10 +25,9 @@ export interface Clock {
    */
   after(delayMs: number, callback: () => void): Cancel;
   /**
-   * Calls `callback` when everything that has already arrived in this turn of the event loop has
-   * been handled, and before time is waited for: the moment at which a turn's work is gathered
-   * into one batch. Callbacks run in the order in which they were given; one that is given while
-   * they run waits for the next turn.
+   * Calls `callback` after all pending events of this event loop turn, and before waiting for
+   * timers. Use it to batch a turn's work. Callbacks run in registration order; one that is
+   * registered while they run waits for the next turn.
    */
   endOfTurn(callback: () => void): void;
 }

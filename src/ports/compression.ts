@@ -4,11 +4,11 @@
  */
 import type { Answer } from './callbacks.ts';
 
-/** Inflates. */
+/** Decompresses data. */
 export interface Compression {
   /**
-   * The content of a gzip file (RFC 1952). `message-too-large` if it is more than `bytesMax`,
-   * `malformed-message` if it is none.
+   * Decompresses gzip data (RFC 1952). Fails with `message-too-large` if the output exceeds
+   * `bytesMax`, or `malformed-message` if the input is invalid.
    */
   gunzip(bytes: Uint8Array, bytesMax: number, answer: Answer<Uint8Array>): void;
 }

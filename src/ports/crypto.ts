@@ -12,25 +12,25 @@ import type { Answer } from './callbacks.ts';
 export const aesGcmNonceBytes = 12;
 export const aesGcmTagBytes = 16;
 export const sha256Bytes = 32;
-/** The most that {@link Crypto.randomBytes} gives at once. */
+/** The maximum size of one {@link Crypto.randomBytes} call. */
 export const randomBytesMax = 65_536;
-/** The most memory that one scrypt may take. */
+/** The memory limit of one scrypt call. */
 export const scryptMemoryBytesMax = 2 ** 30;
 
-/** A hash in the making, for what is too large to hold at once. */
+/** An incremental hash, for data that is too large to hold in memory. */
 export interface Sha256 {
   update(bytes: Uint8Array): void;
-  /** The 32 bytes; nothing may follow. */
+  /** Returns the 32-byte digest. No call may follow. */
   finish(): Uint8Array;
 }
 
-/** What sealing and opening share. */
+/** The parameters common to `seal` and `open`. */
 export interface AesGcmInput {
   /** 16, 24 or 32 bytes. */
   readonly key: Uint8Array;
   /** {@link aesGcmNonceBytes}, never used twice with one key. */
   readonly nonce: Uint8Array;
-  /** Protected against change, not hidden; empty by default. */
+  /** Authenticated but not encrypted. Empty by default. */
   readonly associatedData?: Uint8Array;
 }
 
@@ -50,7 +50,7 @@ export interface ScryptInput {
 
 /** Cryptographic primitives. */
 export interface Crypto {
-  /** Unpredictable bytes: 0 … {@link randomBytesMax} of them. */
+  /** Returns 0 … {@link randomBytesMax} cryptographically secure random bytes. */
   randomBytes(size: number): Uint8Array;
   sha256(bytes: Uint8Array): Uint8Array;
   createSha256(): Sha256;
@@ -58,15 +58,15 @@ export interface Crypto {
   hmacSha256(key: Uint8Array, bytes: Uint8Array): Uint8Array;
   /** AES-GCM (NIST SP 800-38D): the ciphertext, as long as `plaintext`, with the tag after it. */
   seal(input: AesGcmInput, plaintext: Uint8Array): Uint8Array;
-  /** The plaintext; `null` if key, nonce, data or tag do not belong together, or it is too short. */
+  /** Returns the plaintext, or `null` if authentication fails or the input is too short. */
   open(input: AesGcmInput, sealed: Uint8Array): Uint8Array | null;
-  /** Whether both are the same bytes, in a time that depends on their lengths only. */
+  /** Compares bytes in a time that depends only on their lengths. */
   equal(a: Uint8Array, b: Uint8Array): boolean;
   /** scrypt, off the event loop. The caller bounds how many run at once. */
   scrypt(input: ScryptInput, answer: Answer<Uint8Array>): void;
 }
 
-/** The ranges that {@link ScryptInput} states, for all implementations. */
+/** Asserts the ranges documented in {@link ScryptInput}, for all implementations. */
 export function checkScrypt(input: ScryptInput): void {
   const { cost, blockSize, parallelization, hashBytes } = input;
   const power = Math.log2(cost);

@@ -1,10 +1,10 @@
-/** The rules for paths that {@link file://./disk.ts} states, for all its implementations. */
+/** Enforces the path rules of {@link file://./disk.ts}, for all its implementations. */
 import { QuorateError } from '../base/errors.ts';
 import { nameCharactersMax } from './disk.ts';
 
 const part = /^[A-Za-z0-9._-]+$/;
 
-/** The parts of a path, none for the root, or `invalid-config` saying what is wrong with it. */
+/** Splits a path into components (none for the root), or returns `invalid-config`. */
 export function pathParts(path: string): readonly string[] | QuorateError {
   if (path === '') return [];
   const parts = path.split('/');
@@ -21,12 +21,12 @@ export function pathParts(path: string): readonly string[] | QuorateError {
   return parts;
 }
 
-/** The path of the directory that a path lies in; the root for a path of one name. */
+/** Returns a path's parent directory, which is the root for a single component. */
 export function parentPath(path: string): string {
   return path.slice(0, Math.max(0, path.lastIndexOf('/')));
 }
 
-/** `invalid-config` unless both paths are good, are no roots, and lie in one directory. */
+/** Returns `invalid-config` unless both paths are valid, not the root, and in one directory. */
 export function checkRename(from: string, to: string): QuorateError | null {
   for (const path of [from, to]) {
     const parts = pathParts(path);

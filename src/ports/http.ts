@@ -9,7 +9,7 @@ import type { QuorateError } from '../base/errors.ts';
 import type { Answer, Done } from './callbacks.ts';
 import type { Address, ConnectTls, Credentials, ListenerTls, PeerCertificate } from './streams.ts';
 
-/** Header fields: names in lower case; a field that came twice is joined by `, `. */
+/** HTTP headers with lowercase names. Repeated headers are joined by `, `. */
 export type HttpHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
 
 /** The metadata of an HTTP request. */
@@ -23,22 +23,22 @@ export interface HttpRequest {
   readonly headers: HttpHeaders;
 }
 
-/** Why one side broke an exchange off: the reasons of RFC 9113, section 7, that are of use here. */
+/** Why an exchange was aborted: a subset of the error codes in RFC 9113, section 7. */
 export type ResetReason = 'none' | 'cancel' | 'internal' | 'refused' | 'calm';
 
-/** What an exchange tells its owner; nothing more comes after `closed`. */
+/** The event handlers of an exchange. No event follows `closed`. */
 export interface ExchangeEvents {
-  /** Bytes of the body, at least one; the receiver's own from now on. */
+  /** Delivers a non-empty chunk of the body. The receiver owns the buffer. */
   received(bytes: Uint8Array): void;
-  /** The body is whole. */
+  /** The body is complete. */
   ended(): void;
-  /** A message of a WebSocket is whole: what was received since the one before. */
+  /** The data received since the last call forms a complete WebSocket message. */
   messageEnded?(): void;
   /** An incomplete WebSocket message occupies this much memory. Return false to discard all further input. */
   messageBuffered?(bytes: number): boolean;
-  /** What was not sent has left after `write` had said that there was too much. */
+  /** The send buffer has emptied after `write()` returned false. */
   drained?(): void;
-  /** It is over; `whole` if the answer has been handed over completely and nobody broke it off. */
+  /** The exchange has ended. `whole` is true if the response was fully sent and not aborted. */
   closed(whole: boolean): void;
 }
 
@@ -110,23 +110,23 @@ export const httpLimitDefaults: Required<HttpLimits> = {
 /** Where and how to listen. */
 export interface HttpListenOptions extends HttpLimits {
   readonly address: Address;
-  /** Its protocols need not be given: `h2` and `http/1.1`. */
+  /** Its protocols can be omitted: they are `h2` and `http/1.1`. */
   readonly tls?: ListenerTls;
-  /** Beside TLS also takes clients that speak without: the first byte says which it is. */
+  /** Also accepts plaintext clients on a TLS listener, detected by their first byte. */
   readonly alsoPlain?: boolean;
 }
 
-/** What a listener tells its owner. */
+/** The event handlers of a listener. */
 export interface HttpListenerEvents {
-  /** A request has come; its events must be asked for before this call returns. */
+  /** A request has arrived. Subscribe to its events before returning. */
   exchange(exchange: HttpExchange): void;
-  /** A connection was turned away: bad handshake, too many, neither HTTP/1.1 nor HTTP/2. */
+  /** A connection was rejected: bad handshake, connection limit, or unknown protocol. */
   refused?(error: QuorateError, remote: Address): void;
-  /** The listener has failed for good. */
+  /** The listener has failed permanently. */
   failed?(error: QuorateError): void;
 }
 
-/** A place where requests come in. */
+/** An HTTP listener. */
 export interface HttpListener {
   readonly address: Address;
   /** Connections that are open now. */
@@ -134,35 +134,35 @@ export interface HttpListener {
   /** Uses these credentials from the next handshake on; throws `tls-failed`. */
   reload(credentials: Credentials): void;
   /**
-   * Accepts no more, and tells HTTP/2 clients so (GOAWAY); requests under way go on. After `graceMs`
-   * what is left is cut off. `done` when nothing is left.
+   * Stops accepting connections and sends GOAWAY to HTTP/2 clients. In-flight requests continue,
+   * and are aborted after `graceMs`. Calls `done` when none remain.
    */
   close(graceMs: number, done: Done): void;
 }
 
-/** Whom to connect to. */
+/** Options of an outgoing connection. */
 export interface HttpConnectOptions {
   readonly address: Address;
   readonly tls?: ConnectTls;
   /** For resolving, connecting and the handshakes together. */
   readonly timeoutMs: number;
-  /** A server that has been silent so long is asked whether it lives; 0: never. */
+  /** How long a server may be idle before it is pinged. 0 disables pings. */
   readonly keepAliveIntervalMs?: number;
   readonly keepAliveTimeoutMs?: number;
 }
 
-/** What a request tells the client that made it; nothing comes after `closed`. */
+/** The event handlers of a client request. No event follows `closed`. */
 export interface AnswerEvents {
   responded(status: number, headers: HttpHeaders): void;
   received(bytes: Uint8Array): void;
-  /** Header fields behind the body; they may come without body, and not at all. */
+  /** The response trailers, if any. They may arrive without a body. */
   trailers(headers: HttpHeaders): void;
   drained?(): void;
-  /** `null` where the server has ended it in order; `refused` where it did nothing at all. */
+  /** `null` if the server ended it normally; `refused` if the server did not process it. */
   closed(error: QuorateError | null): void;
 }
 
-/** One request, as the client that made it sees it. */
+/** A client-side request. */
 export interface HttpCall {
   write(bytes: Uint8Array): boolean;
   end(): void;
@@ -171,18 +171,18 @@ export interface HttpCall {
   resume(): void;
 }
 
-/** A client's connection that speaks HTTP/2. */
+/** An HTTP/2 client connection. */
 export interface HttpConnection {
   readonly remote: Address;
-  /** False once it takes no more requests: closed, or told to go away. */
+  /** False once it accepts no more requests: after a close or a GOAWAY. */
   readonly open: boolean;
   request(path: string, headers: HttpHeaders, events: AnswerEvents): HttpCall;
-  /** No more requests; closes when those under way have ended. */
+  /** Stops accepting requests, and closes when those in flight have ended. */
   close(): void;
   destroy(): void;
 }
 
-/** HTTP, both ends. */
+/** The HTTP server and client. */
 export interface Http {
   /** `address-in-use`, `address-unavailable`, `permission-denied`, `tls-failed`. */
   listen(
@@ -191,8 +191,8 @@ export interface Http {
     answer: Answer<HttpListener>,
   ): void;
   /**
-   * Connects for HTTP/2. Errors as {@link Streams.connect}. `closed` is called once, when the
-   * connection that was answered is gone.
+   * Opens an HTTP/2 connection, with the errors of {@link Streams.connect}. If it succeeds,
+   * `closed` is called once when the connection ends.
    */
   connect(
     options: HttpConnectOptions,

@@ -3,13 +3,13 @@ import type { LogFacts, Logger } from './logger.ts';
 
 const ranks = { debug: 0, info: 1, warn: 2, error: 3, silent: 4 } as const;
 
-/** The least important level that is written. */
+/** The minimum level that is logged. */
 export type LogLevel = keyof typeof ranks;
 
-/** What can be logged at. */
+/** The level of a log line. */
 export type LineLevel = Exclude<LogLevel, 'silent'>;
 
-/** Makes a logger whose lines of `least` and above go to `write`, with all their facts. */
+/** Creates a logger that passes lines of level `least` and above to `write`, with all fields. */
 export function levelledLogger(
   least: LogLevel,
   write: (level: LineLevel, facts: LogFacts, message: string) => void,

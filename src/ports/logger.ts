@@ -20,7 +20,7 @@ export interface Logger {
   child(facts: LogFacts): Logger;
 }
 
-/** Says nothing. */
+/** A logger that discards everything. */
 export const silentLogger: Logger = {
   debug: () => {},
   info: () => {},

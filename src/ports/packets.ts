@@ -9,9 +9,9 @@ import type { Address } from './streams.ts';
 /** The largest packet: what fits into one UDP datagram over IPv4. */
 export const packetBytesMax = 65_507;
 
-/** What a packet socket tells its owner. */
+/** The event handlers of a packet socket. */
 export interface PacketEvents {
-  /** A packet, perhaps empty. The bytes are the receiver's own from now on. */
+  /** Delivers a packet, which may be empty. The receiver owns the buffer. */
   received(bytes: Uint8Array, from: Address): void;
   /** The socket has failed and closed itself: `socket-failed`. */
   failed?(error: QuorateError): void;
@@ -19,21 +19,20 @@ export interface PacketEvents {
 
 /** A bound datagram socket. */
 export interface PacketSocket {
-  /** Where it is bound, with the port that it was given. */
+  /** The bound address, with the assigned port. */
   readonly address: Address;
   /**
-   * Sends one packet to an IP address (never a name). The bytes must not change until `done`.
-   * `done` says that the system took the packet, which is no promise that it arrives, or
-   * `packet-too-large` (also where the system's limit is lower than {@link packetBytesMax}) or
-   * `host-unreachable`. Without `done` errors are dropped as the network would drop the packet.
-   * After `close` packets are dropped.
+   * Sends one packet to an IP address (never a name). Do not modify the bytes until `done`. Success
+   * means that the system accepted the packet, not that it arrived. Errors are `packet-too-large`
+   * (also if the system's limit is below {@link packetBytesMax}) and `host-unreachable`. Without
+   * `done`, errors are ignored, like packet loss. After `close`, packets are dropped.
    */
   send(bytes: Uint8Array, to: Address, done?: Done): void;
-  /** Nothing is received any more; `done` when the port is free. */
+  /** Stops receiving. Calls `done` when the port is free. */
   close(done?: Done): void;
 }
 
-/** The maker of packet sockets. */
+/** Creates packet sockets. */
 export interface Packets {
   /**
    * Binds to an IP address and port (0: any free one).

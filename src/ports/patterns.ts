@@ -4,13 +4,13 @@
  * long input.
  */
 
-/** An expression that was understood. */
+/** A compiled expression. */
 export interface Pattern {
   /** Whether it matches anywhere in the text. */
   matches(text: string): boolean;
 }
 
 export interface Patterns {
-  /** Undefined for what is no expression of RE2's, or would be too large. */
+  /** Returns undefined if the expression is not valid RE2, or is too large. */
   compile(expression: string): Pattern | undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * All ports of one process together. The layers above take them as they need them; the platform
- * makes real ones, and a simulated world makes one set for each of its nodes.
+ * The full set of ports of one process. Higher layers take the ones they need. The platform creates
+ * real ones, and the simulator creates one set per node.
  */
 import type { Clock } from './clock.ts';
 import type { Crypto } from './crypto.ts';

@@ -3,9 +3,9 @@
 export interface ProcessFigures {
   readonly residentBytes: number;
   readonly cpuSeconds: number;
-  /** When it began, in seconds since 1970. */
+  /** The process start time, in seconds since the Unix epoch. */
   readonly startedSeconds: number;
-  /** Files and sockets that it has open, and may have; undefined where the system does not say. */
+  /** The number of open files and sockets, and its limit. Undefined if the system omits them. */
   readonly openFiles: number | undefined;
   readonly openFilesMax: number | undefined;
 }

@@ -10,14 +10,14 @@
 import type { QuorateError } from '../base/errors.ts';
 import type { Answer, Done } from './callbacks.ts';
 
-/** The longest key. Longer keys of users are the business of those who lay out the keys. */
+/** The maximum key size. Layers that build keys must handle longer user keys themselves. */
 export const storeKeyBytesMax = 1900;
 
-/** Bounds and direction of a walk; `from` is included, `to` is not. */
+/** The bounds and direction of a scan. `from` is inclusive and `to` is exclusive. */
 export interface StoreRange {
   readonly from?: Uint8Array;
   readonly to?: Uint8Array;
-  /** From the last key to the first. */
+  /** Scans in descending key order. */
   readonly reverse?: boolean;
 }
 
@@ -30,11 +30,13 @@ export interface StorePair {
 /** One consistent state, read synchronously. */
 export interface StoreView {
   get(key: Uint8Array): Uint8Array | undefined;
-  /** Entries in order. A walk that is not used up must be ended with `return()`, as `for … of` does. */
+  /**
+   * Iterates in order. An unfinished iterator must be ended with `return()`, as `for … of` does.
+   */
   range(range: StoreRange): IterableIterator<StorePair>;
 }
 
-/** A state kept as it was. Holding it keeps space from being reused: {@link StoreSnapshot.close} it soon. */
+/** A point-in-time view. It prevents space reuse, so call {@link StoreSnapshot.close} soon. */
 export interface StoreSnapshot extends StoreView {
   close(): void;
 }
@@ -45,24 +47,24 @@ export interface StoreWrite {
   readonly value: Uint8Array | undefined;
 }
 
-/** What a store occupies. */
+/** A store's disk usage. */
 export interface StoreSize {
-  /** Bytes of its files. */
+  /** The total size of its files. */
   readonly fileBytes: number;
-  /** Of those, bytes that hold something. */
+  /** The bytes that are in use. */
   readonly usedBytes: number;
 }
 
 /**
- * An open store: its reads see the last batch whose write has been answered, or a later one. A walk
- * over the store itself is used up, or ended, within the turn in which it began.
+ * An open store. Reads see the last acknowledged batch, or a later one. An iterator over the store
+ * itself must be exhausted or ended in the event loop turn that created it.
  */
 export interface OrderedStore extends StoreView {
   /** Applies a batch atomically and syncs it. Batches take effect in the order of their calls. */
   write(batch: readonly StoreWrite[], done: Done): void;
   /**
-   * The same for a batch that is so large that handing it over in one go would hold everybody up: it is
-   * walked a little at a time, and more than once. Until it is answered, reads may see some of it.
+   * Like `write`, for a batch so large that submitting it at once would block the event loop. It is
+   * iterated incrementally, and more than once. Until it completes, reads may see part of it.
    */
   writeLong?(batch: Iterable<StoreWrite>, done: Done): void;
   /** Removes everything, as one durable step in the order of the batches. */
@@ -70,25 +72,25 @@ export interface OrderedStore extends StoreView {
   snapshot(): StoreSnapshot;
   size(): StoreSize;
   /**
-   * Gives back to the disk what its files hold for nothing, while the store is used. `disk-full`: there
-   * is no room for the copy that this may take.
+   * Returns unused file space to the disk while the store stays in use. Fails with `disk-full` if
+   * there is no space for the copy that this may need.
    */
   shrink?(done: Done): void;
   /**
-   * Why a reading failed: mostly as `store-damaged`, over a record that is not what was written.
-   * Nothing that rests on this store can be trusted any more.
+   * The error from a failed read, usually `store-damaged` for a corrupt record. Once it is set,
+   * nothing derived from this store can be trusted.
    */
   readonly damage?: QuorateError | undefined;
-  /** Waits for what is being written. */
+  /** Waits for pending writes. */
   close(done: Done): void;
 }
 
-/** Where stores are: a name is a path relative to the member's directory, as in the Disk port. */
+/** Manages stores. Paths are relative to the member's directory, as in the Disk port. */
 export interface Stores {
-  /** Opens the store in that directory, made if it is not there. */
+  /** Opens the store in a directory, creating it if necessary. */
   open(path: string, answer: Answer<OrderedStore>): void;
   /** Removes a store that is not open, with all its files. */
   remove(path: string, done: Done): void;
-  /** Moves a store that is not open to where none is. */
+  /** Moves a closed store to a path that has none. */
   move?(from: string, to: string, done: Done): void;
 }

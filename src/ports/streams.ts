@@ -38,8 +38,8 @@ export interface Credentials {
 }
 
 /**
- * What of them cannot be used; `pair`: the key is another certificate's. An error of credentials has it
- * among its details, as `part`.
+ * The invalid part of some credentials, reported as `details.part` of the error. `pair` means that
+ * the key does not match the certificate.
  */
 export type CredentialsPart = 'certificate' | 'key' | 'pair' | 'authorities' | 'revocationLists';
 
@@ -65,16 +65,16 @@ export interface TlsProtocol {
 
 export type TlsVersion = '1.2' | '1.3';
 
-/** How a listener speaks TLS. */
+/** The TLS settings of a listener. */
 export interface ListenerTls {
   readonly credentials: Credentials;
-  /** `none` asks for no certificate of the client; `required` refuses a client without a valid one. */
+  /** `none` requests no client certificate; `required` rejects clients without a valid one. */
   readonly clientCertificate: 'none' | 'required';
   /** Application protocols (ALPN), the preferred first, e.g. `['h2', 'http/1.1']`. */
   readonly protocols?: readonly string[];
 }
 
-/** How a connecting side speaks TLS. The listener's certificate is always verified. */
+/** The TLS settings of a client. The server's certificate is always verified. */
 export interface ConnectTls {
   readonly credentials: Credentials;
   /** The name, or IP address, that the listener's certificate must carry; by default the host. */
@@ -98,7 +98,7 @@ export interface PeerCertificate {
 
 /** Limits of one stream. */
 export interface StreamLimits {
-  /** From this many unsent bytes on `write` says so: 64 KiB, the default, … `bufferedBytesMax`. */
+  /** `write` returns false from this many unsent bytes: 64 KiB (default) … `bufferedBytesMax`. */
   readonly highWaterBytes?: number;
   /**
    * Above this many unsent bytes the stream is closed with `send-buffer-full`, so that a slow
@@ -116,15 +116,15 @@ export const connectionsMaxDefault = 10_000;
 export interface ListenOptions extends StreamLimits {
   readonly address: Address;
   readonly tls?: ListenerTls;
-  /** Beside TLS also takes who speaks without: the first byte says which it is. Default false. */
+  /** Also accepts plaintext clients on a TLS listener, detected by first byte. Default false. */
   readonly alsoPlain?: boolean;
-  /** A client that has not finished its TLS handshake by then is cut off. */
+  /** A client that has not finished its TLS handshake in this time is disconnected. */
   readonly handshakeTimeoutMs?: number;
-  /** Connections beyond this many are closed at once, and told to `refused`. */
+  /** Connections beyond this limit are closed immediately and reported to `refused`. */
   readonly connectionsMax?: number;
 }
 
-/** Whom to connect to. */
+/** Options of an outgoing connection. */
 export interface ConnectOptions extends StreamLimits {
   readonly address: Address;
   readonly tls?: ConnectTls;
@@ -132,26 +132,26 @@ export interface ConnectOptions extends StreamLimits {
   readonly timeoutMs: number;
 }
 
-/** What a listener tells its owner. */
+/** The event handlers of a listener. */
 export interface ListenerEvents {
   /**
-   * A connection, verified if there is TLS. Its events must be asked for
-   * ({@link Stream.subscribe}) before this call returns.
+   * A new connection, already verified if it uses TLS. Call {@link Stream.subscribe} before
+   * returning.
    */
   accepted(stream: Stream): void;
-  /** A connection was turned away: `tls-failed`, `handshake-timeout`, `too-many-connections`. */
+  /** A connection was rejected: `tls-failed`, `handshake-timeout`, `too-many-connections`. */
   refused?(error: QuorateError, remote: Address): void;
-  /** The listener can accept no more and has closed itself, or cannot for now (`too-many-files`). */
+  /** The listener has failed and closed, or temporarily cannot accept (`too-many-files`). */
   failed?(error: QuorateError): void;
 }
 
-/** A place where connections are accepted. */
+/** A listening socket. */
 export interface Listener {
-  /** Where it listens, with the port that it was given. */
+  /** The bound address, with the assigned port. */
   readonly address: Address;
   /** Uses these credentials from the next handshake on; throws `tls-failed` if they are unusable. */
   reload(credentials: Credentials): void;
-  /** Accepts no more; connections that were accepted live on. `done` when the port is free. */
+  /** Stops accepting, but keeps existing connections open. Calls `done` when the port is free. */
   close(done: Done): void;
 }
 
@@ -204,18 +204,18 @@ export interface OwnAddress {
   readonly host: string;
 }
 
-/** The maker of streams. */
+/** Creates listeners and streams. */
 export interface Streams {
   /** `address-in-use`, `address-unavailable`, `permission-denied`, `tls-failed`. */
   listen(options: ListenOptions, events: ListenerEvents, answer: Answer<Listener>): void;
   /**
-   * Connects; the name is resolved anew each time. `name-not-resolved`, `connection-refused`,
-   * `connection-reset`, `connection-timeout`, `host-unreachable`, `tls-failed`. Events must be asked
-   * for before `answer` returns. After being cancelled `answer` is not called.
+   * Connects, resolving the name on every call. Errors: `name-not-resolved`, `connection-refused`,
+   * `connection-reset`, `connection-timeout`, `host-unreachable`, `tls-failed`. Subscribe to the
+   * stream before `answer` returns. `answer` is not called after cancellation.
    */
   connect(options: ConnectOptions, answer: Answer<Stream>): Cancel;
   /** The IP addresses of this machine that others may reach, by network interface. */
   ownAddresses(): readonly OwnAddress[];
-  /** All addresses of a name, as IP addresses; an IP address is its own. `name-not-resolved`. */
+  /** Resolves a name to all its IP addresses, and an IP address to itself. `name-not-resolved`. */
   resolve(host: string, answer: Answer<readonly string[]>): void;
 }

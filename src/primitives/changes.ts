@@ -1,11 +1,15 @@
-/** Puts, deletes and queue pushes that commit together: a write, a transaction or a handler's `writes`. */
+/** Puts, deletes, pushes, messages and events that commit together: a write, a transaction or a handler's `writes`. */
+import type { Feature } from '../base/features.ts';
 import { clearExpiry } from './key-expiry.ts';
-import { checkPush, push, pushShape } from './queue/push.ts';
+import { checkEvents, deliverEvent, eventShape } from './queue/events.ts';
+import { authorizeQueue } from './queue/open-queue.ts';
+import { checkPush, featureOfPush, push, pushShape, rejectDuplicates } from './queue/push.ts';
 import { rejectRecordKey } from './record-keys.ts';
 import * as is from './shape.ts';
-import { requireBlobs, type View } from './view.ts';
+import { appendMessage, authorizeTopic, messageShape } from './topic.ts';
+import { native, requireBlobs, type View } from './view.ts';
 
-/** The command's blobs are the values of `puts`, followed by the bodies of `pushes`. */
+/** The command's blobs are the values of `puts`, followed by the bodies of `pushes` and `messages`. */
 export const changesShape = is.object({
   puts: is.optional(is.list(is.key)),
   deletes: is.optional(is.list(is.key)),
@@ -13,8 +17,18 @@ export const changesShape = is.object({
   /** The lifetime of the first put. */
   ttlMs: is.optional(is.duration),
   keepMs: is.optional(is.duration),
+  /** The TTLs of other puts, by key. */
+  ttls: is.optional(is.list(is.tuple(is.key, is.duration))),
+  messages: is.optional(is.list(messageShape)),
+  events: is.optional(is.list(eventShape)),
 });
 export type Changes = is.Infer<typeof changesShape>;
+
+/** For the `needs` of a rule whose arguments include changes. */
+export function featureOfChanges(changes: Changes | undefined): Feature | undefined {
+  if ((changes?.ttls ?? changes?.messages ?? changes?.events) !== undefined) return 'full-writes';
+  return changes?.pushes?.some(featureOfPush) ? 'queue-controls' : undefined;
+}
 
 /** Applies all changes or, if it throws, none. */
 export function applyChanges(
@@ -24,21 +38,52 @@ export function applyChanges(
   completion: boolean,
 ): void {
   if (changes === undefined) return;
-  const { puts = [], deletes = [], pushes = [], ttlMs, keepMs } = changes;
-  requireBlobs(blobs, puts.length + pushes.length);
+  const {
+    puts = [],
+    deletes = [],
+    pushes = [],
+    messages = [],
+    events = [],
+    ttlMs,
+    keepMs,
+  } = changes;
+  const blobCount = puts.length + pushes.length + messages.length;
+  requireBlobs(blobs, blobCount);
   for (const key of puts) checkKey(view, key);
   for (const key of deletes) checkKey(view, key);
   for (const item of pushes) checkPush(view, item);
-  if (puts.length + pushes.length > 0) view.requireSpace(completion);
+  for (const { topic } of messages) authorizeTopic(view, 'write', topic);
+  if (messages.length > 0) native(view, 'topics');
+  if (events.length > 0) checkEvents(view, events);
+  rejectDuplicates(view, pushes);
+  if (blobCount + events.length > 0) view.requireSpace(completion);
 
+  const ttls = changes.ttls && new Map(changes.ttls);
   for (let at = 0; at < puts.length; at++) {
-    view.put(puts[at]!, blobs[at]!, at === 0 ? { ttlMs, keepMs } : undefined);
+    const ownMs = ttls?.get(puts[at]!);
+    const first = at === 0 ? { ttlMs, keepMs } : undefined;
+    view.put(puts[at]!, blobs[at]!, ownMs === undefined ? first : { ttlMs: ownMs });
   }
   for (const key of deletes) {
     view.delete(key);
     if (view.native) clearExpiry(view, key);
   }
   for (let at = 0; at < pushes.length; at++) push(view, pushes[at]!, blobs[puts.length + at]!);
+  for (let at = 0; at < messages.length; at++)
+    appendMessage(native(view, 'topics'), messages[at]!, blobs[puts.length + pushes.length + at]!);
+  for (const event of events) deliverEvent(view, event);
+}
+
+/** Only the access checks of {@link applyChanges}. */
+export function authorizeChanges(
+  view: View,
+  { puts = [], deletes = [], pushes = [], messages = [], events = [] }: Changes,
+): void {
+  for (const key of puts) view.authorize('write', key);
+  for (const key of deletes) view.authorize('write', key);
+  for (const item of pushes) checkPush(view, item);
+  for (const { topic } of messages) authorizeTopic(view, 'write', topic);
+  for (const { queue } of events) authorizeQueue(view, 'write', queue);
 }
 
 function checkKey(view: View, key: string): void {

@@ -1,5 +1,6 @@
 /** Keys with a time to live, on cluster time. One record and one timer per key replace a lease. */
-import type { ByteString } from './byte-string.ts';
+import { latin1 } from '../base/latin1.ts';
+import { type ByteString, toBytes } from './byte-string.ts';
 import { timerKinds } from './records/timers.ts';
 import type { NativeView } from './view.ts';
 
@@ -8,7 +9,12 @@ interface Expiry {
   /** The write that set the TTL. A later write without one makes the key permanent. */
   revision: number;
   timerMs?: number | undefined;
+  /** The number of the record that holds a long key, which its timer names instead. */
+  readonly alias?: number | undefined;
 }
+
+/** Dozens of timers share a page, which is rewritten whenever one of them changes. */
+const timerKeyBytesMax = 1_024;
 
 /** Call it in the command that puts the key. */
 export function setExpiry(view: NativeView, key: ByteString, ttlMs: number): void {
@@ -16,28 +22,53 @@ export function setExpiry(view: NativeView, key: ByteString, ttlMs: number): voi
   const endsMs = view.nowMs + ttlMs;
   const expiry =
     view.records.edit<Expiry | undefined>(record) ??
-    view.records.set<Expiry>(record, { endsMs, revision: 0, timerMs: undefined });
+    view.records.set<Expiry>(record, {
+      endsMs,
+      revision: 0,
+      timerMs: undefined,
+      alias: newAlias(view, key),
+    });
   expiry.endsMs = endsMs;
   expiry.revision = view.revision + 1;
-  view.timers.arm(expiry, endsMs, timerKinds.key, key);
+  view.timers.arm(expiry, endsMs, kindOf(expiry), subjectOf(expiry, key));
 }
 
 /** Frees the record and timer of a deleted key early. */
-export function clearExpiry({ records, timers }: NativeView, key: ByteString): void {
-  const timerMs = records.get<Expiry>(`#ttl/${key}`)?.timerMs;
-  if (timerMs === undefined) return;
-  timers.delete(timerMs, timerKinds.key, key);
-  records.delete(`#ttl/${key}`);
+export function clearExpiry(view: NativeView, key: ByteString): void {
+  const expiry = view.records.get<Expiry>(`#ttl/${key}`);
+  if (expiry?.timerMs === undefined) return;
+  view.timers.delete(expiry.timerMs, kindOf(expiry), subjectOf(expiry, key));
+  remove(view, expiry, key);
 }
 
 export function onKeyTimer(view: NativeView, key: ByteString): void {
-  const record = `#ttl/${key}`;
-  const expiry = view.records.edit<Expiry>(record);
+  view.charge(key.length);
+  const expiry = view.records.edit<Expiry>(`#ttl/${key}`);
   expiry.timerMs = undefined;
   if (view.matches(key, 'mod', expiry.revision)) {
     if (expiry.endsMs > view.nowMs)
-      return view.timers.arm(expiry, expiry.endsMs, timerKinds.key, key);
+      return view.timers.arm(expiry, expiry.endsMs, kindOf(expiry), subjectOf(expiry, key));
     view.delete(key);
   }
-  view.records.delete(record);
+  remove(view, expiry, key);
 }
+
+export function onLongKeyTimer(view: NativeView, alias: string): void {
+  onKeyTimer(view, latin1(view.records.body(aliasKey(alias))!));
+}
+
+function newAlias(view: NativeView, key: ByteString): number | undefined {
+  if (key.length <= timerKeyBytesMax || !view.has('store-guards')) return undefined;
+  const alias = view.records.increment('#aliases');
+  view.records.create(aliasKey(alias), null, toBytes(key));
+  return alias;
+}
+
+function remove({ records }: NativeView, { alias }: Expiry, key: ByteString): void {
+  records.delete(`#ttl/${key}`);
+  if (alias !== undefined) records.delete(aliasKey(alias));
+}
+
+const aliasKey = (alias: number | string): ByteString => `#alias/${alias}`;
+const kindOf = ({ alias }: Expiry) => (alias === undefined ? timerKinds.key : timerKinds.longKey);
+const subjectOf = ({ alias }: Expiry, key: ByteString) => (alias === undefined ? key : `${alias}`);

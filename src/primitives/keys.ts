@@ -1,8 +1,8 @@
 /** The rules for reading and writing keys. Settings, `once` and schedules build on them. */
-import { applyChanges, changesShape } from './changes.ts';
+import { applyChanges, changesShape, featureOfChanges } from './changes.ts';
 import { readCounter } from './counter.ts';
 import { checkFence, fenceShape } from './fence.ts';
-import { pushShape } from './queue/push.ts';
+import { featureOfPush, pushShape } from './queue/push.ts';
 import * as is from './shape.ts';
 import { rule } from './view.ts';
 
@@ -30,10 +30,11 @@ export const putKey = rule({
   },
 });
 
-/** The same for one push. */
+/** Like {@link putKey}, for a single push. */
 export const pushItem = rule({
   name: 'push',
   args: pushShape,
+  needs: featureOfPush,
   run(view, item, blobs): null {
     applyChanges(view, { pushes: [item] }, blobs, false);
     return null;
@@ -54,6 +55,7 @@ export const write = rule({
     /** Records the outcome of work done under `holding`. */
     completion: is.optional(is.flag),
   }),
+  needs: ({ changes }) => featureOfChanges(changes),
   run(
     view,
     { changes, holding, unchanged = [], counters = [], exists, completion = false },

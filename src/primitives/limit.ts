@@ -1,30 +1,34 @@
 /**
  * The rules of rate limits: fixed windows that start with the first point taken. A key has one window
- * for each `perMs`, so a burst limit and a daily limit can share it.
+ * for each limit, so a burst limit and a daily limit can share it.
  */
 import type { ByteString } from './byte-string.ts';
+import {
+  newWindow,
+  traitsAfter,
+  type Window,
+  windowBeside,
+  windowByLength,
+  windowsFor,
+} from './limit-windows.ts';
 import { limitPrefix } from './record-keys.ts';
 import { timerKinds } from './records/timers.ts';
 import * as is from './shape.ts';
 import { type NativeView, rule, type View } from './view.ts';
-
-export interface Window {
-  readonly used: number;
-  readonly endsMs: number;
-  /** Absent in windows written by release 0.2. */
-  readonly perMs?: number | undefined;
-}
 
 /** The first window is at the top level, where release 0.2 reads it. */
 interface Stored {
   used: number;
   endsMs: number;
   perMs?: number | undefined;
+  points?: number | undefined;
+  steadyMs?: number | undefined;
+  besideMs?: readonly number[] | undefined;
+  isCountdown?: true | undefined;
   others?: readonly Window[] | undefined;
   timerMs?: number | undefined;
 }
 
-const windowsMax = 8;
 const limitKey = is.keyUnder(limitPrefix);
 
 export const takeLimit = rule({
@@ -33,20 +37,44 @@ export const takeLimit = rule({
   run(view, [key, points, perMs, cost]): readonly [allowed: boolean, used: number, leftMs: number] {
     view.authorize('read', key);
     const windows = openWindows(view.record(key), view.nowMs);
-    const at = windowFor(windows, perMs, view.nowMs);
-    const window: Window = windows[at] ?? { used: 0, endsMs: view.nowMs + perMs };
-    const length = window.perMs ?? perMs;
-    // On plain etcd, a clock that ran ahead must not keep a window open longer than its length.
-    const endsMs = Math.min(window.endsMs, view.nowMs + length);
-    const allowed = cost <= 0 || window.used + cost <= points;
-    const used = allowed ? Math.max(0, window.used + cost) : window.used;
-    if (used !== window.used || window.endsMs - endsMs > length) {
+    const { nowMs } = view;
+    const call = { points, perMs, nowMs };
+    const byEnd = view.has('limit-windows-by-end');
+    const indexes = byEnd ? windowsFor(windows, call) : [windowByLength(windows, perMs, nowMs)];
+    const allowed = cost <= 0 || indexes.every((at) => (windows[at]?.used ?? 0) + cost <= points);
+    let fullest: Window | undefined;
+    let hasChanged = false;
+    for (const at of indexes) {
+      const window = windows[at] ?? newWindow(windows, call);
+      const length = window.perMs ?? perMs;
+      // On plain etcd, a clock that ran ahead must not keep a window open longer than its length.
+      const endsMs = Math.min(window.endsMs, nowMs + length);
+      const used = allowed ? Math.max(0, window.used + cost) : window.used;
+      const traits = byEnd ? traitsAfter(window, call) : undefined;
+      const next = {
+        used,
+        endsMs,
+        perMs: length,
+        points: traits?.points,
+        steadyMs: traits?.steadyMs,
+        besideMs: traits?.besideMs,
+        isCountdown: traits?.isCountdown,
+      };
+      windows[at] = next;
+      hasChanged ||= used !== window.used || window.endsMs - endsMs > length;
+      // A denied call is stored only if it decides how later calls are counted.
+      hasChanged ||=
+        cost > 0 && next.isCountdown !== window.isCountdown && next.besideMs !== undefined;
+      if (fullest === undefined || used >= fullest.used) fullest = next;
+    }
+    if (hasChanged) {
       view.authorize('write', key);
       view.requireSpace();
-      windows[at] = { used, endsMs, perMs: length };
+      for (let at = 0; byEnd && at < windows.length; at++)
+        if (!indexes.includes(at)) windows[at] = windowBeside(windows[at]!, call);
       saveWindows(view, key, windows);
     }
-    return [allowed, used, endsMs - view.nowMs];
+    return [allowed, fullest!.used, fullest!.endsMs - nowMs];
   },
 });
 
@@ -66,10 +94,11 @@ export const resetLimit = rule({
 
 export function openWindows(record: unknown, nowMs: number): Window[] {
   if (typeof record !== 'object' || record === null) return [];
-  const { used, endsMs, perMs, others } = record as Stored;
-  const first = { used, endsMs, perMs };
+  const { used, endsMs, perMs, points, steadyMs, besideMs, isCountdown, others } = record as Stored;
+  const first = { used, endsMs, perMs, points, steadyMs, besideMs, isCountdown };
+  // A key can hold any JSON, and comparing an object can throw.
   const isOpen = (window: Window): boolean =>
-    window?.endsMs > nowMs && Number.isFinite(window.used);
+    typeof window?.endsMs !== 'object' && window?.endsMs > nowMs && Number.isFinite(window.used);
   if (Array.isArray(others)) return [first, ...others].filter(isOpen);
   return isOpen(first) ? [first] : [];
 }
@@ -77,18 +106,36 @@ export function openWindows(record: unknown, nowMs: number): Window[] {
 /** Stores the windows, and removes the record once all have ended. */
 export function saveWindows(view: View, key: ByteString, windows: readonly Window[]): void {
   if (windows.length === 0) return view.setRecord(key, undefined);
-  const { used, endsMs, perMs } = windows[0]!;
+  const { used, endsMs, perMs, points, steadyMs, besideMs, isCountdown } = windows[0]!;
   const others = windows.length > 1 ? windows.slice(1) : undefined;
   const lastMs = others?.reduce((last, window) => Math.max(last, window.endsMs), endsMs) ?? endsMs;
   if (!view.native)
-    return view.setRecord(key, { used, endsMs, perMs, others }, lastMs - view.nowMs);
+    return view.setRecord(
+      key,
+      { used, endsMs, perMs, points, steadyMs, besideMs, isCountdown, others },
+      lastMs - view.nowMs,
+    );
   // A new object for each call would stay in the cache long enough to burden the garbage collector.
   const stored =
     view.records.edit<Stored | undefined>(key) ??
-    view.records.set<Stored>(key, { used, endsMs, perMs, others, timerMs: undefined });
+    view.records.set<Stored>(key, {
+      used,
+      endsMs,
+      perMs,
+      points,
+      steadyMs,
+      besideMs,
+      isCountdown,
+      others,
+      timerMs: undefined,
+    });
   stored.used = used;
   stored.endsMs = endsMs;
   stored.perMs = perMs;
+  stored.points = points;
+  stored.steadyMs = steadyMs;
+  stored.besideMs = besideMs;
+  stored.isCountdown = isCountdown;
   stored.others = others;
   // Whole seconds let one log entry remove many records.
   view.timers.arm(stored, Math.ceil(lastMs / 1000) * 1000, timerKinds.limit, key);
@@ -98,21 +145,4 @@ export function onLimitTimer(view: NativeView, key: ByteString): void {
   const stored = view.records.edit<Stored>(key);
   stored.timerMs = undefined;
   saveWindows(view, key, openWindows(stored, view.nowMs));
-}
-
-/** The index of the window that counts this call; `windows.length` for a new one. */
-function windowFor(windows: readonly Window[], perMs: number, nowMs: number): number {
-  const same = windows.findIndex((window) => window.perMs === perMs);
-  if (same >= 0) return same;
-  const unlabelled = windows.findIndex(
-    (window) => window.perMs === undefined && window.endsMs - nowMs <= 2 * perMs,
-  );
-  if (unlabelled >= 0) return unlabelled;
-  // A computed length, such as the time until midnight, differs on every call but ends together.
-  const gaps = windows.map((window) => Math.abs(window.endsMs - nowMs - perMs));
-  const gap = Math.min(...gaps);
-  const nearest = gaps.indexOf(gap);
-  const isComputed = perMs % 100 !== 0 || (windows[nearest]?.perMs ?? 0) % 100 !== 0;
-  const endsTogether = isComputed && gap <= Math.min(1_000, perMs / 10);
-  return endsTogether || windows.length >= windowsMax ? nearest : windows.length;
 }

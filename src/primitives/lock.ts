@@ -7,7 +7,7 @@
 import { endOf, toBytes } from './byte-string.ts';
 import { rejectRecordKey } from './record-keys.ts';
 import * as is from './shape.ts';
-import { native, rule } from './view.ts';
+import { native, rule, type View } from './view.ts';
 
 /** Joins the queue of a lock. Responds with true if the lock is known to be granted already. */
 export const acquireLock = rule({
@@ -15,8 +15,7 @@ export const acquireLock = rule({
   args: is.tuple(is.key, is.byteString, is.lease, is.between(0, 10_000)),
   run(view, [key, instance, lease]): boolean {
     rejectRecordKey(key);
-    if (view.checksAccess) view.authorize('read', prefixOf(key), endOf(prefixOf(key)));
-    view.authorize('write', key);
+    authorizeLock(view, key);
     view.requireLease(lease);
     view.requireSpace();
     if (view.native && view.lockFast(key, instance, lease)) return true;
@@ -26,9 +25,7 @@ export const acquireLock = rule({
   respond(view, [key, , , permits], granted): boolean {
     // A caller that already watches the lock passes 0 to skip the scan.
     if (granted || permits === 0) return granted;
-    const prefix = prefixOf(key);
-    const contenders = view.keys(prefix, endOf(prefix), permits + 1);
-    return contenders.length <= permits && contenders.includes(key);
+    return view.hasAtMost(prefixOf(key), permits) && view.exists(key);
   },
 });
 
@@ -54,6 +51,12 @@ export const openSession = rule({
     return null;
   },
 });
+
+/** A contender sees the others, so it needs to read the whole lock. */
+export function authorizeLock(view: View, key: string): void {
+  if (view.checksAccess) view.authorize('read', prefixOf(key), endOf(prefixOf(key)));
+  view.authorize('write', key);
+}
 
 function prefixOf(key: string): string {
   return key.slice(0, key.lastIndexOf('/') + 1);

@@ -2,6 +2,7 @@
  * Checks for the arguments of commands. They run while the log is applied, so what they accept is
  * part of the log format and must not depend on the version of a validation library.
  */
+import { isolateShallow } from '../base/prototypes.ts';
 
 /** The intersection makes TypeScript infer a shape before the rule that uses it, unlike a plain function. */
 export type Shape<Value> = ((value: unknown) => value is Value) & { readonly type?: Value };
@@ -74,9 +75,10 @@ export function object<Of extends Fields>(fields: Of): Shape<ObjectOf<Of>> {
   const required = [...shapes.keys()].filter((field) => !fields[field]!(undefined));
   return (value): value is ObjectOf<Of> => {
     if (typeof value !== 'object' || value === null) return false;
-    const given = value as Record<string, unknown>;
+    const given = isolateShallow(value) as Record<string, unknown>;
     // An unknown field comes from a newer client. Ignoring it would silently drop an option.
-    for (const field in given) if (shapes.get(field)?.(given[field]) !== true) return false;
+    for (const field of Object.keys(given))
+      if (shapes.get(field)?.(given[field]) !== true) return false;
     for (const field of required) if (given[field] === undefined) return false;
     return true;
   };

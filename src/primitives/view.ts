@@ -4,14 +4,17 @@
  *
  * A rule validates first and changes afterwards: records are not rolled back when it throws.
  */
+
 import { QuorateError } from '../base/errors.ts';
+import type { Feature } from '../base/features.ts';
 import type { KeyValue } from '../mvcc/request.ts';
 import type { ByteString } from './byte-string.ts';
+import type { Downtime } from './downtime.ts';
 import type { Records } from './records/records.ts';
 import type { Timers } from './records/timers.ts';
 import type { Shape } from './shape.ts';
 
-/** What deletes a key. */
+/** The conditions under which a key is deleted automatically. */
 export interface Lifetime {
   readonly lease?: string | undefined;
   readonly ttlMs?: number | undefined;
@@ -24,6 +27,8 @@ interface CommonView {
   readonly nowMs: number;
   /** If false, `authorize` accepts everything, and a rule need not build its arguments. */
   readonly checksAccess: boolean;
+  /** Whether the command follows a feature's rules. Always true outside the log: in queries, and on plain etcd. */
+  has(feature: Feature): boolean;
   /** @throws QuorateError `access-denied` */
   authorize(access: 'read' | 'write', key: ByteString, end?: ByteString): void;
   /** @throws QuorateError `lease-not-found`, `access-denied` */
@@ -53,15 +58,28 @@ interface CommonView {
 
 /** The view inside the state machine. */
 export interface NativeView extends CommonView {
+  /** The latest time during which the whole cluster was stopped. */
+  readonly downtime: Downtime | undefined;
   readonly native: true;
   readonly records: Records;
   readonly timers: Timers;
   /** The latest revision. */
   readonly revision: number;
+  /** The caller's name; empty without authentication. */
+  readonly user: string;
   /** Whether the store is at its quota. */
   readonly isFull: boolean;
+  /**
+   * Whether the entry's budget is spent, so deferrable work should stop. See
+   * `native/entry-budget.ts`.
+   */
+  readonly isOverBudget: boolean;
+  /** Counts data that a call reads or rewrites, beyond its own arguments and its record changes. */
+  charge(bytes: number): void;
   /** The first keys of a range. */
   keys(from: ByteString, to: ByteString, limit: number): ByteString[];
+  /** Only for `respond`: whether a prefix is known to have at most this many keys. False if finding out costs too much. */
+  hasAtMost(prefix: ByteString, count: number): boolean;
   grantLease(lease: string, ttlSeconds: number): void;
   /** Grants a free lock without writing its key. Returns false if the key must be written. */
   lockFast(key: ByteString, value: ByteString, lease: string): boolean;
@@ -98,6 +116,10 @@ export interface Rule<Args, Result, Response = Result> {
   /** Stored in the log: a released name never changes its behaviour. */
   readonly name: string;
   readonly args: Shape<Args>;
+  /** The feature that introduced this name. */
+  readonly since?: Feature;
+  /** The feature that introduced something in these arguments, which `args` rejected before. */
+  needs?(args: Args): Feature | undefined;
   /** A query changes nothing and is not logged. */
   readonly query?: boolean;
   /** The result is kept for retries, so it is small JSON that shares no object with a record. */
@@ -116,7 +138,9 @@ export type AnyRule = Rule<unknown, unknown, unknown>;
 export function rule<Args, Result, Response = Result>(
   definition: Rule<Args, Result, Response>,
 ): Rule<Args, Result, Response> {
-  return definition;
+  // Absent fields must not be inherited from a host's additions to `Object.prototype`.
+  const absent = { since: undefined, needs: undefined, query: undefined, respond: undefined };
+  return Object.assign({}, absent, definition);
 }
 
 /** The error for a feature that the optimistic executor lacks. */

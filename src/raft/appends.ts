@@ -6,16 +6,16 @@ import type { Progress } from './progress.ts';
 import { confirmPostponed } from './reads.ts';
 import { broadcastAppends, sendAppend, sendAppends, sendTimeoutNow } from './sending.ts';
 
-/** The follower's half. */
+/** Handles an append on a follower. */
 export function handleAppend(core: Core, append: Append): void {
   const { log } = core;
   const { previousIndex, previousTerm, entries } = append;
-  // An old append: what it holds is committed here, so tell the leader where this log really is.
+  // A stale append that starts before the commit index: report the commit index to the leader.
   if (previousIndex < log.committed) return acceptUpTo(core, append.from, log.committed);
   if (!log.appendAfter({ index: previousIndex, term: previousTerm }, entries)) {
     return reject(core, append);
   }
-  // Not beyond what this append verified: behind it may stand another leader's entries.
+  // Commit only what this append verified: later entries may come from another leader.
   const verified = previousIndex + entries.length;
   log.commitTo(Math.min(append.commit, verified));
   acceptUpTo(core, append.from, verified);
@@ -36,8 +36,8 @@ export function acceptUpTo(core: Core, leader: number, index: number): void {
 }
 
 /**
- * Tells the leader where the logs may match: at or before its probe, and where this log's term is
- * not above the probe's, for there the leader's cannot be above it either.
+ * Rejects an append with a hint: the last index, at or before the probe, whose term does not exceed
+ * the probe's term. The leader's entries up to the probe have no higher term.
  */
 function reject(core: Core, append: Append): void {
   const { log } = core;
@@ -55,15 +55,12 @@ function reject(core: Core, append: Append): void {
   });
 }
 
-/**
- * Answers an append or heartbeat of an earlier term, so that its sender learns the current one and
- * steps down.
- */
+/** Replies to a leader of an earlier term, so that it learns the current term and steps down. */
 export function answerDeposedLeader(core: Core, leader: number): void {
   acceptUpTo(core, leader, 0);
 }
 
-/** The leader's half. */
+/** Handles an append response on the leader. */
 export function handleAppendReply(core: Core, reply: AppendReply, from: Progress): void {
   from.active = true;
   if (reply.rejected) handleRejection(core, reply, from);
@@ -71,7 +68,7 @@ export function handleAppendReply(core: Core, reply: AppendReply, from: Progress
 }
 
 function handleRejection(core: Core, reply: AppendReply, from: Progress): void {
-  // The member's term at the hint bounds where the logs can match, as it did on its side.
+  // Skip the leader's entries whose term exceeds the hint's term: they cannot match.
   const hint =
     reply.hintTerm > 0
       ? core.log.possibleMatch(reply.hintIndex, reply.hintTerm).index
@@ -82,13 +79,13 @@ function handleRejection(core: Core, reply: AppendReply, from: Progress): void {
 }
 
 function handleAcceptance(core: Core, index: number, from: Progress): void {
-  // A probe of a member that has everything changes no match, but ends the probing.
+  // Probing an up-to-date member does not advance `match`, but must end the probe state.
   const answersProbe = from.state === 'probe' && from.match === index;
   if (!from.advance(index) && !answersProbe) return;
   if (from.state === 'probe') {
     from.becomeReplicate();
   } else if (from.state === 'snapshot') {
-    // At whatever index the member restored: if our log goes on from there, so can we.
+    // Resume replication if the log continues from the restored index, whichever it is.
     if (from.match + 1 >= core.log.firstIndex()) from.becomeReplicate();
   } else {
     from.inflights.release(index);

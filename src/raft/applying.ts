@@ -6,12 +6,12 @@ import type { Appended, Applied } from './input.ts';
 import { propose } from './proposals.ts';
 
 /**
- * An append task is durable. One made in an earlier term vouches for no entry: since then the same
- * indexes may have been rewritten, and rewritten back, with the later writes still on their way.
+ * Handles a durable append task. A task from an earlier term confirms no entries: the same indexes
+ * may since have been overwritten and restored, with those writes still in flight.
  */
 export function handleAppended(core: Core, { term, last, snapshotIndex }: Appended): void {
   if (last !== undefined && term === core.term) core.log.unstable.markStable(last);
-  // A snapshot holds what is committed, and that is the same in every term.
+  // A snapshot holds only committed state, so it is valid in any term.
   if (snapshotIndex > 0) {
     core.log.unstable.markSnapshotStable(snapshotIndex);
     if (!core.log.installing) core.replacedMembership = undefined;
@@ -23,7 +23,7 @@ export function handleApplied(core: Core, { entries }: Applied): void {
   const last = entries[entries.length - 1];
   if (last === undefined) return;
   appliedTo(core, last.index, entriesBytes(entries));
-  // The quota may have counted less than this at the start of the term, so it stops at zero.
+  // Clamp at zero: the count may have been too low at the start of the term.
   core.uncommittedBytes = Math.max(0, core.uncommittedBytes - payloadBytes(entries));
 }
 
@@ -33,8 +33,8 @@ function appliedTo(core: Core, index: number, bytes: number): void {
 }
 
 /**
- * The leader leaves a joint configuration by itself where that was asked for. Each applied entry
- * is an occasion, and so is each election timeout, so that a transfer in between only delays it.
+ * Proposes leaving a joint configuration if `autoLeave` is set. It is retried after each apply and
+ * each election timeout, so a leadership transfer only delays it.
  */
 export function leaveJointIfDue(core: Core): void {
   if (core.role !== 'leader' || !core.configuration.autoLeave || !core.committedInTerm) return;

@@ -25,7 +25,7 @@ function group(state: Partial<ConfigurationState>): Membership {
   return restoreMembership({ ...emptyConfiguration, ...state }, context);
 }
 
-/** Any configuration that is not joint, of members 1 … 6, with a voter. */
+/** Any non-joint configuration of members 1 … 6 with at least one voter. */
 const configurations = fc
   .array(fc.constantFrom('voter', 'learner', 'none'), { minLength: 6, maxLength: 6 })
   .filter((roles) => roles.includes('voter'))
@@ -40,7 +40,7 @@ const step: fc.Arbitrary<ChangeStep> = fc.record({
 });
 const steps = fc.array(step, { minLength: 1, maxLength: 5 });
 
-/** The result, or undefined where the change is refused. */
+/** The result, or undefined if the change is rejected. */
 function attempt(change: () => Membership): Membership | undefined {
   try {
     return change();
@@ -50,14 +50,14 @@ function attempt(change: () => Membership): Membership | undefined {
   }
 }
 
-/** Whether a set that is a quorum of one half, or of both if there are two, decides alone. */
+/** Whether a set is a quorum of the configuration, including both halves if it is joint. */
 function decides(of: ConfigurationState, set: readonly number[]): boolean {
   return [of.voters, of.votersOutgoing]
     .filter((half) => half.length > 0)
     .every((half) => half.filter((id) => set.includes(id)).length >= majority(half.length));
 }
 
-/** Every quorum of one meets every quorum of the other: no two decide apart. */
+/** Every quorum of one configuration intersects every quorum of the other. */
 function intersect(first: ConfigurationState, second: ConfigurationState): boolean {
   const all = [1, 2, 3, 4, 5, 6, 7];
   for (let bits = 0; bits < 2 ** all.length; bits++) {
@@ -68,8 +68,8 @@ function intersect(first: ConfigurationState, second: ConfigurationState): boole
   return true;
 }
 
-describe('changes of configuration', () => {
-  test('a simple change comes to the same as joint in and out', () => {
+describe('configuration changes', () => {
+  test('a simple change equals entering and leaving a joint configuration', () => {
     fc.assert(
       fc.property(configurations, steps, (current, changes) => {
         const simple = attempt(() => simpleChange(current, changes, context));
@@ -100,7 +100,7 @@ describe('changes of configuration', () => {
     );
   });
 
-  test('whatever the steps, the result is sound and the one taken stays as it was', () => {
+  test('any steps produce a valid result and leave the input unchanged', () => {
     fc.assert(
       fc.property(configurations, steps, fc.boolean(), (current, changes, autoLeave) => {
         const before = structuredClone(current.configuration);
@@ -117,7 +117,7 @@ describe('changes of configuration', () => {
     );
   });
 
-  test('members that stay keep what is known of them', () => {
+  test('remaining members keep their progress', () => {
     const current = group({ voters: [1, 2, 3] });
     current.progress.get(2)!.match = 7;
     const next = simpleChange(current, [{ type: 'add-voter', member: 4 }], context);
@@ -147,11 +147,11 @@ describe('changes of configuration', () => {
       [{ type: 'add-voter', member: 3 }],
       /in joint config/,
     ],
-  ])('refused: %s', (_, state, changes, reason) => {
+  ])('rejects: %s', (_, state, changes, reason) => {
     expect(() => simpleChange(group(state), changes, context)).toThrow(reason);
   });
 
-  test('joint may not be entered twice, nor left when it was not entered', () => {
+  test('rejects entering a joint configuration twice, or leaving a non-joint one', () => {
     const joint = group({ voters: [1, 2], votersOutgoing: [1] });
     expect(() => enterJoint(joint, { autoLeave: false, steps: [] }, context)).toThrow(/already/);
     expect(() => leaveJoint(group({ voters: [1] }))).toThrow(/non-joint/);
@@ -164,7 +164,7 @@ describe('changes of configuration', () => {
     ).toThrow(/zero-voter/);
   });
 
-  // Transition, number of steps: whether it goes through a joint configuration, and leaves alone.
+  // For each transition and step count: whether it is joint, and whether it leaves automatically.
   test.each([
     ['auto', 1, false, false],
     ['auto', 2, true, true],
@@ -185,7 +185,7 @@ describe('changes of configuration', () => {
   );
 });
 
-test('a forced change leaves those it names, whatever the group was', () => {
+test('a forced change keeps only the listed members, whatever the previous configuration', () => {
   fc.assert(
     fc.property(configurations, steps, fc.boolean(), (before, changes, autoLeave) => {
       const joint = attempt(() => enterJoint(before, { autoLeave, steps: changes }, context));

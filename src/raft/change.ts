@@ -19,21 +19,21 @@ import { type MemberId, NOBODY } from './entry.ts';
 import { Inflights } from './inflights.ts';
 import { Progress } from './progress.ts';
 
-/** A configuration, and what is known of each member in it, in ascending order of ids. */
+/** A configuration and the progress of its members, sorted by id. */
 export interface Membership {
   readonly configuration: ConfigurationState;
   readonly progress: ReadonlyMap<MemberId, Progress>;
 }
 
-/** What a new member's progress starts with. */
+/** The values that initialize a new member's progress. */
 export interface ChangeContext {
-  /** The last index of the log: a newcomer is first probed there. */
+  /** The last log index, where probing of a new member starts. */
   readonly lastIndex: number;
   readonly inflightMessagesMax: number;
   readonly inflightBytesMax: number;
 }
 
-/** Applies a change of either kind, as its steps and transition ask. */
+/** Applies a simple, joint or forced change, depending on its steps and transition. */
 export function applyChange(
   current: Membership,
   change: ConfigurationChange,
@@ -49,22 +49,22 @@ export function applyChange(
 }
 
 /**
- * What a lost majority is recovered with: whoever is added votes, and nobody else is part of the
- * group any more, whatever it was. It is safe only because people say that the others are gone; such
- * an entry is written into a stopped member's log, never proposed.
+ * Recovers from quorum loss by replacing the entire configuration with the listed voters. This is
+ * safe only if the operator is right that the other members are gone. The entry is written to a
+ * stopped member's log and is never proposed.
  */
 function forceVoters(steps: readonly ChangeStep[], context: ChangeContext): Membership {
   const voters = steps.map(({ member }) => member).sort((a, b) => a - b);
   return restoreMembership({ ...emptyConfiguration, voters }, context);
 }
 
-/** Whether a change asks to leave a joint configuration: it has no steps of its own. */
+/** Whether a change leaves a joint configuration, which it signals by having no steps. */
 export function leavesJoint(change: ConfigurationChange): boolean {
   return change.transition === 'auto' && change.steps.length === 0;
 }
 
 /**
- * Applies steps at once, which may change one voter at the most (§4.1).
+ * Applies steps without a joint configuration. At most one voter may change (§4.1).
  * @throws QuorateError `unsafe-change`
  */
 export function simpleChange(
@@ -93,7 +93,7 @@ export function enterJoint(
   context: ChangeContext,
 ): Membership {
   if (isJoint(current.configuration)) throw unsafe('config is already joint');
-  // Nobody to outvote: a first configuration is made by simple changes.
+  // There is no outgoing majority: the first configuration must be built by simple changes.
   if (current.configuration.voters.length === 0)
     throw unsafe("can't make a zero-voter config joint");
   const draft = new Draft(current);
@@ -104,7 +104,7 @@ export function enterJoint(
 }
 
 /**
- * Leaves a joint configuration: the outgoing half falls away, and who waited becomes a learner.
+ * Leaves a joint configuration: drops the outgoing voters and turns `learnersNext` into learners.
  * @throws QuorateError `unsafe-change`
  */
 export function leaveJoint(current: Membership): Membership {
@@ -137,7 +137,7 @@ export function isJoint(configuration: ConfigurationState): boolean {
   return configuration.votersOutgoing.length > 0;
 }
 
-/** A membership while it is being changed. */
+/** A mutable copy of a membership, used while applying a change. */
 class Draft {
   readonly voters: Set<MemberId>;
   readonly outgoing: Set<MemberId>;
@@ -190,7 +190,7 @@ class Draft {
     this.forgetUnlessNeeded(member);
   }
 
-  /** Starts a member's progress: its log is unknown, so it is probed from our end. */
+  /** Creates a new member's progress. Its log is unknown, so probing starts at the last index. */
   meet(member: MemberId, context: ChangeContext): void {
     if (this.progress.has(member)) return;
     const made = new Progress({
@@ -199,7 +199,7 @@ class Draft {
       next: Math.max(context.lastIndex, 1),
       inflights: new Inflights(context.inflightMessagesMax, context.inflightBytesMax),
     });
-    // Without this check-quorum would count a newcomer as dead before it could answer.
+    // Otherwise check-quorum would count a new member as inactive before it could respond.
     made.active = true;
     this.progress.set(member, made);
   }
@@ -225,7 +225,7 @@ class Draft {
   }
 }
 
-/** What holds of every configuration; a change that breaks it is a bug of this file. */
+/** Asserts the configuration invariants. A violation is a bug in this file. */
 function assertSound(
   configuration: ConfigurationState,
   progress: ReadonlyMap<MemberId, Progress>,

@@ -283,7 +283,7 @@ const cases = [
   bad('a report on nobody', 'out-of-range', { type: 'report-snapshot', member: 0, failed: true }),
 ];
 
-describe('bad input is refused with a code, and nothing changes', () => {
+describe('invalid input is rejected with a code and changes nothing', () => {
   test.each(cases)('$name: $code', ({ code, input, role }) => {
     const raft = member(role);
     const before = picture(raft);
@@ -298,14 +298,14 @@ describe('bad input is refused with a code, and nothing changes', () => {
     expect(picture(raft)).toEqual(before);
   });
 
-  test('the numbers just inside the range are taken', () => {
+  test('accepts numbers at the limits of the range', () => {
     const raft = member('follower');
     const max = Number.MAX_SAFE_INTEGER;
     raft.step({ ...append, type: 'append', term: max, commit: max, entries: [] });
     expect(raft.status()).toMatchObject({ term: max, leader: 2 });
   });
 
-  test('after a refusal the instance goes on', () => {
+  test('the instance remains usable after a rejection', () => {
     const raft = member('leader');
     expect(() => raft.step(propose() as Input)).toThrow();
     expect(raft.step({ type: 'propose', entries: [{ type: 'normal', data: x }] })).toMatchObject({
@@ -321,7 +321,7 @@ describe('a failed assertion', () => {
     expect(() => raft.step({ type: 'applied', entries: [entry(99, 3)] })).toThrow(AssertionError);
   }
 
-  test('yields nothing to persist or send, though there was something before', () => {
+  test('discards pending work to persist or send', () => {
     const raft = member('follower');
     raft.step({ type: 'heartbeat', from: 2, to: 1, term: 3, commit: 2, round: 1 });
     expect(raft.hasReady()).toBe(true);
@@ -331,7 +331,7 @@ describe('a failed assertion', () => {
     expect(() => raft.advance()).toThrow(/has failed/);
   });
 
-  test('is final: no input is taken any more', () => {
+  test('is permanent: all further input is rejected', () => {
     const raft = member('follower');
     fail(raft);
     expect(() => raft.step({ type: 'tick' })).toThrow(/has failed/);
@@ -342,8 +342,8 @@ describe('a failed assertion', () => {
   });
 });
 
-describe('a leader that knows of more than the log holds', () => {
-  test('shows by a heartbeat that the end is lost', () => {
+describe('a leader whose commit index is past the end of the local log', () => {
+  test('reveals the lost entries with a heartbeat', () => {
     const raft = member('follower');
     const heartbeat = { type: 'heartbeat', from: 2, to: 1, term: 3, round: 0 } as const;
     expect(() => raft.step({ ...heartbeat, commit: 3 })).toThrow(/the end of the log is lost/);
@@ -353,7 +353,7 @@ describe('a leader that knows of more than the log holds', () => {
   });
 });
 
-test('nobody proposes a forced change', () => {
+test('rejects a proposed forced change', () => {
   const raft = member('leader');
   const steps = [{ type: 'add-voter', member: 1 }] as const;
   const data = encodeChange({ transition: 'forced', steps, context: new Uint8Array() });

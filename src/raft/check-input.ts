@@ -20,7 +20,7 @@ import { decodeChange } from './wire/change.ts';
 
 /**
  * @throws QuorateError `malformed-message`, `out-of-range`, `unknown-sender`, `entry-too-large`;
- *   `log-damaged` where a leader knows that this member had more than it has
+ * `log-damaged` if a heartbeat shows that this member lost acknowledged entries
  */
 export function checkInput(core: Core, input: Input): void {
   switch (input.type) {
@@ -104,12 +104,15 @@ function checkMessage(core: Core, message: Message): void {
     case 'timeout-now':
       return;
     default:
-      // Only a caller without types gets here.
+      // Reachable only from untyped callers.
       malformed(`unknown message type ${JSON.stringify((message as { type: unknown }).type)}`);
   }
 }
 
-/** Answers from outside the configuration mean nothing; this member answers only to itself. */
+/**
+ * Rejects replies from outside the configuration, and self-addressed messages other than append and
+ * vote replies.
+ */
 function checkSender(core: Core, { type, from }: Message): void {
   const reply = type.endsWith('-reply') && type !== 'read-index-reply';
   const ownReply = type === 'append-reply' || type === 'vote-reply' || type === 'pre-vote-reply';
@@ -142,7 +145,7 @@ function checkAppend({ term, previousIndex, previousTerm, entries, commit }: App
   }
 }
 
-/** Nobody can have got from this leader what it has not: counting it would commit too early. */
+/** Rejects an acknowledgement past the end of the log: counting it could commit too early. */
 function checkAcknowledgement(core: Core, { term, index, rejected, from }: AppendReply): void {
   if (core.role !== 'leader' || term !== core.term || rejected) return;
   if (index > core.log.lastIndex()) {
@@ -152,7 +155,7 @@ function checkAcknowledgement(core: Core, { term, index, rejected, from }: Appen
   }
 }
 
-/** Nor answered a round that was not begun: it would confirm reads that are still to come. */
+/** Rejects a reply to a round that has not started: it would confirm future reads. */
 function checkConfirmation(core: Core, { term, round, from }: HeartbeatReply): void {
   if (core.role !== 'leader' || term !== core.term) return;
   if (round > core.reads.latestRound) {
@@ -163,8 +166,9 @@ function checkConfirmation(core: Core, { term, round, from }: HeartbeatReply): v
 }
 
 /**
- * A leader says by this that the log was known to hold `commit`. If it does not any more, what was
- * acknowledged is lost: a disk has lied, or a last batch that nothing vouched for yet was damaged.
+ * A heartbeat's `commit` is an index that this member has acknowledged. If the log is shorter, data
+ * was lost: the disk did not honor an fsync, or the last batch was corrupted before anything proved
+ * it durable.
  */
 function checkOwnLog(core: Core, { term, commit, from }: Heartbeat): void {
   const last = core.log.lastIndex();

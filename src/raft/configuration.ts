@@ -6,16 +6,16 @@
  * the outgoing voters. A voter that is being demoted stays in `learnersNext`, and keeps its
  * outgoing vote until the joint configuration ends.
  */
-/** A member's id in 1 … 2^53 − 1. Ids are never used again, even for the same machine. */
+/** A member id in 1 … 2^53 − 1. Ids are never reused, even for the same machine. */
 export type MemberId = number;
 
-/** Stands where a member id may be absent: no leader, no vote. */
+/** The placeholder for an absent member id: no leader or no vote. */
 export const NOBODY: MemberId = 0;
 
 /** A configuration as stored in snapshots and reported in status. Lists are sorted ascending. */
 export interface ConfigurationState {
   readonly voters: readonly MemberId[];
-  /** Not empty exactly while the configuration is joint. */
+  /** Non-empty if and only if the configuration is joint. */
   readonly votersOutgoing: readonly MemberId[];
   readonly learners: readonly MemberId[];
   /** Voters of the outgoing half that become learners when the joint configuration is left. */

@@ -14,28 +14,28 @@ import type { Progress } from './progress.ts';
 import { ReadQueue } from './read-queue.ts';
 import type { Role } from './ready.ts';
 
-/** What a suspect member waits for; see recovering.ts. */
+/** The recovery state of a member that lost log entries; see recovering.ts. */
 export interface Recovering {
-  /** The read id of its question to the leader, and when it was asked; 0 before. */
+  /** The id of its read index request and the tick when it was sent; 0 until then. */
   askedId: number;
   askedAtTick: number;
-  /** The index that a leader has named. */
+  /** The read index that a leader returned. */
   confirmed: number | undefined;
-  /** It may have voted in terms that it does not remember. */
+  /** Whether the member may have forgotten votes that it cast. */
   votesLost: boolean;
 }
 
 export class Core {
   readonly settings: Settings;
   readonly id: MemberId;
-  /** Names this life of the instance; see `Vote.incarnation`. */
+  /** Identifies this run of the instance; see `Vote.incarnation`. */
   readonly incarnation: number;
 
-  // Persistent state on all servers: durable before anything that rests on it leaves.
+  // Persistent state on all servers: durable before any message that depends on it is sent.
 
   /** The latest term seen; it only grows. */
   term = 0;
-  /** Whom this member voted for in `term`: once set, it stays for the term. */
+  /** The member voted for in `term`. Once set, it is fixed for the term. */
   vote: MemberId = NOBODY;
   /** The entries, and how far they are committed and applied. */
   readonly log: Log;
@@ -43,69 +43,69 @@ export class Core {
   // Volatile state on all servers.
 
   role: Role = 'follower';
-  /** The leader of `term` as far as known; one term has one leader at the most (§5.2). */
+  /** The leader of `term`, if known. A term has at most one leader (§5.2). */
   leader: MemberId = NOBODY;
-  /** The configuration that was applied last, and what is known of its members' logs. */
+  /** The last applied configuration and its members' progress. */
   membership: Membership;
   /**
-   * While a snapshot waits to be installed: the membership of the state machine as it still is.
-   * The entries that are being applied belong to it, and not to the snapshot's.
+   * The state machine's current membership while a snapshot awaits installation. Entries that are
+   * still being applied change this membership, not the snapshot's.
    */
   replacedMembership: Membership | undefined;
-  /** Ticks since the leader was heard, a vote was granted, or (leading) quorum was checked. */
+  /** Ticks since the last leader contact, granted vote or, on a leader, quorum check. */
   electionElapsedTicks = 0;
-  /** How many such ticks start an election: drawn anew with each wait (§5.2). */
+  /** The election timeout, randomized on every timer restart (§5.2). */
   electionTimeoutTicks = 0;
-  /** Ticks since this instance started: for leases, and to give up reads. */
+  /** Ticks since this instance started, for leases and read expiry. */
   ticksSinceStart = 0;
   /**
-   * Ticks since a leader was heard, or since this instance started: it may have heard one in its
-   * earlier life. Only leases look at it. Unlike the election timer nothing else restarts it.
+   * Ticks since the last leader contact or since startup, because the previous incarnation may have
+   * heard from a leader. Used only for leases. Unlike the election timer, nothing else resets it.
    */
   ticksSinceLeader = 0;
 
   // Volatile state on candidates.
 
-  /** Who answered this candidacy, and how. */
+  /** The responses to the current campaign, by voter. */
   votes = new Map<MemberId, boolean>();
 
   // Volatile state on leaders.
 
   heartbeatElapsedTicks = 0;
-  /** Whom leadership is being handed to, or {@link NOBODY}; no proposals are taken meanwhile. */
+  /** The leadership transfer target, or {@link NOBODY}. Proposals are rejected while it is set. */
   transferTarget: MemberId = NOBODY;
   /**
    * No configuration change may be proposed until this index is applied: it is the index of the
    * last one proposed, or, conservatively, the last index when the term began (§4.1).
    */
   pendingChangeIndex = 0;
-  /** Payload in the log's tail that is not known to be applied; bounded by the quota. */
+  /** The payload size of entries not known to be applied, bounded by `uncommittedBytesMax`. */
   uncommittedBytes = 0;
   readonly lease: Lease;
 
-  /** Reads on their way, on leaders and followers alike. */
+  /** Pending reads, on both leaders and followers. */
   readonly reads = new ReadQueue();
 
-  /** Set while this member must neither vote nor count: it lost a part of its log. */
+  /** Set while this member recovers lost entries. It must not vote or count towards a quorum. */
   suspicion: Recovering | undefined;
 
-  /** The host wants this member not to lead; see `Raft.renounce`. */
+  /** Set if the host has barred this member from campaigning; see `Raft.renounce`. */
   renounced = false;
 
   // Quiescence.
 
-  /** While quiet, ticks do nothing; the next message or request wakes. */
+  /** While quiesced, ticks do not advance the timers. The next message or request clears this. */
   quiet = false;
   /** Ticks since the group last had work. */
   idleTicks = 0;
 
   // Output.
 
-  /** Messages that may leave at once. */
+  /** Messages that may be sent immediately. */
   messages: Message[] = [];
-  /** Messages that vouch for state: they leave when all of it so far is durable. */
+  /** Messages that acknowledge state. They are sent once all state so far is durable. */
   messagesAfterAppend: Message[] = [];
-  /** The storage lacked something that is needed: wait for `storage-ready`. */
+  /** Set after a cache miss for the next entries to apply, until `storage-ready` arrives. */
   awaitingStorage = false;
 
   constructor(settings: Settings) {
@@ -120,9 +120,9 @@ export class Core {
     const { log } = this;
     this.term = hardState.term;
     this.vote = hardState.vote;
-    // The stored commit index may lag, for it is written without an fsync and beside the work of the
-    // state machine. What was applied, compacted or installed is committed in any case. It never
-    // lies beyond the log, which commitTo asserts.
+    // The stored commit index may lag, because it is written without an fsync and concurrently with
+    // applying. Anything applied, compacted or installed is committed regardless. `commitTo`
+    // asserts that the index is within the log.
     const applied = settings.applied ?? 0;
     log.commitTo(Math.max(hardState.commit, applied));
     if (applied > 0) log.markApplied(applied, 0);
@@ -151,13 +151,13 @@ export class Core {
     return voters.includes(member) || votersOutgoing.includes(member);
   }
 
-  /** The only voter decides alone. */
+  /** Whether this member is the only voter, and so forms a quorum alone. */
   get isOnlyVoter(): boolean {
     const { voters } = this.configuration;
     return voters.length === 1 && voters[0] === this.id && !isJoint(this.configuration);
   }
 
-  /** Whether this member may stand for election: it votes, its log is whole, and its host agrees. */
+  /** Whether this member may campaign: it is a voter with an intact log and has not renounced. */
   get promotable(): boolean {
     return (
       this.isVoter(this.id) &&
@@ -167,7 +167,7 @@ export class Core {
     );
   }
 
-  /** Whether a leader may count on its commit index: it has committed in its own term (§8). */
+  /** Whether an entry of this term is committed, so a leader's commit index is current (§8). */
   get committedInTerm(): boolean {
     return this.log.term(this.log.committed) === this.term;
   }
@@ -183,15 +183,15 @@ export class Core {
     this.electionTimeoutTicks = electionTicks + random.below(electionTicks);
   }
 
-  /** Queues a message that may leave before the state so far is durable. */
+  /** Queues a message that may be sent before the current state is durable. */
   send(message: Message): void {
     assert(message.to !== this.id, () => `a ${message.type} is addressed to its sender`);
     this.messages.push(this.#marked(message));
   }
 
   /**
-   * Queues a message that vouches for a vote or for entries: it must not be seen before they are
-   * durable (thesis §3.8). Refusals go the same way, for they may rest on unsaved state too.
+   * Queues a message that acknowledges a vote or entries, to be sent once they are durable (thesis
+   * §3.8). Rejections use this queue too, because they may also depend on unpersisted state.
    */
   sendAfterAppend(message: Message): void {
     this.messagesAfterAppend.push(this.#marked(message));

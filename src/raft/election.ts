@@ -6,22 +6,22 @@ import { jointVote } from './quorum.ts';
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from './roles.ts';
 import { broadcastAppends } from './sending.ts';
 
-/** Why an election starts: time passed or the host asks, or the leader does. */
+/** Why an election starts. `timeout` also covers a `campaign` input from the host. */
 export type Reason = 'timeout' | 'transfer';
 
-/** Starts an election unless this member must not stand now. */
+/** Starts an election if this member is eligible to campaign. */
 export function startElection(core: Core, reason: Reason): void {
   if (core.role === 'leader' || !core.promotable || hasUnappliedChange(core)) return;
-  // A lease promises that nobody who has just heard the leader helps to replace it.
+  // Leases require that a member with recent leader contact does not help replace the leader.
   if (reason === 'timeout' && keepsLease(core)) return;
   if (core.settings.preVote && reason === 'timeout') campaign(core, 'pre-vote', reason);
-  // The leader itself gave way: there is nothing to ask first (thesis §9.6).
+  // A transfer skips the pre-vote, because the leader requested the election (thesis §9.6).
   else campaign(core, 'vote', reason);
 }
 
 /**
- * Configurations take effect when they are applied, so that a member with a committed change not
- * yet applied would count the wrong quorum.
+ * Configurations take effect when applied, so a member with a committed but unapplied change would
+ * count the wrong quorum.
  */
 function hasUnappliedChange(core: Core): boolean {
   const { log, settings } = core;
@@ -38,7 +38,7 @@ function hasUnappliedChange(core: Core): boolean {
 function campaign(core: Core, type: 'pre-vote' | 'vote', reason: Reason): void {
   if (type === 'pre-vote') becomePreCandidate(core);
   else becomeCandidate(core);
-  // A pre-vote asks for the term that would come, without going there.
+  // A pre-vote requests the next term without incrementing the current one.
   const term = type === 'pre-vote' ? core.term + 1 : core.term;
   const last = core.log.last();
   const transfer = reason === 'transfer';
@@ -67,13 +67,13 @@ function votersAscending(core: Core): number[] {
 }
 
 /**
- * The vote rule. A vote is granted if
- * 1. it repeats one given, or none was given in this term and no leader is known in it, or it is
- *    only a pre-vote for a later term (§5.2);
- * 2. the candidate's log is at least as good as ours (§5.4.1); and
- * 3. this member has no higher priority with as good a log, and has not lost a part of it.
+ * Grants a vote if:
+ * 1. it repeats an earlier vote, or this term has no vote and no known leader, or the request is a
+ *    pre-vote for a later term (§5.2);
+ * 2. the candidate's log is at least as up to date as this member's (§5.4.1); and
+ * 3. this member does not outrank the candidate and has not lost log entries.
  *
- * A learner votes too: it may have been promoted without knowing it yet.
+ * Learners vote too, because they may not know yet that they have been promoted.
  */
 export function handleVote(core: Core, request: Vote): void {
   const free =
@@ -83,8 +83,8 @@ export function handleVote(core: Core, request: Vote): void {
   const upToDate = core.log.isUpToDate({ term: request.lastTerm, index: request.lastIndex });
   const trusted = core.suspicion === undefined;
   const granted = free && upToDate && trusted && !outranks(core, request);
-  // A pre-vote binds nobody. If it reset the timer as well, members that only ask whether they could
-  // win would keep others from standing.
+  // A pre-vote is not binding. If it reset the timer, repeated pre-votes would keep other members
+  // from campaigning.
   if (granted && request.type === 'vote') {
     core.electionElapsedTicks = 0;
     core.vote = request.from;
@@ -92,16 +92,16 @@ export function handleVote(core: Core, request: Vote): void {
   replyToVote(core, request, granted);
 }
 
-/** Whether this member should lead rather than a candidate whose log is at least as good. */
+/** Whether this member's priority overrides a candidate whose log is at least as up to date. */
 function outranks(core: Core, request: Vote): boolean {
   const last = core.log.last();
-  // With a worse log this member could not win: then its refusal would only prevent elections.
+  // With an older log this member could not win, so rejecting would only block the election.
   const equal = request.lastIndex === last.index && request.lastTerm === last.term;
   const above = core.settings.priority > request.priority;
   return equal && above && !request.transfer && core.promotable;
 }
 
-/** A grant carries the term asked for, a refusal our own: it may teach the candidate a later one. */
+/** A grant carries the requested term. A rejection carries ours, which may be later. */
 function replyToVote(
   core: Core,
   request: Pick<Vote, 'type' | 'from' | 'term' | 'incarnation'>,
@@ -119,19 +119,19 @@ function replyToVote(
 }
 
 /**
- * Refuses a vote request of an earlier term instead of ignoring it: the candidate would never learn
- * the current term, and could not win an election.
+ * Rejects a vote request from an earlier term. If it were ignored, the candidate would never learn
+ * the current term and could not win an election.
  */
 export function refuseLateVote(core: Core, request: Vote): void {
   replyToVote(core, request, false);
 }
 
-/** Counts a vote; the answers to pre-votes count for nothing in the election proper. */
+/** Counts a vote. Pre-vote replies do not count in the real election. */
 export function handleVoteReply(core: Core, reply: VoteReply): void {
   if (reply.incarnation !== core.incarnation) return;
   if ((reply.type === 'pre-vote-reply') !== (core.role === 'pre-candidate')) return;
   if (learnsCommit(core, reply) && hasUnappliedChange(core)) {
-    // Who counts has changed: apply that first, then stand again.
+    // The voters may have changed: apply the change first, then campaign again.
     return becomeFollower(core, core.term, NOBODY);
   }
   if (!core.votes.has(reply.from)) core.votes.set(reply.from, reply.granted);
@@ -140,19 +140,19 @@ export function handleVoteReply(core: Core, reply: VoteReply): void {
   if (result === 'lost') becomeFollower(core, core.term, NOBODY);
   if (result !== 'won') return;
   if (core.role === 'pre-candidate') return campaign(core, 'vote', 'timeout');
-  // Its own vote counts only once it is durable, and must be among them. Otherwise a leader could
-  // crash, forget its vote, and let somebody else lead the same term with a different log.
+  // The quorum must include the candidate's own vote, which counts only once durable. Otherwise a
+  // leader could crash, forget its vote, and let another member lead the same term with a different
+  // log.
   if (core.votes.get(core.id) !== true) return;
   becomeLeader(core);
   broadcastAppends(core);
 }
 
 /**
- * A candidate learns from a refusal what is committed; returns whether it learnt anything. Without
- * that, a leader which removes itself and is then heard no more could strand the others: in their
- * view it still votes, its log is longer by what it had no time to commit, and the entry that
- * removes it, though they have it, they do not know to be committed. Where the logs match they
- * agree up to there (§5.3).
+ * Advances a candidate's commit index from a vote rejection, and returns whether it moved.
+ * Otherwise a leader that removes itself and then goes silent could strand the others: they have
+ * the removal entry but do not know that it is committed, so they still need the vote of a member
+ * whose uncommitted entries make its log longer. This is safe by log matching (§5.3).
  */
 function learnsCommit({ log }: Core, { commit, granted }: VoteReply): boolean {
   if (granted || commit.index <= log.committed || !log.matches(commit)) return false;
@@ -161,8 +161,8 @@ function learnsCommit({ log }: Core, { commit, granted }: VoteReply): boolean {
 }
 
 /**
- * Vote stickiness (§6.2): who has heard from a leader within the shortest election timeout grants
- * no vote, so that a member that was cut off or removed cannot depose a leader that works.
+ * Vote stickiness (§6.2): a member that heard from a leader within the minimum election timeout
+ * grants no votes, so a partitioned or removed member cannot depose a healthy leader.
  */
 export function hearsLeader(core: Core): boolean {
   const { settings } = core;
@@ -172,9 +172,9 @@ export function hearsLeader(core: Core): boolean {
 }
 
 /**
- * The promise that lease reads rest on (§6.4.1): no vote for an election timeout after a leader was
- * heard. It holds in whatever term this member has come to since, for a message of a later term may
- * have reached it and not yet the leader, whose lease runs on.
+ * The guarantee behind lease reads (§6.4.1): no votes for one election timeout after leader
+ * contact. It holds across term changes, because a later term may have reached this member but not
+ * the leader, whose lease is still valid.
  */
 export function keepsLease({ lease, settings, ticksSinceLeader }: Core): boolean {
   return lease.inUse && ticksSinceLeader < settings.electionTicks;

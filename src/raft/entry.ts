@@ -1,8 +1,8 @@
 /**
- * What Raft replicates and what it keeps: entries, snapshots and the hard state.
+ * The data that Raft replicates and persists: entries, snapshots and the hard state.
  *
- * Terms, indexes and member ids are whole numbers in 0 … 2^53 − 1, where 0 means "none": the log's
- * first entry has index 1, the first election makes term 1, and member ids start at 1.
+ * Terms, indexes and member ids are integers in 0 … 2^53 − 1, where 0 means "none". The first
+ * entry, the first elected term and the first member id are all 1.
  */
 import type { ConfigurationState, MemberId } from './configuration.ts';
 
@@ -58,7 +58,7 @@ export interface Snapshot {
 
 export const emptyBytes: Uint8Array = new Uint8Array(0);
 
-/** Bytes that an entry is counted with beside its data: term, index, type and length. */
+/** The size counted for an entry in addition to its data: term, index, type and length. */
 export const ENTRY_OVERHEAD_BYTES = 16;
 
 /** The size that limits count for an entry. */
@@ -73,7 +73,7 @@ export function entriesBytes(entries: readonly Proposal[]): number {
   return bytes;
 }
 
-/** The sum of the data's lengths alone: what counts against the quota of uncommitted bytes. */
+/** The total data size without overhead, as counted against `uncommittedBytesMax`. */
 export function payloadBytes(entries: readonly Proposal[]): number {
   let bytes = 0;
   for (const entry of entries) bytes += entry.data.length;

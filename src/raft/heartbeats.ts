@@ -5,17 +5,17 @@ import type { Progress } from './progress.ts';
 import { confirmRound } from './reads.ts';
 import { sendAppend } from './sending.ts';
 
-/** The follower's half. */
+/** Handles a heartbeat on a follower. */
 export function handleHeartbeat(core: Core, { from, commit, round }: Heartbeat): void {
-  // A leader that does not know of the loss yet says what this log once matched.
+  // After a log loss, the leader's `commit` may refer to entries that are gone.
   if (core.suspicion === undefined) core.log.commitTo(commit);
   core.send({ type: 'heartbeat-reply', from: core.id, to: from, term: core.term, round });
 }
 
-/** The leader's half. */
+/** Handles a heartbeat response on the leader. */
 export function handleHeartbeatReply(core: Core, reply: HeartbeatReply, from: Progress): void {
   from.active = true;
-  // Whatever was on its way may be lost: one more append, empty if the window is full, finds out.
+  // In-flight appends may be lost. Send one more to find out, empty if the window is full.
   from.appendsPaused = false;
   if (from.match < core.log.lastIndex() || from.state === 'probe') {
     sendAppend(core, from, { evenIfEmpty: true });

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Inflights } from './inflights.ts';
 
-describe('the window of appends on their way', () => {
-  test('it is full at so many messages', () => {
+describe('the window of in-flight appends', () => {
+  test('is full at the message limit', () => {
     const window = new Inflights(2, 1000);
     window.add(1, 10);
     expect(window.full).toBe(false);
@@ -12,7 +12,7 @@ describe('the window of appends on their way', () => {
     expect(() => window.add(3, 10)).toThrow(/window was full/);
   });
 
-  test('it is full at so many bytes, and one message may go beyond', () => {
+  test('is full at the byte limit, which one message may exceed', () => {
     const window = new Inflights(100, 10);
     window.add(1, 9);
     expect(window.full).toBe(false);
@@ -24,7 +24,7 @@ describe('the window of appends on their way', () => {
     expect(window).toMatchObject({ full: false, bytes: 0, messages: 0 });
   });
 
-  test('an acknowledgement frees all before it, a late one nothing', () => {
+  test('an acknowledgement frees all earlier slots, and a stale one frees none', () => {
     const window = new Inflights(10, 1000);
     for (let index = 1; index <= 5; index++) window.add(index * 10, index);
     window.release(35);
@@ -39,14 +39,14 @@ describe('the window of appends on their way', () => {
     expect(window.full).toBe(true);
   });
 
-  test('after a reset it is empty', () => {
+  test('is empty after a reset', () => {
     const window = new Inflights(2, 10);
     window.add(1, 10);
     window.reset();
     expect(window).toMatchObject({ messages: 0, bytes: 0, full: false });
   });
 
-  test('it does as a plain list does, whatever happens', () => {
+  test('matches a plain list for any sequence of operations', () => {
     const command = fc.oneof(
       fc.record({ add: fc.nat(20), bytes: fc.nat(30) }),
       fc.record({ release: fc.nat(300) }),

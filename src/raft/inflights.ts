@@ -33,7 +33,7 @@ export class Inflights {
     return this.#messages === this.messagesMax || this.#bytes >= this.bytesMax;
   }
 
-  /** Notes that an append up to `lastIndex` with `bytes` of payload was sent. */
+  /** Records a sent append that ends at `lastIndex` and has `bytes` of payload. */
   add(lastIndex: number, bytes: number): void {
     assert(!this.full, 'an append was sent while the in-flight window was full');
     if (this.#messages === this.#lastIndexes.length) this.#grow();
@@ -44,7 +44,7 @@ export class Inflights {
     this.#bytes += bytes;
   }
 
-  /** Notes that everything up to `index` has arrived. */
+  /** Frees the slots of appends acknowledged up to `index`. */
   release(index: number): void {
     while (this.#messages > 0 && this.#lastIndexes[this.#start]! <= index) {
       this.#bytes -= this.#sizes[this.#start]!;
@@ -59,7 +59,7 @@ export class Inflights {
     this.#bytes = 0;
   }
 
-  /** The ring grows with use and not to its maximum at once: most members are never far behind. */
+  /** Grows the ring on demand, because most members never fall far behind. */
   #grow(): void {
     const capacity = Math.min(this.messagesMax, Math.max(8, this.#lastIndexes.length * 2));
     const lastIndexes = new Array<number>(capacity).fill(0);

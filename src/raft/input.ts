@@ -3,20 +3,20 @@ import type { Entry, HardState, MemberId, Position, Proposal, Snapshot } from '.
 import type { Message } from './message.ts';
 
 /**
- * Time passes by one tick. With lease reads, `nowMs` is the host's monotonic clock; it is ignored
- * otherwise. Ticks that a stalled host missed are dropped, never made up for in a burst.
+ * Advances time by one tick. With lease reads, `nowMs` is the host's monotonic clock; it is ignored
+ * otherwise. A stalled host must drop missed ticks, not deliver them in a burst.
  */
 export interface Tick {
   readonly type: 'tick';
   readonly nowMs?: number;
 }
 
-/** Start an election now, with a pre-vote where that is configured. */
+/** Starts an election now, with a pre-vote if that is enabled. */
 export interface Campaign {
   readonly type: 'campaign';
 }
 
-/** Append these, or pass them on to the leader. All or none are taken. */
+/** Appends entries or forwards them to the leader. Either all or none are accepted. */
 export interface Propose {
   readonly type: 'propose';
   readonly entries: readonly Proposal[];
@@ -24,22 +24,22 @@ export interface Propose {
   readonly requiredTerm?: number;
 }
 
-/** Ask for a read index; the answer comes as a `ReadState` with the same `context`. */
+/** Requests a read index. The result is a `ReadState` with the same `context`. */
 export interface Read {
   readonly type: 'read';
-  /** The host's number for the read or for a whole batch of reads; it may be used again. */
+  /** The host's id for the read or batch of reads. It may be reused. */
   readonly context: number;
   /** With lease reads: the host's monotonic clock now. */
   readonly nowMs?: number;
 }
 
-/** Hand leadership to `target`; a follower passes the wish on. */
+/** Transfers leadership to `target`. A follower forwards the request to the leader. */
 export interface TransferLeadership {
   readonly type: 'transfer-leadership';
   readonly target: MemberId;
 }
 
-/** Forget who leads, so that a vote can be granted before the election timeout has passed. */
+/** Forgets the current leader, so that a vote can be granted before the election timeout. */
 export interface ForgetLeader {
   readonly type: 'forget-leader';
 }
@@ -50,14 +50,14 @@ export interface ReportUnreachable {
   readonly member: MemberId;
 }
 
-/** The snapshot for `member` was handed over, or could not be. */
+/** Reports whether the snapshot for `member` was delivered. */
 export interface ReportSnapshot {
   readonly type: 'report-snapshot';
   readonly member: MemberId;
   readonly failed: boolean;
 }
 
-/** Entries or a snapshot that the storage did not have at hand can be read now. */
+/** Reports that the entries or snapshot that the storage could not return are now available. */
 export interface StorageReady {
   readonly type: 'storage-ready';
 }
@@ -78,7 +78,7 @@ export interface Applied {
   readonly entries: readonly Entry[];
 }
 
-/** A quiet group shall keep time again: a peer is suspected dead, for instance. */
+/** Restarts a quiesced group's timers, for example when a peer is suspected to have failed. */
 export interface Wake {
   readonly type: 'wake';
 }

@@ -6,7 +6,7 @@ import { assert } from '../base/assert.ts';
 import type { Core } from './core.ts';
 import { type MemberId, NOBODY } from './entry.ts';
 
-/** What may not be taken back. */
+/** The values that must not regress between steps. */
 export interface Standing {
   term: number;
   vote: MemberId;
@@ -19,7 +19,7 @@ export function standingOf({ term, vote, leader, log }: Core): Standing {
   return { term, vote, leader, committed: log.committed, applied: log.applied };
 }
 
-/** Compares with how things stood before, and makes `before` how they stand now. */
+/** Checks the current state against `before`, then updates `before` to match it. */
 export function assertInvariants(core: Core, before: Standing): void {
   const { term, vote, leader, role, log } = core;
   assert(term >= before.term, () => `term decreased from ${before.term} to ${term}`);

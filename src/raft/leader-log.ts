@@ -4,8 +4,8 @@ import { type Entry, type Proposal, payloadBytes } from './entry.ts';
 import { jointCommitted } from './quorum.ts';
 
 /**
- * Appends proposals with this term. The leader counts itself once they are durable: its own
- * acknowledgement waits for the disk like any follower's.
+ * Appends proposals in the current term. Like a follower, the leader counts towards the quorum only
+ * once the entries are durable.
  */
 export function appendAsLeader(core: Core, proposals: readonly Proposal[]): void {
   const first = core.log.lastIndex() + 1;
@@ -28,9 +28,9 @@ export function appendAsLeader(core: Core, proposals: readonly Proposal[]): void
 }
 
 /**
- * The commit rule (§5.3, §5.4.2): what a quorum holds durably is committed, if it is of this term.
- * Entries of earlier terms are committed only by what stands behind them: counting them alone
- * could take back what was committed (figure 8). Learners are never counted.
+ * The commit rule (§5.3, §5.4.2): an entry of the current term is committed once it is durable on a
+ * quorum. Entries of earlier terms commit only through a later entry, because they could still be
+ * overwritten (figure 8). Learners are never counted.
  *
  * @returns whether the commit index moved
  */

@@ -9,7 +9,7 @@
  */
 import type { Settings } from './options.ts';
 
-/** Rounds whose sending time is remembered; answers to older ones prolong nothing. */
+/** The number of rounds whose send time is retained. Older rounds do not extend the lease. */
 const ROUNDS_MAX = 64;
 
 export class Lease {
@@ -27,13 +27,13 @@ export class Lease {
     return this.#durationMs > 0;
   }
 
-  /** Heartbeats of `round` are being made. */
+  /** Records when the heartbeats of `round` were created. */
   sent(round: number, atMs: number): void {
     this.#sent.push({ round, atMs });
     if (this.#sent.length > ROUNDS_MAX) this.#sent.shift();
   }
 
-  /** A quorum has answered `round`. */
+  /** Extends the lease after a quorum has acknowledged `round`. */
   confirmed(round: number): void {
     while (this.#sent.length > 0 && this.#sent[0]!.round <= round) {
       this.#untilMs = this.#sent.shift()!.atMs + this.#durationMs;
@@ -44,7 +44,7 @@ export class Lease {
     return !this.#forfeited && nowMs < this.#untilMs;
   }
 
-  /** No lease for the rest of the term. */
+  /** Disables the lease for the rest of the term. */
   forfeit(): void {
     this.#forfeited = true;
   }

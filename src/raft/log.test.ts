@@ -47,7 +47,7 @@ describe('the log as one sequence', () => {
     }
   });
 
-  test('slices keep to the limit across the boundary, and give at least one', () => {
+  test('slices respect the size limit across the boundary, and return at least one entry', () => {
     for (let stable = 0; stable <= 6; stable++) {
       const log = logWith([1, 1, 1, 1, 1, 1], stable);
       for (let limit = 0; limit <= 7; limit++) {
@@ -59,7 +59,7 @@ describe('the log as one sequence', () => {
     }
   });
 
-  test('what is compacted away is gone, but the term before the first is known', () => {
+  test('drops compacted entries but keeps the term before the first', () => {
     const storage = new MemoryStorage();
     storage.append(entriesOf([1, 1, 2]));
     storage.compact(2);
@@ -70,8 +70,8 @@ describe('the log as one sequence', () => {
   });
 });
 
-describe('appending behind a position (§5.3)', () => {
-  test('it does what the paper says, whatever the logs', () => {
+describe('appending after a position (\u00a75.3)', () => {
+  test('follows the paper for any pair of logs', () => {
     // Two logs of leaders: terms ascend, and equal (index, term) mean an equal prefix.
     const tail = fc.array(fc.integer({ min: 0, max: 2 }), { maxLength: 5 });
     const scenario = fc.record({
@@ -139,8 +139,8 @@ describe('possible match', () => {
   });
 });
 
-describe('the marks', () => {
-  test('commit goes forward only, and not beyond the end', () => {
+describe('the commit and applied indexes', () => {
+  test('the commit index only advances, and never past the end', () => {
     const log = logWith([1, 1], 1);
     log.commitTo(2);
     log.commitTo(1);
@@ -148,14 +148,14 @@ describe('the marks', () => {
     expect(() => log.commitTo(3)).toThrow(/beyond the last entry/);
   });
 
-  test('only what is durable here is handed out, unless told otherwise', () => {
+  test('returns only locally durable entries unless unstable ones are allowed', () => {
     const log = logWith([1, 1, 1], 1);
     log.commitTo(3);
     expect(log.nextCommitted(false)?.map(({ index }) => index)).toEqual([1]);
     expect(log.nextCommitted(true)?.map(({ index }) => index)).toEqual([1, 2, 3]);
   });
 
-  test('entries being applied have a maximum, which paces what is handed out', () => {
+  test('limits the size of the entries being applied', () => {
     const log = logWith([1, 1, 1, 1], 4, 2 * one);
     log.commitTo(4);
     const first = log.nextCommitted(true)!;
@@ -174,7 +174,7 @@ describe('the marks', () => {
     expect(() => log.markApplied(1, 0)).toThrow(/out of range/);
   });
 
-  test('a snapshot replaces everything, and is not taken back', () => {
+  test('a snapshot replaces the log and cannot be rolled back', () => {
     const log = logWith([1, 1, 1], 2);
     const snapshot = {
       index: 9,

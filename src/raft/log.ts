@@ -1,11 +1,11 @@
 /**
  * The log as the core sees it: the storage's stable part and the unstable end as one sequence,
- * with three marks on it.
+ * with three indexes into it.
  *
  *     first …… applied …… applying …… committed …… last
  *
  * Invariants: applied ≤ applying ≤ committed ≤ last, and none of them ever moves back. Committed
- * entries are never cut off (leader completeness, §5.4). `applying` runs ahead of `applied` while
+ * entries are never truncated (leader completeness, §5.4). `applying` runs ahead of `applied` while
  * the host applies what it was given.
  */
 import { assert } from '../base/assert.ts';
@@ -25,11 +25,11 @@ export class Log {
   readonly unstable: Unstable;
   /** The largest index known to be durable on a quorum. */
   committed: number;
-  /** The largest index handed out for applying. */
+  /** The highest index passed to the host for applying. */
   applying: number;
   /** The largest index that the host has applied. */
   applied: number;
-  /** Limits what is handed out for applying and not yet applied. */
+  /** The maximum size of entries passed to the host but not yet applied. */
   readonly #applyingBytesMax: number;
   #applyingBytes = 0;
   /** Set while that limit holds entries back. */
@@ -82,7 +82,7 @@ export class Log {
     return this.term(position.index) === position.term;
   }
 
-  /** The vote rule's comparison (§5.4.1): is a log that ends at `position` at least as good? */
+  /** Whether a log that ends at `position` is at least as up to date as this one (§5.4.1). */
   isUpToDate(position: Position): boolean {
     const last = this.last();
     return (
@@ -91,14 +91,14 @@ export class Log {
   }
 
   /**
-   * Entries from `from` on, as many as fit into `bytesMax` but at least one; empty at the end.
-   * Undefined where they are compacted away or not at hand.
+   * Returns the entries starting at `from`, limited to `bytesMax` but at least one. The result is
+   * empty past the end of the log, and undefined if they are compacted or not cached.
    */
   entriesFrom(from: number, bytesMax: number): readonly Entry[] | undefined {
     return this.slice(from, this.lastIndex() + 1, bytesMax);
   }
 
-  /** Entries from `from` up to and without `to`, limited as {@link entriesFrom}. */
+  /** Returns the entries in [`from`, `to`), with the same limits as {@link entriesFrom}. */
   slice(from: number, to: number, bytesMax: number): readonly Entry[] | undefined {
     if (from >= to) return [];
     if (from < this.firstIndex()) return undefined;
@@ -123,7 +123,7 @@ export class Log {
     return this.unstable.slice(from, end);
   }
 
-  /** Appends behind what must not change: the committed part. */
+  /** Appends entries, which must start after the commit index. */
   append(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
     const from = entries[0]!.index;
@@ -132,8 +132,8 @@ export class Log {
   }
 
   /**
-   * The follower's half of AppendEntries (§5.3, steps 2 to 4): appends what is new if the entry
-   * before matches, and cuts off only from the first conflict on. Returns whether it matched.
+   * The follower's side of AppendEntries (§5.3, steps 2 to 4). If the previous entry matches,
+   * appends the new entries, truncating only from the first conflict. Returns whether it matched.
    */
   appendAfter(previous: Position, entries: readonly Entry[]): boolean {
     if (!this.matches(previous)) return false;
@@ -149,7 +149,7 @@ export class Log {
   possibleMatch(index: number, term: number): Position {
     for (let guess = index; guess > 0; guess--) {
       const ours = this.term(guess);
-      // What is compacted away is committed and may match; 0 says that the term is unknown.
+      // A compacted entry is committed and may match. Term 0 means unknown.
       if (ours === undefined) return { index: guess, term: 0 };
       if (ours <= term) return { index: guess, term: ours };
     }
@@ -166,7 +166,7 @@ export class Log {
     this.committed = index;
   }
 
-  /** Replaces everything by the snapshot. */
+  /** Replaces the entire log with the snapshot. */
   restore(snapshot: Snapshot): void {
     assert(snapshot.index > this.committed, 'a snapshot would discard committed entries');
     this.committed = snapshot.index;
@@ -182,7 +182,9 @@ export class Log {
     return this.unstable.snapshot !== undefined;
   }
 
-  /** The largest index that may be applied; without `unstable`, only what is durable here. */
+  /**
+   * The highest index that may be applied. Unless `unstable` is set, it must be durable locally.
+   */
   applicable(unstable: boolean): number {
     return unstable ? this.committed : Math.min(this.committed, this.unstable.offset - 1);
   }
@@ -191,7 +193,7 @@ export class Log {
     return !this.#applyingPaused && !this.installing && this.applying < this.applicable(unstable);
   }
 
-  /** Committed entries to hand out for applying, or undefined while the storage fetches them. */
+  /** Returns the next committed entries to apply, or undefined while the storage loads them. */
   nextCommitted(unstable: boolean): readonly Entry[] | undefined {
     if (!this.hasCommitted(unstable)) return [];
     assert(this.applying + 1 >= this.firstIndex(), 'an entry was compacted before it was applied');
@@ -200,7 +202,7 @@ export class Log {
     return this.slice(this.applying + 1, this.applicable(unstable) + 1, bytesMax);
   }
 
-  /** Notes that `entries` were handed out for applying. */
+  /** Records that `entries` were passed to the host for applying. */
   markApplying(entries: readonly Entry[], unstable: boolean): void {
     const last = entries[entries.length - 1]!.index;
     assert(
@@ -209,12 +211,12 @@ export class Log {
     );
     this.applying = last;
     this.#applyingBytes += entriesBytes(entries);
-    // Pause also where the next entry did not fit any more: it would not fit next time either.
+    // Also pause if the next entry did not fit, because it would not fit next time either.
     this.#applyingPaused =
       this.#applyingBytes >= this.#applyingBytesMax || last < this.applicable(unstable);
   }
 
-  /** Notes that everything up to `index` is applied, `bytes` of it by {@link entriesBytes}. */
+  /** Records that entries up to `index` are applied. `bytes` is their {@link entriesBytes}. */
   markApplied(index: number, bytes: number): void {
     assert(
       this.applied <= index && index <= this.committed,

@@ -13,9 +13,9 @@ import { becomeFollower } from './roles.ts';
 import { broadcastAppends, sendAppend } from './sending.ts';
 
 /**
- * The host applies a configuration entry.
- * @returns the state machine's configuration from then on
- * @throws QuorateError `unsafe-change`; then nothing changed
+ * Applies a configuration entry for the host.
+ * @returns the state machine's new configuration
+ * @throws QuorateError `unsafe-change`; the state is unchanged
  */
 export function handleChange(core: Core, change: ConfigurationChange): ConfigurationState {
   if (core.replacedMembership !== undefined) {
@@ -29,7 +29,7 @@ export function handleChange(core: Core, change: ConfigurationChange): Configura
   return core.configuration;
 }
 
-/** Goes on as part of another configuration. */
+/** Switches to a new membership. */
 export function rejoinAs(core: Core, membership: Membership): void {
   core.membership = membership;
   const leading = core.role === 'leader';
@@ -39,7 +39,7 @@ export function rejoinAs(core: Core, membership: Membership): void {
     return;
   }
   if (advanceCommit(core)) {
-    // A smaller quorum may have all that is needed already.
+    // A smaller quorum may already have acknowledged more entries.
     confirmPostponed(core);
     broadcastAppends(core);
   } else {

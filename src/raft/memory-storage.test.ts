@@ -16,8 +16,8 @@ function storageOf(terms: readonly number[]): MemoryStorage {
 
 const one = ENTRY_OVERHEAD_BYTES + 4;
 
-describe('a log in memory', () => {
-  test('a new one is empty', () => {
+describe('an in-memory log', () => {
+  test('starts empty', () => {
     const storage = new MemoryStorage();
     expect(storage.initialState()).toEqual({
       hardState: { term: 0, vote: 0, commit: 0 },
@@ -41,11 +41,11 @@ describe('a log in memory', () => {
     [2 * one - 1, 1],
     [2 * one, 2],
     [99 * one, 3],
-  ])('of entries [1, 4) within %i bytes it gives %i', (bytesMax, count) => {
+  ])('reading [1, 4) with a limit of %i bytes returns %i entries', (bytesMax, count) => {
     expect(storageOf([1, 1, 1]).entries(1, 4, bytesMax)).toHaveLength(count);
   });
 
-  test('compaction forgets entries but keeps the term before the first', () => {
+  test('compaction discards entries but keeps the term before the first', () => {
     const storage = storageOf([1, 2, 3]);
     const made = storage.createSnapshot(2, emptyConfiguration, new Uint8Array());
     storage.compact(2);
@@ -55,7 +55,7 @@ describe('a log in memory', () => {
     expect(() => storage.append(entriesOf([2], 2))).toThrow(/compacted/);
   });
 
-  test('a snapshot from outside replaces log and configuration', () => {
+  test('installing a snapshot replaces the log and configuration', () => {
     const storage = storageOf([1, 2, 3]);
     const configuration = { ...emptyConfiguration, voters: [4, 5] };
     storage.install({ index: 9, term: 7, configuration, data: new Uint8Array() });

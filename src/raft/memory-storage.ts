@@ -1,6 +1,4 @@
-/**
- * A log in memory: for tests, for simulations, and as the example of what a host must keep.
- */
+/** An in-memory log for tests and simulations, and a reference for what a host must persist. */
 import { assert } from '../base/assert.ts';
 import { type ConfigurationState, emptyConfiguration } from './configuration.ts';
 import {

@@ -10,9 +10,9 @@ import type { Entry, MemberId, Position, Proposal, Snapshot } from './entry.ts';
 export interface Envelope {
   readonly from: MemberId;
   readonly to: MemberId;
-  /** The sender's term; for votes and pre-votes the term that is campaigned for. */
+  /** The sender's term or, for votes and pre-votes, the term of the campaign. */
   readonly term: number;
-  /** On answers and questions to a leader: the sender must not be counted; see recovering.ts. */
+  /** On messages to a leader: the sender must not count towards a quorum; see recovering.ts. */
   readonly suspect?: true;
 }
 
@@ -27,9 +27,9 @@ export interface Append extends Envelope {
 }
 
 /**
- * The answer to an append or to a snapshot, sent once what it vouches for is durable. Accepted:
- * `index` is the last entry known to match. Rejected: `index` is the append's previous index, and
- * the hint is the largest position at which the follower's log may match.
+ * The response to an append or snapshot, sent once the acknowledged state is durable. If accepted,
+ * `index` is the last entry known to match. If rejected, `index` is the append's previous index,
+ * and the hint is the highest position at which the follower's log may match.
  */
 export interface AppendReply extends Envelope {
   readonly type: 'append-reply';
@@ -44,14 +44,14 @@ export interface Vote extends Envelope {
   readonly type: 'vote' | 'pre-vote';
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** The leader asked for this election: vote stickiness does not hold (thesis §3.10). */
+  /** Set if the leader requested this election, which overrides vote stickiness (thesis §3.10). */
   readonly transfer: boolean;
   /** The candidate's priority; see `RaftOptions.priority`. */
   readonly priority: number;
   /**
-   * Drawn at random when the candidate's instance started. A vote counts for that life alone: a
-   * request may leave before the candidate's log and term are durable, and the same candidate,
-   * back from a crash with a shorter log, must not win the same term with votes for the longer.
+   * A random id chosen when the candidate's instance starts. A vote is valid only for that
+   * incarnation. A request may be sent before the candidate's log and term are durable, and a
+   * candidate that restarts with a shorter log must not win with votes cast for the longer one.
    */
   readonly incarnation: number;
 }
@@ -62,23 +62,24 @@ export interface VoteReply extends Envelope {
   /** As in the request. */
   readonly incarnation: number;
   /**
-   * In a refusal the last entry that the refuser knows to be committed, else {@link noPosition}.
-   * The candidate may have that entry and not know, and so still count on members that have left.
+   * In a rejection, the last entry that the voter knows to be committed; otherwise {@link
+   * noPosition}. The candidate may have that entry without knowing that it is committed, and so
+   * still count removed members.
    */
   readonly commit: Position;
 }
 
-/** An empty sign of life. `commit` never exceeds what the receiver is known to match. */
+/** A heartbeat. `commit` never exceeds the receiver's match index. */
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat';
   readonly commit: number;
-  /** The leader's latest round of confirmation; rounds only ever grow within a term. */
+  /** The leader's latest read confirmation round. It never decreases within a term. */
   readonly round: number;
 }
 
 export interface HeartbeatReply extends Envelope {
   readonly type: 'heartbeat-reply';
-  /** The round of the heartbeat that is answered: it confirms all rounds up to it. */
+  /** The acknowledged heartbeat's round. It also confirms all earlier rounds. */
   readonly round: number;
 }
 
@@ -88,12 +89,12 @@ export interface InstallSnapshot extends Envelope {
   readonly snapshot: Snapshot;
 }
 
-/** Leadership transfer (thesis §3.10): the receiver shall campaign at once. */
+/** Leadership transfer (thesis §3.10): the receiver should campaign immediately. */
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeout-now';
 }
 
-/** A follower passes on proposals that were made to it. `term` is 0. */
+/** Proposals that a follower forwards to the leader. `term` is 0. */
 export interface Forward extends Envelope {
   readonly type: 'forward';
   readonly entries: readonly Proposal[];
@@ -104,9 +105,9 @@ export interface Forward extends Envelope {
 /** A follower asks for a read index (thesis §6.4). `term` is 0. */
 export interface ReadIndex extends Envelope {
   readonly type: 'read-index';
-  /** As in {@link Vote}: an answer to an earlier life is no answer. */
+  /** As in {@link Vote}: replies to an earlier incarnation are ignored. */
   readonly incarnation: number;
-  /** Counts up within the incarnation and is never used again. */
+  /** Increases within an incarnation and is never reused. */
   readonly readId: number;
 }
 
@@ -117,13 +118,13 @@ export interface ReadIndexReply extends Envelope {
   readonly index: number;
 }
 
-/** A follower passes on the wish that `target` should lead. */
+/** A forwarded request to transfer leadership to `target`. */
 export interface Transfer extends Envelope {
   readonly type: 'transfer';
   readonly target: MemberId;
 }
 
-/** The leader of an idle group proposes to fall quiet; it stands for a heartbeat too. */
+/** The leader's proposal to quiesce an idle group. It also serves as a heartbeat. */
 export interface Quiesce extends Envelope {
   readonly type: 'quiesce';
   /** The leader's last index, which is committed, and which the receiver is known to match. */

@@ -136,8 +136,8 @@ function checkSettings(s: Settings): void {
   if (s.inflightBytesMax < s.messageBytesMax) {
     throw invalid('inflightBytesMax', `must be at least messageBytesMax, ${s.messageBytesMax}`);
   }
-  // A lease holds only because the others refuse to vote while they hear their leader, which is
-  // what checkQuorum makes them do. `lease` itself may be absent: then reads fall back to a quorum.
+  // A lease relies on followers not voting after recent leader contact, which checkQuorum enables.
+  // If `lease` is absent, reads fall back to a quorum.
   if (s.reads === 'lease' && !s.checkQuorum) throw invalid('reads', 'lease needs checkQuorum');
   if (s.lease !== undefined) {
     inRange('lease.tickMs', s.lease.tickMs, 1, 2 ** 31);

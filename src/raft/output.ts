@@ -12,7 +12,7 @@ export class Output {
   readonly #core: Core;
   #softState: SoftState;
   #hardState: HardState;
-  /** Simple mode: what `advance` steps; undefined while no Ready is being worked on. */
+  /** In simple mode, the inputs that `advance` steps. Undefined while no Ready is outstanding. */
   #onAdvance: Input[] | undefined;
 
   constructor(core: Core) {
@@ -21,7 +21,7 @@ export class Output {
     this.#hardState = hardStateOf(core);
   }
 
-  /** Whether {@link take} would give anything to do. */
+  /** Whether {@link take} would return any work. */
   has(): boolean {
     const core = this.#core;
     const { log, reads } = core;
@@ -46,7 +46,7 @@ export class Output {
     const softState = this.#takeSoftState();
     const committed = this.#takeCommitted();
     const { messages, reads } = core;
-    // What is handed out is never added to any more: each queue starts anew, empty ones too.
+    // Replace every queue, even an empty one, so that returned arrays are never modified.
     core.messages = [];
     reads.roundOpen = false;
     const { states, dropped } = reads;
@@ -70,7 +70,7 @@ export class Output {
     return core.settings.asyncStorageWrites ? ready : this.#simple(ready);
   }
 
-  /** Simple mode: the last Ready is done; returns what is to be stepped now. */
+  /** In simple mode, completes the last Ready and returns the inputs to step. */
   advance(): readonly Input[] {
     const inputs = this.#onAdvance;
     assert(inputs !== undefined, 'advance() without a Ready');
@@ -78,14 +78,14 @@ export class Output {
     return inputs;
   }
 
-  /** Committed entries not durable here may be applied where advance covers both at once. */
+  /** Simple mode may apply entries that are not yet durable locally: `advance` confirms both. */
   get #appliesUnstable(): boolean {
     return !this.#core.settings.asyncStorageWrites;
   }
 
   /**
-   * A snapshot is installed only when all that was handed out before is applied: the two must not
-   * overlap. Nothing else is written meanwhile, for it would rest on the snapshot.
+   * Snapshot installation must not overlap with applying, so it waits for outstanding entries.
+   * Other writes wait too, because they depend on the snapshot.
    */
   #mustWait(): boolean {
     const { log } = this.#core;
@@ -134,7 +134,7 @@ export class Output {
     const last = this.#hardState;
     const mustSync = entries.length > 0 || core.term !== last.term || core.vote !== last.vote;
     if (hardState !== undefined) this.#hardState = hardState;
-    // Even if there are none: those to come wait for what is not written yet.
+    // Replace the array even if it is empty: later replies must wait for later writes.
     core.messagesAfterAppend = [];
     const done = this.#completion(snapshot);
     unstable.markWritten();
@@ -142,8 +142,9 @@ export class Output {
   }
 
   /**
-   * What the host says when the task is durable. While anything is unstable each task vouches for
-   * the log's end, not only the one that wrote it: an earlier completion may have been void.
+   * Builds the input that reports a task as durable. While entries are unstable, every task
+   * confirms the end of the log, because an earlier completion may have been ignored after a term
+   * change.
    */
   #completion(snapshot: Snapshot | undefined): Appended | undefined {
     const { log, term } = this.#core;
@@ -152,7 +153,7 @@ export class Output {
     return { type: 'appended', term, last, snapshotIndex: snapshot?.index ?? 0 };
   }
 
-  /** Simple mode: everything is done before `advance`, so that all messages leave together. */
+  /** In simple mode the host persists before it sends, so all messages go out together. */
   #simple(ready: Ready): Ready {
     const { append, apply, messages } = ready;
     const onAdvance: Input[] = [];

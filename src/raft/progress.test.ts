@@ -6,7 +6,7 @@ function at(match: number, next: number, messagesMax = 3): Progress {
   return new Progress({ member: 2, match, next, inflights: new Inflights(messagesMax, 1000) });
 }
 
-describe('what a leader knows of a member', () => {
+describe("a member's replication progress", () => {
   test('probing sends one append and waits', () => {
     const progress = at(0, 5);
     progress.sentEntries(0, 0);
@@ -15,7 +15,7 @@ describe('what a leader knows of a member', () => {
     expect(progress).toMatchObject({ paused: true, next: 5 });
   });
 
-  test('a probe that is accepted starts the pipeline behind the match', () => {
+  test('an accepted probe starts replication after the match index', () => {
     const progress = at(0, 5);
     progress.sentEntries(3, 30);
     expect(progress.advance(7)).toBe(true);
@@ -23,7 +23,7 @@ describe('what a leader knows of a member', () => {
     expect(progress).toMatchObject({ state: 'replicate', match: 7, next: 8, paused: false });
   });
 
-  test('replicating moves next on, until the window is full', () => {
+  test('replication advances next until the window is full', () => {
     const progress = at(4, 5);
     progress.becomeReplicate();
     for (let i = 0; i < 3; i++) progress.sentEntries(2, 10);
@@ -33,14 +33,14 @@ describe('what a leader knows of a member', () => {
     expect(progress).toMatchObject({ match: 6, next: 11, paused: false });
   });
 
-  test('what is acknowledged again, or late, is nothing new', () => {
+  test('ignores duplicate and stale acknowledgements', () => {
     const progress = at(4, 9);
     expect(progress.advance(4)).toBe(false);
     expect(progress.advance(3)).toBe(false);
     expect(progress).toMatchObject({ match: 4, next: 9 });
   });
 
-  // match, next, rejected, hint: next afterwards, or undefined where it is stale.
+  // match, next, rejected, hint, and the resulting next (undefined if the rejection is stale).
   test.each([
     [0, 10, 9, 9, 9],
     [0, 10, 9, 4, 5],
@@ -70,7 +70,7 @@ describe('what a leader knows of a member', () => {
     expect(progress.next).toBe(6);
   });
 
-  test('a snapshot holds appends back; afterwards the member is probed right behind it', () => {
+  test('a snapshot pauses appends, and probing then resumes after it', () => {
     const progress = at(2, 3);
     progress.becomeSnapshot(20);
     expect(progress).toMatchObject({ paused: true, next: 21, pendingSnapshot: 20 });
@@ -88,7 +88,7 @@ describe('what a leader knows of a member', () => {
     expect(progress.inflights.messages).toBe(0);
   });
 
-  test('a commit index is worth telling if it is news for what is on its way', () => {
+  test("sends a commit index only if it can advance the member's", () => {
     const progress = at(5, 6);
     expect(progress.canBumpCommit(3)).toBe(true);
     progress.commitSent = 3;
@@ -98,7 +98,7 @@ describe('what a leader knows of a member', () => {
     expect(progress.canBumpCommit(9)).toBe(false);
   });
 
-  test('a new term forgets everything', () => {
+  test('a new term resets all state', () => {
     const progress = at(5, 9);
     Object.assign(progress, { active: true, roundConfirmed: 7, quiet: true, commitSent: 4 });
     progress.becomeSnapshot(20);

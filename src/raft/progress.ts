@@ -1,5 +1,5 @@
 /**
- * What a leader knows about one member's log, and how it sends to it.
+ * The leader's view of one member's log, and the flow control for it.
  *
  * A member is *probed* with one append at a time while the leader does not know where the logs
  * match; then *replicated* to, with appends pipelined up to a window (thesis §10.2.1); and given a
@@ -19,23 +19,23 @@ export type ProgressState = 'probe' | 'replicate' | 'snapshot';
 export class Progress {
   readonly member: MemberId;
   state: ProgressState = 'probe';
-  /** The largest index known to be durable on the member and equal to ours. */
+  /** The highest index known to be durable on the member and to match the leader's log. */
   match: number;
-  /** The index of the next entry to send; what lies between match and next is on its way. */
+  /** The index of the next entry to send. Entries between `match` and `next` are in flight. */
   next: number;
   /** The largest commit index that was sent to the member; it may have been lost. */
   commitSent = 0;
-  /** In `snapshot`: the index of the snapshot on its way, else 0. */
+  /** In the `snapshot` state, the index of the in-flight snapshot; otherwise 0. */
   pendingSnapshot = 0;
-  /** Set by any message of this term; cleared when check-quorum has counted (§6.2). */
+  /** Set by any message of this term, and cleared by each quorum check (§6.2). */
   active = false;
-  /** Nothing more is sent until an answer or the next heartbeat's answer arrives. */
+  /** Blocks appends until the member responds to an append or heartbeat. */
   appendsPaused = false;
-  /** The latest round of confirmation that the member has answered; it only grows. */
+  /** The latest read confirmation round that the member has acknowledged. It only increases. */
   roundConfirmed = 0;
-  /** The member agreed to fall quiet and has heard nothing since. */
+  /** Whether the member agreed to quiesce and has received nothing since. */
   quiet = false;
-  /** The member says that it must not be counted; see recovering.ts. */
+  /** Whether the member reports that it must not count towards a quorum; see recovering.ts. */
   suspect = false;
   readonly inflights: Inflights;
 
@@ -51,18 +51,18 @@ export class Progress {
     this.inflights = init.inflights;
   }
 
-  /** What the member counts with when a quorum's logs are compared. */
+  /** The match index used in quorum calculations. */
   get countedMatch(): number {
     return this.suspect ? 0 : this.match;
   }
 
-  /** Whether appends must wait; see the class for why. */
+  /** Whether appends must wait for a snapshot or a response. */
   get paused(): boolean {
     return this.state === 'snapshot' || this.appendsPaused;
   }
 
   becomeProbe(): void {
-    // After a snapshot the member is expected to have it: probe right behind.
+    // After a snapshot, assume that the member has it and probe from the next index.
     const next = Math.max(this.match, this.pendingSnapshot) + 1;
     this.#enter('probe');
     this.next = next;
@@ -88,15 +88,15 @@ export class Progress {
     this.inflights.reset();
   }
 
-  /** Notes that an append with `count` entries and `bytes` of payload was sent. */
+  /** Records a sent append with `count` entries and `bytes` of payload. */
   sentEntries(count: number, bytes: number): void {
     if (this.state === 'replicate') {
       if (count > 0) {
         this.next += count;
         this.inflights.add(this.next - 1, bytes);
       }
-      // With a full window nothing more leaves, not even an empty append, until an answer
-      // arrives or a heartbeat's answer asks for one: that is how lost windows recover.
+      // A full window blocks even empty appends until an append or heartbeat response arrives. The
+      // heartbeat response is what recovers from a lost window.
       this.appendsPaused = this.inflights.full;
     } else {
       assert(this.state === 'probe', 'entries were sent while a snapshot was in flight');
@@ -104,12 +104,12 @@ export class Progress {
     }
   }
 
-  /** Whether an append sent now could teach the member a later commit index. */
+  /** Whether an append sent now could advance the member's commit index. */
   canBumpCommit(commit: number): boolean {
     return commit > this.commitSent && this.commitSent < this.next - 1;
   }
 
-  /** Takes an accepted append; false where `index` is nothing new. */
+  /** Records an accepted append. Returns false if `index` was already acknowledged. */
   advance(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -119,8 +119,8 @@ export class Progress {
   }
 
   /**
-   * Takes a rejection of the append behind `rejected`; false where it is stale: the member has
-   * accepted more since, or it answers another probe than the last.
+   * Records the rejection of an append whose previous index was `rejected`. Returns false if it is
+   * stale: the member has since accepted more, or it refers to an earlier probe.
    */
   retreat(rejected: number, hint: number): boolean {
     if (this.state === 'replicate') {
@@ -135,7 +135,7 @@ export class Progress {
     return true;
   }
 
-  /** Forgets everything about an earlier term. */
+  /** Discards the state of an earlier term. */
   reset(match: number, next: number): void {
     this.#enter('probe');
     this.match = match;

@@ -26,11 +26,11 @@ export interface Refusal {
 }
 
 /**
- * Takes proposals, or passes them on to the leader.
+ * Appends proposals or forwards them to the leader.
  *
- * @returns where they stand in the log, or undefined if they were passed on
+ * @returns their log position, or undefined if they were forwarded
  * @throws QuorateError `no-leader`, `forwarding-disabled` (with `leader` in details), `removed`,
- *   `transferring`, `stale-term`, `over-quota`; then nothing was appended
+ * `transferring`, `stale-term`, `over-quota`; nothing is appended
  */
 export function propose(
   core: Core,
@@ -99,7 +99,7 @@ function checkLeaderTakes(core: Core, entries: readonly Proposal[], requiredTerm
       },
     );
   }
-  // The first one fits whatever its size, and an empty one always: a limit must not lock out.
+  // Always admit the first proposal and empty ones, so the quota cannot block all progress.
   const bytes = payloadBytes(entries);
   if (
     bytes > 0 &&
@@ -115,8 +115,8 @@ function checkLeaderTakes(core: Core, entries: readonly Proposal[], requiredTerm
 /** One change at a time, and a joint configuration is left before the next (thesis §4.3). */
 function whyUnsafe(core: Core, change: ConfigurationChange): string | undefined {
   const { pendingChangeIndex, log } = core;
-  // Before that, a change that an earlier leader proposed may still be committed, and two changes in
-  // a row may have quorums that do not intersect. A lone voter cannot have had such a leader.
+  // Until then, an earlier leader's change may still commit, and the quorums of two consecutive
+  // changes may not intersect. A sole voter cannot have had such a leader.
   if (!core.committedInTerm && !core.isOnlyVoter) {
     return `no entry of term ${core.term} is committed yet`;
   }

@@ -9,6 +9,7 @@
  * Safety is unaffected, because a quiesced member is merely slow. For liveness, the host must step
  * `wake` into a quiesced follower when it suspects that the leader has died.
  */
+import { acceptUpTo } from './appends.ts';
 import { isJoint } from './change.ts';
 import type { Core } from './core.ts';
 import { NOBODY } from './entry.ts';
@@ -16,7 +17,7 @@ import type { Input } from './input.ts';
 import type { Quiesce, QuiesceReply } from './message.ts';
 import type { Progress } from './progress.ts';
 
-/** Inputs that are no work: a quiet group stays quiet, and an idle one idle. */
+/** Inputs that neither wake a quiesced group nor reset its idle time. */
 const restful: ReadonlySet<Input['type']> = new Set([
   'tick',
   'quiesce',
@@ -25,15 +26,20 @@ const restful: ReadonlySet<Input['type']> = new Set([
   'appended',
   'applied',
   'storage-ready',
-  // Late news of what was sent before: a quiet leader has sent all there is, a follower nothing.
+  // Late reports on earlier sends: a quiesced member has nothing left to send.
   'report-unreachable',
   'report-snapshot',
 ]);
-/** Inputs that an awake group gets all the time without being at work. */
+/** Inputs that an awake group receives even when it is idle. */
 const routine: ReadonlySet<Input['type']> = new Set([...restful, 'heartbeat', 'append-reply']);
 
-/** Notes that an input came: it may be work, and it may wake. */
+/** Wakes the group and resets its idle time, depending on the input type. */
 export function noteActivity(core: Core, type: Input['type']): void {
+  if (core.quiet && type === 'pre-vote' && core.role === 'follower') {
+    // The candidate may be cut off from a healthy leader, which would stay silent until this member
+    // timed out too. Repeating the last acknowledgement wakes it, and tells it nothing new.
+    acceptUpTo(core, core.leader, core.log.committed);
+  }
   if (core.quiet && !restful.has(type)) wake(core);
   if (!routine.has(type)) core.idleTicks = 0;
 }
@@ -42,7 +48,7 @@ function wake(core: Core): void {
   core.quiet = false;
   core.idleTicks = 0;
   core.electionElapsedTicks = 0;
-  // The others slept as well: they get a full timeout to be heard again.
+  // The other members were quiesced too, so allow them a full timeout to respond.
   for (const progress of core.membership.progress.values()) {
     progress.quiet = false;
     progress.active = true;
@@ -56,7 +62,7 @@ export function proposeQuiet(core: Core): boolean {
   if (quiesceAfterTicks === 0 || core.idleTicks < quiesceAfterTicks || !allSettled(core)) {
     return false;
   }
-  // Somebody does not agree: give up for now, and let heartbeats wake those who did.
+  // Not all members agreed in time. Abort, and let heartbeats wake those that did.
   if (core.idleTicks >= quiesceAfterTicks + electionTicks) {
     core.idleTicks = 0;
     return false;
@@ -64,7 +70,7 @@ export function proposeQuiet(core: Core): boolean {
   const begins = core.idleTicks - heartbeatTicks < quiesceAfterTicks;
   const { id, term } = core;
   for (const progress of core.membership.progress.values()) {
-    // What was agreed to in an earlier attempt is void: work came in between.
+    // Agreements from an earlier attempt are stale, because there was work in between.
     if (begins) progress.quiet = false;
     const { member } = progress;
     if (member === id) continue;
@@ -74,7 +80,7 @@ export function proposeQuiet(core: Core): boolean {
   return true;
 }
 
-/** Whether nobody lacks anything. */
+/** Whether all entries are replicated and applied and nothing is pending. */
 function allSettled(core: Core): boolean {
   const { log, reads, membership } = core;
   const last = log.lastIndex();
@@ -91,7 +97,7 @@ function allSettled(core: Core): boolean {
   return true;
 }
 
-/** The follower's half; the caller has noted that the leader was heard. */
+/** Handles `quiesce` on a follower. The caller has already recorded the leader contact. */
 export function handleQuiesce(core: Core, { from, commit }: Quiesce): void {
   const trusted = core.suspicion === undefined;
   if (trusted) core.log.commitTo(Math.min(commit, core.log.lastIndex()));

@@ -9,7 +9,7 @@ import {
   type VoteResult,
 } from './quorum.ts';
 
-/** Voters 1 … 7 at the most, ascending, perhaps none. */
+/** A possibly empty, ascending subset of voters 1 … 7. */
 const voters = fc.subarray([1, 2, 3, 4, 5, 6, 7]);
 const reached = fc.dictionary(fc.constantFrom('1', '2', '3', '4', '5', '6', '7'), fc.nat(6));
 const said = fc.dictionary(fc.constantFrom('1', '2', '3', '4', '5', '6', '7'), fc.boolean());
@@ -21,13 +21,13 @@ function majorities(of: readonly number[]): number[][] {
   ).filter((subset) => subset.length * 2 > of.length);
 }
 
-/** The definition, word by word: the largest index that all members of some majority reached. */
+/** The literal definition: the highest index that all members of some majority have reached. */
 function committedByDefinition(of: readonly number[], at: (id: number) => number): number {
   if (of.length === 0) return Number.POSITIVE_INFINITY;
   return Math.max(...majorities(of).map((subset) => Math.min(...subset.map(at))));
 }
 
-/** Won if some majority granted; lost if none can any more. */
+/** Won if a majority granted the vote; lost if that is no longer possible. */
 function voteByDefinition(
   of: readonly number[],
   vote: (id: number) => boolean | undefined,
@@ -49,7 +49,7 @@ describe('quorums', () => {
     [7, 4],
   ])('a majority of %i is %i', (size, needed) => expect(majority(size)).toBe(needed));
 
-  test('what a majority has reached, by the definition', () => {
+  test('the majority index matches its definition', () => {
     fc.assert(
       fc.property(voters, reached, (of, at) => {
         const lookup = (id: number) => at[id];
@@ -60,7 +60,7 @@ describe('quorums', () => {
     );
   });
 
-  test('how an election stands, by the definition', () => {
+  test('the election result matches its definition', () => {
     fc.assert(
       fc.property(voters, said, (of, votes) => {
         const lookup = (id: number) => votes[id];
@@ -69,7 +69,7 @@ describe('quorums', () => {
     );
   });
 
-  test('a joint configuration has committed what both halves have', () => {
+  test('a joint configuration commits only what both halves have', () => {
     fc.assert(
       fc.property(voters, voters, reached, (incoming, outgoing, at) => {
         const lookup = (id: number) => at[id];
@@ -97,7 +97,7 @@ describe('quorums', () => {
     );
   });
 
-  test('a half without members leaves the decision to the other', () => {
+  test('an empty half leaves the decision to the other', () => {
     expect(jointCommitted([1], [], () => 5)).toBe(5);
     expect(jointCommitted([], [1], () => 5)).toBe(5);
     expect(majorityCommitted([], () => 5)).toBe(Number.POSITIVE_INFINITY);

@@ -17,8 +17,8 @@ export function majority(voters: number): number {
 }
 
 /**
- * The commit rule's arithmetic (§5.3): the largest index that a majority of `voters` has reached,
- * where a voter unknown to `reachedBy` has reached nothing. Infinity for no voters.
+ * The highest index that a majority of `voters` has reached (§5.3). A voter unknown to `reachedBy`
+ * counts as 0. Returns Infinity if there are no voters.
  */
 export function majorityCommitted(
   voters: readonly MemberId[],
@@ -53,7 +53,7 @@ export function jointCommitted(
   return outgoing.length === 0 ? first : Math.min(first, majorityCommitted(outgoing, reachedBy));
 }
 
-/** The state of an election among `voters`, where `voteOf` is undefined for those still silent. */
+/** The result of an election. `voteOf` returns undefined for voters that have not responded. */
 export function majorityVote(
   voters: readonly MemberId[],
   voteOf: (voter: MemberId) => boolean | undefined,
@@ -71,7 +71,7 @@ export function majorityVote(
   return granted + silent >= needed ? 'pending' : 'lost';
 }
 
-/** {@link majorityVote} of both halves: one lost half loses, and both must be won. */
+/** {@link majorityVote} of both halves: winning requires both, and losing either one loses. */
 export function jointVote(
   incoming: readonly MemberId[],
   outgoing: readonly MemberId[],

@@ -48,7 +48,7 @@ export class Raft {
   readonly core: Core;
   readonly #output: Output;
   readonly #standing: Standing;
-  /** A failed assertion: from then on there is nothing to persist or send. */
+  /** The first failed assertion. Once it is set, nothing more is persisted or sent. */
   #failure: unknown;
 
   /** @throws QuorateError `invalid-config` */
@@ -136,7 +136,7 @@ export class Raft {
       assertInvariants(this.core, this.#standing);
       return result;
     } catch (error) {
-      // Anything but a refusal means that the state can no longer be trusted.
+      // After any error other than a rejected input, the state can no longer be trusted.
       if (!(error instanceof QuorateError)) this.#failure = error;
       throw error;
     }

@@ -8,7 +8,7 @@
 import type { MemberId } from './entry.ts';
 import type { ReadState } from './ready.ts';
 
-/** Who wants to read: a member that asked, or the host (then `from` is this member). */
+/** A read requested by another member or by the host, in which case `from` is this member. */
 export interface ReadRequest {
   readonly from: MemberId;
   readonly incarnation: number;
@@ -26,34 +26,34 @@ interface Round {
 
 interface Asked {
   readonly context: number;
-  /** By `Core.ticksSinceStart`. */
+  /** The value of `Core.ticksSinceStart` when the request was sent. */
   readonly atTick: number;
 }
 
 export class ReadQueue {
   /** Leader: reads that came before the first commit of the term. */
   postponed: ReadRequest[] = [];
-  /** Leader: rounds without a quorum of answers yet, ascending. */
+  /** Leader: rounds not yet acknowledged by a quorum, in ascending order. */
   rounds: Round[] = [];
-  /** Leader: the latest round whose heartbeats were made; grows within a term. */
+  /** Leader: the latest round for which heartbeats were created. It increases within a term. */
   latestRound = 0;
-  /** Leader: the latest round's heartbeats have not left yet, so that reads may still join it. */
+  /** Leader: the latest round's heartbeats are still unsent, so reads may join it. */
   roundOpen = false;
-  /** Follower: reads asked of the leader, by read id; the oldest first. */
+  /** Follower: reads forwarded to the leader, by read id, oldest first. */
   asked = new Map<number, Asked>();
   nextReadId = 1;
   /** Output. */
   states: ReadState[] = [];
   dropped: number[] = [];
 
-  /** How many reads wait. */
+  /** The number of pending reads. */
   get size(): number {
     let size = this.postponed.length + this.asked.size;
     for (const round of this.rounds) size += round.requests.length;
     return size;
   }
 
-  /** Gives up all that wait; those of the host are reported dropped. */
+  /** Discards all pending reads and reports the host's as dropped. */
   drop(self: MemberId): void {
     const own = (request: ReadRequest) => {
       if (request.from === self) this.dropped.push(request.context);
@@ -68,7 +68,7 @@ export class ReadQueue {
     this.roundOpen = false;
   }
 
-  /** Gives up what was asked at or before `tick`: the question or its answer was lost. */
+  /** Drops reads forwarded at or before `tick`, assuming that the request or reply was lost. */
   dropAsked(tick: number): void {
     for (const [readId, { context, atTick }] of this.asked) {
       if (atTick > tick) return;

@@ -21,7 +21,7 @@ import { jointCommitted, jointVote } from './quorum.ts';
 import type { ReadRequest } from './read-queue.ts';
 import { broadcastHeartbeats } from './sending.ts';
 
-/** The host asks to read. */
+/** Handles a read request from the host. */
 export function requestRead(core: Core, context: number, nowMs: number | undefined): void {
   const { reads, leader, id, incarnation } = core;
   if (leader === NOBODY)
@@ -35,7 +35,7 @@ export function requestRead(core: Core, context: number, nowMs: number | undefin
   core.send({ type: 'read-index', from: id, to: leader, term: 0, incarnation, readId });
 }
 
-/** A member asks. Only the leader can say, and one that has too much to do stays silent. */
+/** Handles another member's read request. A non-leader or an overloaded leader ignores it. */
 export function handleReadIndex(
   core: Core,
   { from, incarnation, readId, suspect }: ReadIndex,
@@ -49,7 +49,7 @@ function admit(core: Core, request: ReadRequest, nowMs: number | undefined): voi
   else core.reads.postponed.push(request);
 }
 
-/** The first entry of the term is committed: what waited for that goes on. */
+/** Resumes postponed reads once the term's first entry is committed. */
 export function confirmPostponed(core: Core): void {
   const { reads } = core;
   if (reads.postponed.length === 0 || !core.committedInTerm) return;
@@ -85,14 +85,14 @@ function readerCompletesQuorum(core: Core, { from, suspect }: ReadRequest): bool
   );
 }
 
-/** A member's answer to a heartbeat confirms its round. */
+/** Records the round that a heartbeat response confirms. */
 export function confirmRound(core: Core, reply: HeartbeatReply, from: Progress): void {
   if (reply.round <= from.roundConfirmed) return;
   from.roundConfirmed = reply.round;
   answerConfirmed(core);
 }
 
-/** Answers all reads whose round a quorum has confirmed, under the configuration in force. */
+/** Completes all reads whose round a quorum of the current configuration has confirmed. */
 export function answerConfirmed(core: Core): void {
   const { reads, membership, id } = core;
   const { voters, votersOutgoing } = membership.configuration;
@@ -117,7 +117,7 @@ function answer(core: Core, request: ReadRequest, index: number): void {
   }
 }
 
-/** The leader's answer; what was not asked in this life, or was given up, is no answer. */
+/** Handles the leader's reply. Replies to an earlier incarnation or a dropped read are ignored. */
 export function handleReadIndexReply(core: Core, reply: ReadIndexReply): void {
   const { suspicion } = core;
   if (suspicion?.askedId === reply.readId && reply.incarnation === core.incarnation) {

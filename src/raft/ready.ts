@@ -1,14 +1,17 @@
 /**
- * What the host has to do now: the core's only output.
+ * The host's pending work, which is the core's only output.
  *
- * **Simple mode.** 1. Write `snapshot`, `entries` and `hardState`, with an fsync if `mustSync` or
- * if there is a snapshot.
- * 2. Send `messages` (never before 1 is done). 3. Apply `snapshot` and `committed`; for each
- * configuration entry call `Raft.applyChange`. 4. Call `Raft.advance`. No other `ready()` before.
+ * **Simple mode.**
+ * 1. Write `snapshot`, `entries` and `hardState`, with an fsync if `mustSync` is set or there is a
+ *    snapshot.
+ * 2. Send `messages`, only after step 1 has finished.
+ * 3. Apply `snapshot` and `committed`. Call `Raft.applyChange` for each configuration entry.
+ * 4. Call `Raft.advance`. Do not call `ready()` again before that.
  *
- * **Asynchronous mode** (`asyncStorageWrites`). Send `messages` at once. Hand `append` to the log
- * and `apply` to the state machine, each working in order; when a task is done deliver what it
- * carries. `advance` is not called, and further `ready()` calls overlap with the work.
+ * **Asynchronous mode** (`asyncStorageWrites`). Send `messages` immediately. Pass `append` to the
+ * log and `apply` to the state machine; each must process its tasks in order. When a task finishes,
+ * deliver its replies and its `done` input. Do not call `advance`. Further `ready()` calls may
+ * overlap with this work.
  */
 
 import type { Entry, HardState, MemberId, Snapshot } from './entry.ts';

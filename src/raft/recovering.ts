@@ -41,14 +41,14 @@ import { confirmPostponed } from './reads.ts';
 import { becomeFollower } from './roles.ts';
 import { broadcastAppends } from './sending.ts';
 
-/** The member's half: begins, in the midst of a life or at its start. */
+/** Marks this member as suspect, at startup or while it is running. */
 export function becomeSuspect(core: Core, lost: { readonly votes: boolean }): void {
   if (core.role !== 'follower') becomeFollower(core, core.term, NOBODY);
   core.suspicion ??= { askedId: 0, askedAtTick: 0, confirmed: undefined, votesLost: lost.votes };
   core.quiet = false;
 }
 
-/** Time passes for a suspect member: it has recovered, or asks, again and again. */
+/** On each tick, requests or retries the read index, or checks whether recovery is complete. */
 export function tickSuspicion(core: Core): void {
   const { suspicion, log, settings } = core;
   if (suspicion === undefined) return;
@@ -62,7 +62,7 @@ export function tickSuspicion(core: Core): void {
   if (!votesLost && Math.min(log.committed, durable) >= confirmed) core.suspicion = undefined;
 }
 
-/** Asks the leader; where none is known all voters, of whom only a leader answers. */
+/** Sends the request to the leader or, if none is known, to all voters. Only a leader replies. */
 function askForIndex(core: Core): void {
   const { suspicion, reads, id, incarnation, leader } = core;
   const { voters, votersOutgoing } = core.configuration;
@@ -77,22 +77,23 @@ function askForIndex(core: Core): void {
 }
 
 /**
- * Where votes may be lost: no other voter is in a later term than `term`, each asked in this life
- * of the member.
+ * Resolves a possible loss of votes. `term` is the highest term of all other voters, each queried
+ * during this incarnation.
  */
 export function settleVotes(core: Core, term: number): void {
   if (core.suspicion === undefined) return;
   if (term > core.term) becomeFollower(core, term, NOBODY);
-  // In that term it may have voted; for whom is not known, so from now on for itself.
+  // It may have voted for an unknown candidate in that term, so block further votes by voting for
+  // itself.
   if (term === core.term && core.vote === NOBODY) core.vote = core.id;
   core.suspicion.votesLost = false;
 }
 
-/** The leader's half: notes whether a member may be counted, as it says itself. */
+/** On the leader, records whether a member reports itself as suspect. */
 export function noteStanding(core: Core, from: Progress, suspect: boolean): void {
   if (from.suspect === suspect) return;
   if (suspect) {
-    // What it acknowledged before is not known to be there any more.
+    // Entries that it acknowledged earlier may be lost.
     from.reset(0, core.log.lastIndex() + 1);
     from.active = true;
   }

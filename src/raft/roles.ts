@@ -15,7 +15,7 @@ export function becomeFollower(core: Core, term: number, leader: MemberId): void
   core.role = 'follower';
 }
 
-/** Asks first, and changes neither term nor vote (thesis §9.6). */
+/** Starts a pre-vote, which changes neither the term nor the vote (thesis §9.6). */
 export function becomePreCandidate(core: Core): void {
   assert(core.role !== 'leader', 'a leader must not request pre-votes');
   core.votes.clear();
@@ -45,7 +45,7 @@ export function becomeLeader(core: Core): void {
   appendAsLeader(core, [{ type: 'normal', data: emptyBytes }]);
 }
 
-/** Everything that belongs to a term, or to a role in it, begins anew. */
+/** Resets all state that is specific to a term or role. */
 function reset(core: Core, term: number): void {
   assert(term >= core.term, () => `the term cannot change to ${term} from ${core.term}`);
   if (term !== core.term) {
@@ -70,15 +70,15 @@ function reset(core: Core, term: number): void {
 }
 
 /**
- * The payload of the tail that a new leader takes over: it counts against the quota, or a group
- * that changes leaders without committing would grow without bound.
+ * The payload size of the unapplied entries that a new leader inherits. It counts against the
+ * quota; otherwise repeated leader changes without commits would grow the log without bound.
  */
 function unappliedBytes(core: Core): number {
   const { log, settings } = core;
   let bytes = 0;
   let from = log.applied + 1;
   while (from <= log.lastIndex()) {
-    // What the storage must fetch first is left out: at worst the quota is late by that much.
+    // Skip entries that are not cached. At worst, the quota is exceeded by their size.
     const page = log.entriesFrom(from, settings.messageBytesMax);
     if (page === undefined) break;
     bytes += payloadBytes(page);

@@ -5,7 +5,7 @@ import { type Entry, type MemberId, payloadBytes } from './entry.ts';
 import type { Progress } from './progress.ts';
 
 /**
- * Sends the next append to a member, or a snapshot where the entries are gone. Returns whether
+ * Sends the next append to a member, or a snapshot if the entries are compacted. Returns whether
  * anything was sent.
  */
 export function sendAppend(
@@ -18,8 +18,8 @@ export function sendAppend(
   const previousIndex = to.next - 1;
   const previousTerm = log.term(previousIndex);
   if (previousTerm === undefined) return sendSnapshot(core, to);
-  // With a full window only empty appends leave: should all that filled it be lost, the answer to
-  // an empty one still tells where to go on.
+  // With a full window, send only empty appends. If the whole window was lost, the response to an
+  // empty append still shows where to resume.
   let entries: readonly Entry[] = [];
   if (to.state !== 'replicate' || !to.inflights.full) {
     const found = log.entriesFrom(to.next, settings.messageBytesMax);
@@ -43,11 +43,16 @@ export function sendAppend(
   return true;
 }
 
-/** The storage does not have the entries in memory, or has just compacted them away. */
+/**
+ * The storage does not have the entries in memory, or has just compacted them away.
+ *
+ * Only this follower waits, here and for a snapshot; the leader keeps applying. That is safe because
+ * a miss changes no state, so it equals a delayed message, and the retry reads the log anew: if
+ * applying led to compaction meanwhile, it sends a snapshot. It is live because `storage-ready`
+ * retries every follower.
+ */
 function waitForEntries(core: Core, to: Progress): boolean {
-  if (to.next < core.log.firstIndex()) return sendSnapshot(core, to);
-  core.awaitingStorage = true;
-  return false;
+  return to.next < core.log.firstIndex() && sendSnapshot(core, to);
 }
 
 /** Sends appends until the window is full or the log's end is reached. */
@@ -56,31 +61,28 @@ export function sendAppends(core: Core, to: Progress): void {
 }
 
 function sendSnapshot(core: Core, to: Progress): boolean {
-  // A member that has not answered lately would not get it, and a snapshot is dear.
+  // Snapshots are expensive, and an inactive member would probably not receive it.
   if (!to.active) return false;
   const snapshot = core.log.snapshot();
-  if (snapshot === undefined) {
-    core.awaitingStorage = true;
-    return false;
-  }
+  if (snapshot === undefined) return false;
   assert(snapshot.index >= to.match, "the snapshot is older than the follower's log");
   to.becomeSnapshot(snapshot.index);
   core.send({ type: 'snapshot', from: core.id, to: to.member, term: core.term, snapshot });
   return true;
 }
 
-/** Sends an append to everyone else, empty where there is nothing new. */
+/** Sends an append to every other member, empty if there are no new entries. */
 export function broadcastAppends(core: Core): void {
   for (const progress of core.membership.progress.values()) {
     if (progress.member !== core.id) sendAppend(core, progress, { evenIfEmpty: true });
   }
 }
 
-/** Sends a heartbeat to everyone else, for the latest round of reads. */
+/** Sends a heartbeat with the latest read round to every other member. */
 export function broadcastHeartbeats(core: Core, nowMs: number | undefined): void {
   const { reads, lease } = core;
   if (lease.inUse && nowMs !== undefined) {
-    // Each set of heartbeats is a round of its own, for a lease starts when its round was sent.
+    // Each broadcast gets its own round, because a lease starts when its round was sent.
     reads.latestRound++;
     lease.sent(reads.latestRound, nowMs);
   }
@@ -90,7 +92,7 @@ export function broadcastHeartbeats(core: Core, nowMs: number | undefined): void
 }
 
 function sendHeartbeat(core: Core, to: Progress): void {
-  // Never beyond what matches: the member may have other entries there (§5.3).
+  // Cap at the match index: the member may have conflicting entries after it (§5.3).
   const commit = Math.min(to.match, core.log.committed);
   const round = core.reads.latestRound;
   core.send({ type: 'heartbeat', from: core.id, to: to.member, term: core.term, commit, round });

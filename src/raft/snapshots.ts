@@ -9,16 +9,16 @@ import type { MemberId, Snapshot } from './entry.ts';
 import { rejoinAs } from './membership.ts';
 import type { InstallSnapshot } from './message.ts';
 
-/** The follower's half. */
+/** Handles a snapshot on a follower. */
 export function handleSnapshot(core: Core, { from, snapshot }: InstallSnapshot): void {
   const restored = restore(core, snapshot);
   acceptUpTo(core, from, restored ? core.log.lastIndex() : core.log.committed);
 }
 
 /**
- * Returns whether the snapshot replaces log and state, to be installed by the host. Its
- * configuration need not name this member: the entry that adds it may come behind, and until then
- * it follows without a vote.
+ * Returns whether the host must install the snapshot in place of the log and state. Its
+ * configuration need not include this member: the entry that adds it may come later, and until then
+ * it follows as a non-voter.
  */
 function restore(core: Core, snapshot: Snapshot): boolean {
   const { log } = core;
@@ -34,13 +34,13 @@ function restore(core: Core, snapshot: Snapshot): boolean {
   return true;
 }
 
-/** The host tells what became of a snapshot that it sent. */
+/** Handles the host's report on whether a snapshot was delivered. */
 export function handleSnapshotReport(core: Core, member: MemberId, failed: boolean): void {
   const progress = core.progressOf(member);
   if (core.role !== 'leader' || progress?.state !== 'snapshot') return;
-  // After a failure the member is probed where it was known to be, not behind the snapshot.
+  // After a failure, probe from the match index instead of the snapshot index.
   if (failed) progress.pendingSnapshot = 0;
   progress.becomeProbe();
-  // Let the member's own answer, or the next heartbeat's, start the appends again.
+  // Appends resume with the member's response to the snapshot or the next heartbeat.
   progress.appendsPaused = true;
 }

@@ -67,7 +67,7 @@ export function step(core: Core, input: Input): Proposed | undefined {
       handleApplied(core, input);
       break;
     case 'wake':
-      // Any input but a tick wakes; this one does nothing else.
+      // `noteActivity` has already woken the group.
       break;
     default:
       stepMessage(core, input);
@@ -75,7 +75,7 @@ export function step(core: Core, input: Input): Proposed | undefined {
   return undefined;
 }
 
-/** Messages other than passed-on proposals, which are proposals like any others. */
+/** All messages except `forward`, which is handled like a local proposal. */
 type Rpc = Exclude<Message, { type: 'forward' }>;
 type RpcType = Rpc['type'];
 
@@ -87,28 +87,28 @@ function stepMessage(core: Core, message: Rpc): void {
 }
 
 /**
- * The rule for terms (§5.1): a later term makes this member a follower in it; what comes from an
- * earlier one is refused or ignored. Returns whether the message is to be handled.
+ * The term rule (§5.1): a later term makes this member a follower in that term, and a message from
+ * an earlier term is rejected or ignored. Returns whether to handle the message.
  */
 function passesTermRule(core: Core, message: Rpc): boolean {
   const { type, term } = message;
-  // A request that any member may make holds in any term.
+  // Read index requests are valid in any term.
   if (type === 'read-index') return true;
   if (term < core.term) {
     answerEarlierTerm(core, message);
     return false;
   }
   const isVote = type === 'vote' || type === 'pre-vote';
-  // A vote request from the known leader shows that it has stepped down: there is nobody to protect.
+  // A vote request from the known leader shows that it stepped down, so stickiness is moot.
   const mayStick = isVote && !message.transfer && message.from !== core.leader;
   if (mayStick && keepsLease(core)) return false;
   if (term === core.term) return true;
   if (isVote) {
     if (mayStick && hearsLeader(core)) return false;
-    // A pre-vote only asks what would be; it moves nobody.
+    // A pre-vote does not change the receiver's term.
     if (type === 'pre-vote') return true;
   }
-  // A granted pre-vote carries the term that was asked for; a refused one the refuser's own.
+  // A granted pre-vote carries the requested term; a rejected one carries the voter's term.
   if (type === 'pre-vote-reply' && message.granted) return true;
   becomeFollower(core, term, speaksAsLeader(type) ? message.from : NOBODY);
   return true;
@@ -117,11 +117,11 @@ function passesTermRule(core: Core, message: Rpc): boolean {
 function answerEarlierTerm(core: Core, message: Rpc): void {
   const { type, from } = message;
   const { checkQuorum, preVote } = core.settings;
-  // A sender that this member does not know of yet will never be asked for a vote, and so must
-  // learn the later term in another way, or neither would ever follow the other.
+  // This member never requests a vote from an unknown sender, so the sender must learn the later
+  // term from a reply. Otherwise neither would ever follow the other.
   const unknown = core.progressOf(from) === undefined;
-  // With either setting this member's own candidacies may go unheard for ever, and one that may not
-  // stand makes none: then a leader too must be told.
+  // With either setting, this member's campaigns may be ignored forever, and a member that is not
+  // promotable never campaigns. In those cases, notify the stale leader directly.
   const unheard = checkQuorum || preVote || !core.promotable || unknown;
   if (speaksAsLeader(type) && type !== 'snapshot' && unheard) {
     answerDeposedLeader(core, from);
@@ -138,10 +138,10 @@ type MessageOf<Type extends RpcType> = Rpc & { readonly type: Type };
 type Handler<Type extends RpcType> = (core: Core, message: MessageOf<Type>) => void;
 type Handlers = { readonly [Type in RpcType]: Handler<Type> };
 
-/** Not for this role: late, early, or meant for another. */
+/** For messages that are stale, premature or meant for another role. */
 const ignore = (): void => {};
 
-/** The leader has been heard: the election timer starts anew. */
+/** Wraps a handler to record leader contact and reset the election timer. */
 function underLeader<Type extends RpcType>(handle: Handler<Type>): Handler<Type> {
   return (core, message) => {
     core.electionElapsedTicks = 0;
@@ -151,7 +151,7 @@ function underLeader<Type extends RpcType>(handle: Handler<Type>): Handler<Type>
   };
 }
 
-/** Somebody else was elected in this term: stand back, then do as a follower does. */
+/** Wraps a handler to become a follower first, because another member won this term. */
 function concede<Type extends RpcType>(handle: Handler<Type>): Handler<Type> {
   return (core, message) => {
     becomeFollower(core, message.term, message.from);
@@ -160,7 +160,7 @@ function concede<Type extends RpcType>(handle: Handler<Type>): Handler<Type> {
   };
 }
 
-/** One term has one leader (§5.2): a second one is a sender's fault, and nothing is taken of it. */
+/** A term has only one leader (§5.2), so a message from a second one is rejected as malformed. */
 const secondLeader = (core: Core, { from, type }: Rpc): void => {
   throw new QuorateError(
     'malformed-message',
@@ -168,7 +168,7 @@ const secondLeader = (core: Core, { from, type }: Rpc): void => {
   );
 };
 
-/** Answers count only while their sender is part of the configuration. */
+/** Wraps a handler to ignore replies from members outside the configuration. */
 function withProgress<Type extends RpcType>(
   handle: (core: Core, message: MessageOf<Type>, from: Progress) => void,
 ): Handler<Type> {
@@ -221,7 +221,7 @@ const leader: Handlers = {
   transfer: handleTransfer,
   'read-index': (core, message) => {
     const progress = core.progressOf(message.from);
-    // Before it is answered: the answer must not rest on who asks.
+    // Stop counting the sender first, so that it cannot help confirm its own request.
     if (message.suspect && progress !== undefined) noteStanding(core, progress, true);
     handleReadIndex(core, message);
   },
@@ -241,11 +241,11 @@ const handlers: Record<Role, Handlers> = {
 };
 
 function forgetLeader(core: Core): void {
-  // Under lease reads the promise not to vote holds whether or not one remembers to whom.
+  // With lease reads, the promise not to vote must hold, so the leader is not forgotten.
   if (core.role === 'follower' && core.settings.reads !== 'lease') core.leader = NOBODY;
 }
 
-/** The last appends are probably lost: find out where to go on. */
+/** Recent appends were probably lost, so probe to find where to resume. */
 function handleUnreachable(core: Core, member: number): void {
   const progress = core.progressOf(member);
   if (core.role === 'leader' && progress?.state === 'replicate') progress.becomeProbe();

@@ -11,7 +11,7 @@ import { broadcastHeartbeats } from './sending.ts';
 
 export function tick(core: Core, nowMs: number | undefined): void {
   core.ticksSinceStart++;
-  // A read that was lost on its way must not take up room for ever; the host asks again.
+  // Expire lost reads so that they do not fill the queue. The host retries them.
   core.reads.dropAsked(core.ticksSinceStart - core.settings.electionTicks);
   tickSuspicion(core);
   if (core.quiet) return;
@@ -34,7 +34,7 @@ function tickLeader(core: Core, nowMs: number | undefined): void {
   if (core.electionElapsedTicks >= electionTicks) {
     core.electionElapsedTicks = 0;
     if (checkQuorum) stepDownWithoutQuorum(core);
-    // A transfer that took longer than this has failed: take proposals again.
+    // Abort a transfer that outlasted the election timeout, and accept proposals again.
     core.transferTarget = NOBODY;
     leaveJointIfDue(core);
   }
@@ -43,7 +43,7 @@ function tickLeader(core: Core, nowMs: number | undefined): void {
   if (!proposeQuiet(core)) broadcastHeartbeats(core, nowMs);
 }
 
-/** Check-quorum (§6.2): who hears no majority within an election timeout may lead no longer. */
+/** Check-quorum (§6.2): a leader steps down after an election timeout without quorum contact. */
 function stepDownWithoutQuorum(core: Core): void {
   const { configuration, progress } = core.membership;
   const { voters, votersOutgoing } = configuration;

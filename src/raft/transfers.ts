@@ -1,6 +1,6 @@
 /**
- * Leadership transfer (thesis §3.10): the leader takes no proposals, brings the target up to date
- * and tells it to campaign at once. It gives up after an election timeout.
+ * Leadership transfer (thesis §3.10): the leader rejects proposals, brings the target up to date
+ * and tells it to campaign immediately. The transfer is aborted after an election timeout.
  */
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -10,8 +10,8 @@ import type { Transfer } from './message.ts';
 import { sendAppend, sendTimeoutNow } from './sending.ts';
 
 /**
- * The host asks.
- * @throws QuorateError `not-a-voter`; `no-leader` on a member that could not pass the wish on
+ * Handles a transfer request from the host.
+ * @throws QuorateError `not-a-voter`; `no-leader` if there is no leader to forward it to
  */
 export function transferLeadership(core: Core, target: MemberId): void {
   if (core.role === 'leader') {
@@ -26,7 +26,7 @@ export function transferLeadership(core: Core, target: MemberId): void {
   core.send({ type: 'transfer', from: id, to: leader, term, target });
 }
 
-/** A member passes the wish on; who no longer leads lets it drop. */
+/** Handles a forwarded transfer request. A member that is no longer leader ignores it. */
 export function handleTransfer(core: Core, { target }: Transfer): void {
   if (core.role === 'leader' && mayLead(core, target)) startTransfer(core, target);
 }

@@ -17,7 +17,7 @@ function unstable(terms: readonly number[], first = 5): Unstable {
 const snapshot = { index: 9, term: 3, configuration: emptyConfiguration, data: new Uint8Array() };
 
 describe('the unstable end of the log', () => {
-  test('each entry is handed out once', () => {
+  test('returns each entry for writing only once', () => {
     const made = unstable([1, 1]);
     expect(made.unwritten()).toHaveLength(2);
     made.markWritten();
@@ -26,7 +26,7 @@ describe('the unstable end of the log', () => {
     expect(made.unwritten().map(({ index }) => index)).toEqual([7]);
   });
 
-  // What is held is (5, 1) (6, 1) (7, 2).
+  // The unstable entries are (5, 1) (6, 1) (7, 2).
   test.each([
     ['the end', { index: 7, term: 2 }, 8],
     ['the middle', { index: 6, term: 1 }, 7],
@@ -40,7 +40,7 @@ describe('the unstable end of the log', () => {
     expect(made).toMatchObject({ offset, end: 8, empty: offset === 8 });
   });
 
-  test('a conflict cuts what follows, and what replaces it is handed out', () => {
+  test('truncates at a conflict and returns the replacements for writing', () => {
     const made = unstable([1, 1, 1]);
     made.markWritten();
     made.append(entriesOf([2], 6));
@@ -48,17 +48,17 @@ describe('the unstable end of the log', () => {
     expect(made.unwritten().map(({ index, term }) => [index, term])).toEqual([[6, 2]]);
   });
 
-  test('one that reaches into the stable part moves the boundary back', () => {
+  test('moves the offset back if a conflict reaches into the stable part', () => {
     const made = unstable([]);
     made.append(entriesOf([2], 3));
     expect(made).toMatchObject({ offset: 3, end: 4, hasUnwritten: true });
   });
 
-  test('a gap is refused', () => {
+  test('rejects a gap', () => {
     expect(() => unstable([1]).append(entriesOf([1], 7))).toThrow(/gap/);
   });
 
-  test('a snapshot takes the place of all, is handed out once, and goes when it is stable', () => {
+  test('a snapshot replaces all entries, is returned once, and is dropped once stable', () => {
     const made = unstable([1, 1]);
     made.restore(snapshot);
     expect(made).toMatchObject({ offset: 10, empty: true });
@@ -72,7 +72,7 @@ describe('the unstable end of the log', () => {
     expect(made.snapshot).toBeUndefined();
   });
 
-  test('a newer snapshot is handed out though the older one was', () => {
+  test('returns a newer snapshot even if an older one was already returned', () => {
     const made = unstable([]);
     made.restore(snapshot);
     made.markWritten();
@@ -81,7 +81,7 @@ describe('the unstable end of the log', () => {
     expect(made.unwrittenSnapshot()?.index).toBe(20);
   });
 
-  test('entries behind a snapshot are held with it', () => {
+  test('keeps entries that follow a snapshot', () => {
     const made = unstable([]);
     made.restore(snapshot);
     made.append(entriesOf([3, 4], 10));

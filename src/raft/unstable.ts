@@ -5,18 +5,18 @@
  *     … stable in storage │ being written │ not yet handed out
  *                      offset          written            end
  *
- * Invariants: offset ≤ written ≤ end; entry i has index offset + i. `offset` may lie below the
- * storage's last index: then the next write replaces what stands there.
+ * Invariants: offset ≤ written ≤ end; entry i has index offset + i. `offset` may be below the
+ * storage's last index: the next write then overwrites the stored entries.
  */
 import { assert } from '../base/assert.ts';
 import type { Entry, Position, Snapshot } from './entry.ts';
 
 export class Unstable {
-  /** The index of the first entry held, or of the next one to come. */
+  /** The index of the first entry, or of the next entry if there are none. */
   offset: number;
   snapshot: Snapshot | undefined = undefined;
   #entries: Entry[] = [];
-  /** Entries below this index were handed out for writing. */
+  /** Entries below this index have been passed to the host for writing. */
   #written: number;
   #snapshotWritten = false;
 
@@ -45,7 +45,7 @@ export class Unstable {
     return this.snapshot?.index === index ? this.snapshot.term : undefined;
   }
 
-  /** Entries from `from` up to and without `to`, all of which must be held. */
+  /** Returns the entries in [`from`, `to`), all of which must be in the unstable log. */
   slice(from: number, to: number): readonly Entry[] {
     assert(
       this.offset <= from && from <= to && to <= this.end,
@@ -64,25 +64,25 @@ export class Unstable {
     return this.#written < this.end;
   }
 
-  /** Entries not yet handed out. */
+  /** The entries not yet passed to the host. */
   unwritten(): readonly Entry[] {
     return this.hasUnwritten ? this.slice(this.#written, this.end) : [];
   }
 
-  /** The snapshot, if it was not yet handed out. */
+  /** The snapshot, unless it has already been passed to the host. */
   unwrittenSnapshot(): Snapshot | undefined {
     return this.#snapshotWritten ? undefined : this.snapshot;
   }
 
-  /** Everything held has been handed out. */
+  /** Records that all entries and the snapshot have been passed to the host. */
   markWritten(): void {
     this.#written = this.end;
     this.#snapshotWritten = this.snapshot !== undefined;
   }
 
   /**
-   * Everything up to `last` is durable and nothing on its way can overwrite it. A position that is
-   * not held, or was replaced by another term's entry since, changes nothing.
+   * Records that entries up to `last` are durable and that no in-flight write can overwrite them.
+   * Does nothing if that position is absent or was replaced by another term's entry.
    */
   markStable(last: Position): void {
     if (last.index < this.offset || this.term(last.index) !== last.term) return;
@@ -106,7 +106,7 @@ export class Unstable {
     this.#snapshotWritten = false;
   }
 
-  /** Appends, cutting off first what stands at the first new index and behind it. */
+  /** Appends entries, first truncating any existing ones from the first new index onwards. */
   append(entries: readonly Entry[]): void {
     const from = entries[0]!.index;
     assert(from <= this.end, () => `entry ${from} leaves a gap after ${this.end - 1}`);

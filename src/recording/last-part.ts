@@ -6,7 +6,7 @@ import type { MemberMoment, Moment } from './moment.ts';
 import { Playback } from './playback.ts';
 import type { Fact, Recorded, Recording } from './recording.ts';
 
-/** The recording with its last events, at most `eventsMax`, and how many were left out before. */
+/** Keeps the last `eventsMax` events of a recording, and counts the omitted ones. */
 export function lastPart(recording: Recording, eventsMax: number): Recording {
   const { events } = recording;
   const left = events.length - eventsMax;
@@ -17,7 +17,7 @@ export function lastPart(recording: Recording, eventsMax: number): Recording {
   return { ...recording, events: [...standing, ...events.slice(left)], omitted };
 }
 
-/** What leads to a moment from nothing. */
+/** The events that recreate a state from scratch. */
 function factsOf({ members, links, sides, underway }: Moment): Fact[] {
   const parted: Fact[] = sides.length === 0 ? [] : [{ type: 'split', sides }];
   const standing = [...members.values()].flatMap(factsOfMember);

@@ -12,11 +12,11 @@ import type {
   SplitFact,
 } from './recording.ts';
 
-/** How many entries of a log are shown, and commands of a member: the last. */
+/** How many of a member's latest log entries and commands are shown. */
 export const logTailMax = 50;
 export const commandsMax = 20;
 
-/** A log's end, as far as it is known. */
+/** The known tail of a log. */
 export interface LogTail {
   /** The index of the first entry here. */
   readonly first: number;
@@ -29,11 +29,11 @@ export interface AppliedCommand {
   readonly answer: string;
 }
 
-/** A member, as its last facts tell it. */
+/** A member's state according to its latest events. */
 export interface MemberMoment {
   readonly name: string;
   readonly process: ProcessFact['state'];
-  /** Undefined while it does not run, or has not said. */
+  /** Undefined while the member is down or has not reported a role. */
   readonly role: ReplicaFact['role'];
   readonly term: number;
   readonly vote: string | null;
@@ -43,40 +43,40 @@ export interface MemberMoment {
   readonly voters: readonly string[];
   readonly learners: readonly string[];
   readonly log: LogTail;
-  /** Its last commands, the latest last. */
+  /** The most recent commands, oldest first. */
   readonly commands: readonly AppliedCommand[];
-  /** Its machine's state, where it is told. */
+  /** The state machine's state, if recorded. */
   readonly state: string | undefined;
-  /** Values that it has heard by gossip, and of whom: undefined where it was the first. */
+  /** Values received by gossip, each with its sender, or undefined if it originated here. */
   readonly heard: ReadonlyMap<string, string | undefined>;
-  /** What it holds of others; of whom nothing was said, that they are alive. */
+  /** This member's view of the others. Absent members count as alive. */
   readonly believes: ReadonlyMap<string, (RumourFact & { type: 'believes' })['state']>;
 }
 
-/** A message that has been sent and has not ended. */
+/** A message in flight. */
 export type Underway = MessageFact & { type: 'sent' } & { readonly atMs: number };
 
-/** A cluster after so many events. */
+/** The cluster's state after `count` events. */
 export interface Moment {
   /** How many events have happened. */
   readonly count: number;
-  /** When the last of them was. */
+  /** The time of the last event. */
   readonly atMs: number;
-  /** In the order in which they became known. */
+  /** In order of first appearance. */
   readonly members: ReadonlyMap<string, MemberMoment>;
-  /** Ways that are not whole, by {@link linkKey}. */
+  /** Slow or cut links, by {@link linkKey}. */
   readonly links: ReadonlyMap<string, LinkFact>;
-  /** Members of different sides do not reach each other; empty while there is no split. */
+  /** The sides of a network partition, or empty if there is none. */
   readonly sides: SplitFact['sides'];
   readonly underway: ReadonlyMap<number, Underway>;
 }
 
-/** The name of the way from one member to another in {@link Moment.links}. */
+/** The key of a one-way link in {@link Moment.links}. */
 export function linkKey(from: string, to: string): string {
   return `${from} → ${to}`;
 }
 
-/** A moment while facts are added to it. */
+/** A mutable state to which events are applied. */
 export class GrowingMoment implements Moment {
   count: number;
   atMs: number;
@@ -85,7 +85,7 @@ export class GrowingMoment implements Moment {
   sides: SplitFact['sides'];
   readonly underway: Map<number, Underway>;
 
-  /** Goes on from a moment, which stays as it is. */
+  /** Starts from a copy of `before`. */
   constructor(before: Moment = beginning) {
     this.count = before.count;
     this.atMs = before.atMs;
@@ -154,7 +154,7 @@ function newcomer(name: string): MemberMoment {
 
 type MemberEvent = Extract<Recorded, { member: string }> & { type: keyof typeof changes };
 
-/** What a fact changes of a member. */
+/** The fields of a member that an event changes. */
 function changeBy(event: MemberEvent, before: MemberMoment): Partial<MemberMoment> {
   const change = changes[event.type] as (
     event: MemberEvent,

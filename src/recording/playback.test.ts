@@ -5,7 +5,7 @@ import { linkKey, type Moment } from './moment.ts';
 import { Playback } from './playback.ts';
 import type { Fact, Recorded, Recording } from './recording.ts';
 
-/** Facts, a millisecond apart. */
+/** Events one millisecond apart. */
 const each = (...facts: readonly Fact[]): Recorded[] =>
   facts.map((fact, at) => ({ ...fact, atMs: at }));
 
@@ -42,7 +42,7 @@ const fact: fc.Arbitrary<Fact> = fc.oneof(
   fc.record({ type: fc.constant('heard' as const), member, value: text }),
 );
 
-/** What there is to see of a moment. */
+/** The visible part of a state. */
 const seen = ({ members, links, sides }: Moment): unknown => ({
   members: [...members].sort(([a], [b]) => (a < b ? -1 : 1)),
   links: [...links.keys()].sort(),
@@ -50,7 +50,7 @@ const seen = ({ members, links, sides }: Moment): unknown => ({
 });
 
 describe('playing a recording', () => {
-  it('tells how members stood after each event', () => {
+  it('returns the state of the members after each event', () => {
     const playback = new Playback(
       each(
         { type: 'process', member: 'a', state: 'running' },
@@ -93,7 +93,7 @@ describe('playing a recording', () => {
     expect(playback.after(0).members.size).toBe(0);
   });
 
-  it('says how far messages are, also those that never arrive', () => {
+  it('reports the progress of messages, including lost ones', () => {
     const sent = { type: 'sent', from: 'a', to: 'b', kind: 'append', text: '' } as const;
     const events: Recorded[] = [
       { ...sent, message: 1, atMs: 10 },
@@ -109,7 +109,7 @@ describe('playing a recording', () => {
       { message: 1, fraction: 0.5, wayMs: 10, lost: false },
       { message: 2, fraction: 0.25, lost: true },
     ]);
-    // What comes later belongs to it as well, though its end is not known yet.
+    // Events appended later are played too, even if a message's fate is still unknown.
     events.push(
       { ...sent, message: 3, atMs: 40 },
       { type: 'said', kind: 'client', text: 'x', atMs: 50 },
@@ -120,7 +120,7 @@ describe('playing a recording', () => {
     expect(playback.story).toMatchObject([{ text: 'x', event: 6 }]);
   });
 
-  it('comes to the same moment by a jump as step by step', () => {
+  it('reaches the same state through checkpoints as from the start', () => {
     const events = fc.sample(fact, { numRuns: 1_000, seed: 5 });
     const recorded = each(...events);
     const whole = new Playback(recorded);
@@ -131,7 +131,7 @@ describe('playing a recording', () => {
     }
   });
 
-  it('plays the last part of a long recording like the whole', () => {
+  it('reaches the same final state from a trimmed recording', () => {
     fc.assert(
       fc.property(
         fc.array(fact, { maxLength: 60 }),

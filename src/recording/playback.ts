@@ -5,23 +5,23 @@
 import { GrowingMoment, type Moment, type Underway } from './moment.ts';
 import type { Recorded, SaidFact } from './recording.ts';
 
-/** How many events lie between two moments that are kept. */
+/** The number of events between checkpoints. */
 const keptEvery = 256;
 
-/** How long a message is taken to be under way whose end is not known yet. */
+/** The assumed latency of a message whose fate is not recorded yet. */
 const usualWayMs = 40;
 
-/** A line of the story, and the number of its event: 1 is the first. */
+/** A timeline entry and its 1-based event number. */
 export interface StoryLine extends SaidFact {
   readonly atMs: number;
   readonly event: number;
 }
 
-/** A message on its way at some time. */
+/** A message in flight at a given time. */
 export interface MessageOnWay extends Underway {
-  /** How much of its way lies behind it: 0 … 1. */
+  /** Its progress, from 0 to 1. */
   readonly fraction: number;
-  /** How long its whole way takes. */
+  /** Its total transit time. */
   readonly wayMs: number;
   /** Whether it will never arrive. */
   readonly lost: boolean;
@@ -34,7 +34,7 @@ export class Playback {
   readonly #story: StoryLine[] = [];
   #read = 0;
 
-  /** Plays these events; those that are added to the list later belong to it as well. */
+  /** Plays `events`, including any that are appended later. */
   constructor(events: readonly Recorded[]) {
     this.#events = events;
   }
@@ -49,13 +49,13 @@ export class Playback {
     return this.#events.at(-1)?.atMs ?? 0;
   }
 
-  /** All that was said, in order. */
+  /** All timeline entries, in order. */
   get story(): readonly StoryLine[] {
     this.#readOn();
     return this.#story;
   }
 
-  /** How the cluster stood after the first `count` events: 0 … {@link length}. */
+  /** The cluster's state after the first `count` events: 0 … {@link length}. */
   after(count: number): Moment {
     const end = Math.max(0, Math.min(this.length, Math.floor(count)));
     const wanted = Math.floor(end / keptEvery);
@@ -77,7 +77,7 @@ export class Playback {
     return low;
   }
 
-  /** Messages under way at a time, in a moment of that time or shortly before. */
+  /** The messages in flight at `timeMs`, given a state at or shortly before that time. */
   messages(moment: Moment, timeMs = moment.atMs): readonly MessageOnWay[] {
     this.#readOn();
     return [...moment.underway.values()].map((message) => {
@@ -95,7 +95,7 @@ export class Playback {
     return moment;
   }
 
-  /** Takes note of ends and lines among the events that are new. */
+  /** Indexes the message outcomes and timeline entries among new events. */
   #readOn(): void {
     for (; this.#read < this.#events.length; this.#read++) {
       const event = this.#events[this.#read]!;

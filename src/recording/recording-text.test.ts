@@ -21,11 +21,11 @@ const small: Recording = {
   ],
 };
 
-/** The text of the small recording with something about it changed. */
+/** The small recording as JSON, with some fields overridden. */
 const changed = (change: object): string => JSON.stringify({ ...small, ...change });
 
-describe('a recording as text', () => {
-  it('is read as it was written, with a byte-order mark or without', () => {
+describe('recording serialization', () => {
+  it('round-trips, with or without a byte-order mark', () => {
     expect(decodeRecording(encodeRecording(small))).toEqual(small);
     expect(decodeRecording(`\ufeff${encodeRecording(small)}`)).toEqual(small);
   });
@@ -68,7 +68,7 @@ describe('a recording as text', () => {
       '500001',
     ],
     ['a text without end', ' '.repeat(2 ** 26 + 1), 'file-too-large', 'characters'],
-  ])('is refused by name: %s', (_, text, code, words) => {
+  ])('rejects with an error code: %s', (_, text, code, words) => {
     expect(() => decodeRecording(text)).toThrow(
       expect.objectContaining({ code, message: expect.stringContaining(words) }),
     );

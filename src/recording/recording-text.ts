@@ -2,9 +2,9 @@
 import { QuorateError } from '../base/errors.ts';
 import { type Recorded, type Recording, recordingVersion } from './recording.ts';
 
-/** How long the text of a recording may be. */
+/** The maximum length of a serialized recording. */
 export const recordingCharactersMax = 2 ** 26;
-/** How many facts a recording may hold. */
+/** The maximum number of events in a recording. */
 export const recordingEventsMax = 500_000;
 
 /** The recording as one line of JSON. */
@@ -13,10 +13,10 @@ export function encodeRecording(recording: Recording): string {
 }
 
 /**
- * Reads a recording, as a file or a page has it.
+ * Parses a recording from a file or an HTML page.
  *
- * @throws QuorateError `recording-damaged` where it is none, or not whole; `file-too-large`;
- *   `format-too-new` where a later release has written it
+ * @throws QuorateError `recording-damaged` if it is invalid or incomplete, `file-too-large`, or
+ * `format-too-new` if a later release wrote it
  */
 export function decodeRecording(text: string): Recording {
   if (text.length > recordingCharactersMax) {
@@ -63,7 +63,7 @@ function checkEvents(events: readonly unknown[]): void {
   }
 }
 
-/** What is wrong with an event; undefined if nothing is. */
+/** Returns why an event is invalid, or undefined if it is valid. */
 function wrongIn(event: unknown): string | undefined {
   if (!isObject(event)) return 'is not an object';
   const { type, atMs } = event;
@@ -79,7 +79,7 @@ function wrongIn(event: unknown): string | undefined {
 
 type Check = (value: unknown) => boolean;
 type Type = Recorded['type'];
-/** The fields of each type of fact. */
+/** The field validators of each event type. */
 type Shapes = {
   readonly [Each in Type]: {
     readonly [Field in Exclude<keyof Extract<Recorded, { type: Each }>, 'type' | 'atMs'>]-?: Check;

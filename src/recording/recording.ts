@@ -3,27 +3,27 @@
  * simulator and the laboratory.
  */
 
-/** The form that this release writes. A player refuses later ones by name. */
+/** The format version that this release writes. Later ones are rejected with `format-too-new`. */
 export const recordingVersion = 1;
 
 export interface Recording {
   readonly format: 'quorate-recording';
   readonly version: typeof recordingVersion;
   readonly source: 'simulator' | 'laboratory' | 'members';
-  /** What it is of, in a line: `Seed 2 breaks "check"`. */
+  /** A one-line summary, such as `Seed 2 breaks "check"`. */
   readonly title: string;
-  /** The command that makes it again, where there is one. */
+  /** The command that reproduces the run, if any. */
   readonly repeat?: string;
-  /** In order of time; facts of one moment in the order in which they happened. */
+  /** In chronological order; simultaneous events are in execution order. */
   readonly events: readonly Recorded[];
-  /** Facts that were left out at the beginning, because there were too many. */
+  /** The number of events dropped from the start to stay within the size limit. */
   readonly omitted?: number;
 }
 
-/** A fact, and when it was: in milliseconds since the recording began. */
+/** An event and its time, in milliseconds since the recording began. */
 export type Recorded = Fact & { readonly atMs: number };
 
-/** Members are told by name throughout. */
+/** An event. Members are always identified by name. */
 export type Fact =
   | ProcessFact
   | ReplicaFact
@@ -35,7 +35,7 @@ export type Fact =
   | SaidFact
   | RumourFact;
 
-/** A member's process. The first of a member makes it known. */
+/** A process state change. A member's first one introduces it. */
 export interface ProcessFact {
   readonly type: 'process';
   readonly member: string;
@@ -43,13 +43,13 @@ export interface ProcessFact {
   readonly state: 'running' | 'paused' | 'down' | 'wiped' | 'removed';
 }
 
-/** How a member's replica stands; only what has changed is given. */
+/** A change to a replica's state. Only changed fields are present. */
 export interface ReplicaFact {
   readonly type: 'replica';
   readonly member: string;
   readonly role?: 'follower' | 'pre-candidate' | 'candidate' | 'leader' | 'learner';
   readonly term?: number;
-  /** Whom it voted for in this term; null for nobody. */
+  /** Its vote in this term, or null if it has not voted. */
   readonly vote?: string | null;
   readonly leader?: string | null;
   readonly commit?: number;
@@ -58,16 +58,16 @@ export interface ReplicaFact {
   readonly learners?: readonly string[];
 }
 
-/** Entries that a member has appended: all from `from` on are these now. */
+/** Entries that a member appended. They replace its log from index `from` on. */
 export interface EntriesFact {
   readonly type: 'entries';
   readonly member: string;
   readonly from: number;
-  /** Term and, in a few words, content; empty where there is no command of a user in it. */
+  /** Each entry's term and a short description, which is empty for internal entries. */
   readonly entries: readonly { readonly term: number; readonly text: string }[];
 }
 
-/** A message on its way. `sent` begins it; `arrived` or `lost` ends it. */
+/** A message's lifecycle: `sent`, then `arrived` or `lost`. */
 export type MessageFact =
   | {
       readonly type: 'sent';
@@ -83,7 +83,7 @@ export type MessageFact =
         | 'heartbeat'
         | 'snapshot'
         | 'other';
-      /** What it says, in a line. */
+      /** A one-line description. */
       readonly text: string;
     }
   | { readonly type: 'arrived' | 'lost'; readonly message: number };
@@ -93,14 +93,14 @@ export interface AppliedFact {
   readonly type: 'applied';
   readonly member: string;
   readonly index: number;
-  /** As its caller would write it. */
+  /** Formatted as a call. */
   readonly command: string;
   readonly answer: string;
   /** The machine's state after it. */
   readonly state?: string;
 }
 
-/** Something was done to the way from one member to another. */
+/** A change to a one-way link. */
 export interface LinkFact {
   readonly type: 'link';
   readonly from: string;
@@ -109,15 +109,15 @@ export interface LinkFact {
 }
 
 /**
- * The network has parted: members of different sides do not reach each other, whatever their links
- * are. Who is on no side is on one with the others that are on none; no sides: it is whole again.
+ * A network partition: members on different sides cannot reach each other, regardless of their
+ * links. Unlisted members form one more side. An empty list heals the partition.
  */
 export interface SplitFact {
   readonly type: 'split';
   readonly sides: readonly (readonly string[])[];
 }
 
-/** A line of the story; `violation` is what the run was about. */
+/** A timeline entry. `violation` marks the failure that the run found. */
 export interface SaidFact {
   readonly type: 'said';
   readonly kind:
@@ -134,7 +134,7 @@ export interface SaidFact {
   readonly text: string;
 }
 
-/** Gossip: a member has heard a value, or what it holds of another member has changed. */
+/** Gossip: a member received a value, or its view of another member changed. */
 export type RumourFact =
   | {
       readonly type: 'heard';

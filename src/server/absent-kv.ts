@@ -1,7 +1,7 @@
 /**
- * Stands in for the key-value service until that exists: while the member is starting, waits to be
- * admitted to its cluster, or waits for the other members of a new one. It is alive, empty, and has no
- * leader, and refuses every other call as a member without a leader does.
+ * A placeholder for the key-value service while the member starts, waits to join, or waits for the
+ * other initial members. It reports itself alive, empty and leaderless, and rejects every other
+ * call as a leaderless member would.
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Kv, KvAuth, KvFigures, KvLocal } from '../kv/api.ts';
@@ -52,7 +52,7 @@ const local: KvLocal & Pick<KvAuth, 'identify'> = {
   identify: refuse,
 };
 
-/** The service that is not there. */
+/** The placeholder service. */
 export const absentKv = new Proxy(local, {
   get: (known, name) => Reflect.get(known, name) ?? refuse,
 }) as Kv;

@@ -55,7 +55,7 @@ export interface FrontPage {
 }
 
 export const requestBytesMaxDefault = 1_572_864;
-/** What a message may have beside the request proper; etcd's number. */
+/** The allowance for message overhead on top of the request size, as in etcd. */
 const messageOverheadBytes = 512 * 1024;
 
 /** Routes HTTP and gRPC requests to the etcd API. */
@@ -89,7 +89,7 @@ export class EtcdFront {
 
   /** Handles one request. `serves` can restrict it to gRPC or to plain HTTP. */
   handle(exchange: HttpExchange, serves: 'all' | 'grpc' | 'http' = 'all'): void {
-    // It has guards of its own, which are stricter, but let people follow a link.
+    // The console has its own checks, which are stricter but allow following a link.
     if (serves !== 'grpc' && this.#options.ui?.answer(exchange)) return;
     const refusal = refusalOf(exchange, this.#options);
     if (refusal !== undefined) return answerAndIgnore(exchange, 403, `${refusal}\n`);
@@ -107,7 +107,7 @@ export class EtcdFront {
     if (answerPage(exchange, { kv, metrics: () => this.metrics.text() }, { path, query })) return;
     const served = this.services.methods.get(gatewayMethod(path) ?? '');
     if (served === undefined || this.#options.gateway === false) {
-      // Below /v3/ it is the gateway that knows no such method, and says so in its own form.
+      // Under /v3/, the gateway reports unknown methods in its own error format.
       const isGateways = this.#options.gateway !== false && path.startsWith('/v3/');
       const text = isGateways
         ? refusalText(statusOf('not-found', 'Not Found'))
@@ -118,7 +118,7 @@ export class EtcdFront {
       const text = refusalText(statusOf('unimplemented', 'Method Not Allowed'));
       return answerAndIgnore(exchange, 405, text, { allow: 'POST' });
     }
-    // A body in JSON is larger than the message: bytes take a third more, as base64.
+    // A JSON body is larger than its message, because base64 adds a third.
     const bodyBytesMax = 2 * this.#messageBytesMax;
     const { unfinished, unsent } = this.grpc;
     const { clock } = this.#options;
@@ -151,7 +151,7 @@ function answerAndIgnore(
   answerWhenWhole(exchange, () => answerText(exchange, status, { text, type, headers }));
 }
 
-/** A page of an origin that is configured may ask what it may send. */
+/** Responds to a CORS preflight request from an allowed origin. */
 function answerPreflight(exchange: HttpExchange): void {
   const { origin } = exchange.request.headers;
   answerAndIgnore(exchange, 204, '', {

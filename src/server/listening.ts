@@ -9,7 +9,7 @@ import type { Address, Credentials } from '../ports/streams.ts';
 import type { TlsFiles } from './settings/settings.ts';
 import { namingFile, readCredentials, type TlsReader, watchCredentials } from './tls.ts';
 
-/** What listening needs. */
+/** Dependencies of the listeners. */
 export interface ListeningHost extends TlsReader {
   readonly http: Http;
 }
@@ -89,14 +89,14 @@ export class Listening {
   }
 }
 
-/** One listener for each address: `http` and `https` of one address share it, as in etcd. */
+/** Groups endpoints by address. `http` and `https` on one address share a listener, as in etcd. */
 function places(
   endpoints: readonly Endpoint[],
 ): { endpoint: Endpoint; secure: boolean; alsoPlain: boolean }[] {
   const byAddress = new Map<string, Endpoint[]>();
   for (const [index, endpoint] of endpoints.entries()) {
     const { address } = endpoint;
-    // Port 0 is another one each time.
+    // Each use of port 0 gets a different port.
     const unique = address.port === 0 ? ` ${index}` : '';
     const { path } = address;
     const at = path === undefined ? addressText(address) + unique : `file ${path}`;
@@ -123,7 +123,7 @@ function listen(
       {
         ...limits,
         alsoPlain,
-        // Otherwise it is up to the system whether that is IPv6 or IPv4.
+        // Otherwise the system would choose between IPv6 and IPv4.
         address: { ...address, host: address.host === 'localhost' ? '127.0.0.1' : address.host },
         ...(credentials === undefined || tls === undefined
           ? {}

@@ -3,7 +3,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { OrderedStore } from '../ports/store.ts';
 import { measured } from './measured-ports.ts';
 
-test('the damage that a store finds while it runs is seen through the measured one', () => {
+test('the measuring wrapper exposes corruption that the store detects at run time', () => {
   const found: { damage?: QuorateError } = {};
   const ports = {
     clock: { monotonicMs: () => 0 },

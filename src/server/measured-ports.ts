@@ -5,13 +5,13 @@ import type { Clock } from '../ports/clock.ts';
 import type { Disk, DiskFile } from '../ports/disk.ts';
 import type { OrderedStore, Stores } from '../ports/store.ts';
 
-/** Told of each write that is durable, or has failed. */
+/** Notified when a write becomes durable or fails. */
 export interface DiskWatch {
   logSynced(tookMs: number): void;
   storeCommitted(tookMs: number): void;
 }
 
-/** The same ports, which tell `watch` of what they do. */
+/** Wraps the ports so that they report disk latency to `watch`. */
 export function measured<Ports extends { clock: Clock; disk: Disk; stores: Stores }>(
   ports: Ports,
   watch: DiskWatch,
@@ -36,7 +36,7 @@ export function measured<Ports extends { clock: Clock; disk: Disk; stores: Store
       : {
           writeLong: (batch, done) => opened.writeLong!(batch, timed(done, watch.storeCommitted)),
         }),
-    // Spelled out, since it is read all the time.
+    // Forwarded directly, because this is a hot path.
     get: (key) => opened.get(key),
     range: (range) => opened.range(range),
     write: (batch, done) => opened.write(batch, timed(done, watch.storeCommitted)),
@@ -63,7 +63,7 @@ function mapped<Opened>(answer: Answer<Opened>, map: (opened: Opened) => Opened)
   return (opened) => answer(opened instanceof QuorateError ? opened : map(opened));
 }
 
-/** An object with some of its methods replaced; what it keeps to itself stays its own. */
+/** Overrides some methods of an object. The others still run against its private state. */
 function overlaid<Target extends object>(target: Target, replaced: Partial<Target>): Target {
   return new Proxy(target, {
     get(_target, name) {

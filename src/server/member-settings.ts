@@ -9,12 +9,12 @@ import type { TextFiles } from '../ports/text-files.ts';
 import type { ServerSettings } from './settings/settings.ts';
 import { readCredentials } from './tls.ts';
 
-/** How long a member waits at the start for a majority to be there. */
+/** How long a starting member waits for a quorum. */
 const openingMsMax = 24 * 3_600_000;
 
-/** Larger requests need more than what members are made for as they are. */
+/** Larger requests exceed a member's default limits. */
 const usualRequestBytesMax = 7 * 2 ** 20;
-/** What a request becomes larger by on its way into the log. */
+/** The maximum overhead of encoding a request as a log entry. */
 const wrappingBytesMax = 32_768;
 
 function forLarge(requestBytesMax: number): MemberSettings {
@@ -22,7 +22,7 @@ function forLarge(requestBytesMax: number): MemberSettings {
   return { entryBytesMax, log: { batchBytesMax: Math.max(16 * 2 ** 20, entryBytesMax) } };
 }
 
-/** A member as the settings want it: etcd's words in those of Quorate. */
+/** Translates etcd-style settings to member options. */
 export async function memberOptions(
   ports: Pick<Ports, 'logger'> & { readonly textFiles: TextFiles },
   settings: ServerSettings,
@@ -56,7 +56,7 @@ export async function memberOptions(
     logger: ports.logger,
     repair: settings.repair ?? false,
     ...(requestBytesMax > usualRequestBytesMax ? { settings: forLarge(requestBytesMax) } : {}),
-    // An election begins after one to two of etcd's timeouts without a leader.
+    // An election starts after one to two election timeouts without a leader.
     tickMs: Math.max(1, Math.round(electionTimeoutMs / 20)),
   };
 }
@@ -78,7 +78,7 @@ export function kvOptions(ports: Ports, settings: ServerSettings, member: Member
     quotaBytes: settings.quotaBytes,
     ...(autoCompaction === undefined ? {} : { autoCompaction }),
     watchProgressIntervalMs: settings.progressNotifyIntervalMs,
-    // The others of a new cluster may be started later, by hand.
+    // The other initial members may be started manually, much later.
     timeoutMs: openingMsMax,
   };
 }

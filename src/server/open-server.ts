@@ -37,7 +37,7 @@ import { namingFile, watchCredentials } from './tls.ts';
 import { tokenOptions } from './token-settings.ts';
 import { Ui } from './ui.ts';
 
-/** The world as a server needs it. */
+/** The platform dependencies of a server. */
 export interface ServerPorts extends Ports {
   readonly http: Http;
   readonly compression: Compression;
@@ -48,25 +48,25 @@ export interface ServerPorts extends Ports {
   readonly processFigures: () => ProcessFigures;
 }
 
-/** These, with what they have told of the disk. */
+/** Server ports, with their disk latency metrics. */
 interface WatchedPorts extends ServerPorts {
   readonly diskTimes: DiskTimes;
 }
 
-/** What whoever opens a server may want beside its settings. */
+/** Options for opening a server, in addition to its settings. */
 export interface ServerOpening {
-  /** Gives up opening when it fires. */
+  /** Aborts opening. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Called once, as soon as clients are listened to: when the server serves, or before, if its
-   * cluster takes longer than `clusterWaitMs` to be there.
+   * Called once the client listeners are open: when the server is ready, or earlier if the cluster
+   * takes longer than `clusterWaitMs` to form.
    */
   readonly listening?: (() => void) | undefined;
 }
 
-/** How long calls under way may take when the server closes. */
+/** How long in-flight calls may continue during shutdown. */
 const graceMs = 5_000;
-/** etcd's. */
+/** etcd's default. */
 const clusterWaitMsDefault = 5_000;
 
 /** A running server. */
@@ -119,8 +119,8 @@ export class Server {
 }
 
 /**
- * Opens a server on these ports: the door does it with the platform's.
- * @throws QuorateError as `openServer` says
+ * Opens a server on the given ports. The public entry point passes the platform's.
+ * @throws QuorateError see `openServer`
  */
 export async function openServerOn(
   given: ServerPorts,
@@ -168,7 +168,7 @@ export async function openServerOn(
   }
 }
 
-/** Opens what the reception is for, and lets it answer. */
+/** Opens the member and its service, and routes the reception's requests to them. */
 async function openBehind(
   reception: Reception,
   init: {
@@ -196,7 +196,7 @@ async function openBehind(
       throw namingFile(error, settings.peerTls, 'peer');
     });
     undo.push(() => member.close());
-    // One that was removed while it was away finds out now, and what waits for it would wait for ever.
+    // A member that was removed while offline learns of it now. Fail, or opening would hang.
     member.closed.then((error) =>
       giveUp(error ?? new QuorateError('closing', 'the member has closed')),
     );
@@ -252,7 +252,7 @@ function frontOn(kv: Kv, ports: WatchedPorts, settings: ServerSettings, ui?: Ui)
   });
 }
 
-/** As etcd does it: on a directory without a member, there is nothing to do. */
+/** Applies `--force-new-cluster`. As in etcd, it does nothing if the directory has no member. */
 async function goOnAlone(ports: ServerPorts, logger: Logger): Promise<void> {
   try {
     const { name, groups } = await recoverLostMajorityOn(ports);
@@ -264,7 +264,9 @@ async function goOnAlone(ports: ServerPorts, logger: Logger): Promise<void> {
   }
 }
 
-/** What `--initial-advertise-peer-urls` says counts once: somebody may believe otherwise. */
+/**
+ * `--initial-advertise-peer-urls` applies only to the first start, which may surprise operators.
+ */
 function warnOfOtherAddress(member: Member, settings: ServerSettings, logger: Logger): void {
   const known = member.members().find(({ id }) => id === member.id)?.address;
   const given = parseUrls(settings.advertisePeerUrls, 'initial-advertise-peer-urls');
@@ -275,7 +277,7 @@ function warnOfOtherAddress(member: Member, settings: ServerSettings, logger: Lo
   logger.warn({ known, given: settings.advertisePeerUrls }, message);
 }
 
-/** `--initial-cluster` counts once, too: a member that was begun alone stays alone. */
+/** So does `--initial-cluster`: a member that was bootstrapped alone stays alone. */
 function warnOfOthersMissing(member: Member, settings: ServerSettings, logger: Logger): void {
   const others = settings.initialCluster.filter(({ name }) => name !== settings.name);
   if (member.members().length > 1 || others.length === 0) return;
@@ -285,7 +287,7 @@ function warnOfOthersMissing(member: Member, settings: ServerSettings, logger: L
   logger.warn({ 'initial-cluster': others.map(({ name }) => name) }, message);
 }
 
-/** Tells the cluster where clients reach this member, and everybody that it serves. */
+/** Publishes this member's client URLs to the cluster, and announces that it is serving. */
 async function publish(
   server: Server,
   settings: ServerSettings,
@@ -293,7 +295,7 @@ async function publish(
 ): Promise<void> {
   const { kv } = server;
   const wanted = settings.advertiseClientUrls;
-  // A port that was given by the system is known only now.
+  // A port assigned by the system is known only now.
   const urls = wanted.some((url) => /^http.*:0\/?$/.test(url)) ? server.clientUrls : wanted;
   const { clusterWaitMs: limitMs = clusterWaitMsDefault } = settings;
   warnOfOtherAddress(server.member, settings, logger);
@@ -313,7 +315,7 @@ async function publish(
   }
 }
 
-/** Warns of requests that took long, in the words of etcd's that its users look for. */
+/** Logs slow requests with etcd's message, which operators search for. */
 function slowRequestWarning(
   { slowRequestMs }: ServerSettings,
   logger: Logger,
@@ -325,7 +327,7 @@ function slowRequestWarning(
   };
 }
 
-/** Names that were given, and those in advertised URLs: clients use them, so requests may carry them. */
+/** The host names that requests may use: the configured ones, and those in advertised URLs. */
 function knownNames({ hostNames, ...settings }: ServerSettings): string[] {
   const { advertiseClientUrls, listenClient, listenClientHttp } = settings;
   const advertised = parseClientUrls(advertiseClientUrls, 'advertise-client-urls');
@@ -334,8 +336,8 @@ function knownNames({ hostNames, ...settings }: ServerSettings): string[] {
 }
 
 /**
- * What others than this machine reach without encryption is warned of, loudly, or refused; so are
- * certificates that no listener would use.
+ * Warns about or rejects unencrypted listeners that other machines can reach, and certificates that
+ * no listener uses.
  */
 function checkExposure(settings: ServerSettings, logger: Logger): void {
   const forClients = [...settings.listenClient, ...settings.listenClientHttp];

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { untilCounted } from './readiness.ts';
 
-/** A member that was added, and does not vote yet. */
+/** A newly added member that is not a voter yet. */
 function added() {
   const listeners = new Set<() => void>();
   const kv = { isVoter: false, isLearner: false };
@@ -12,7 +12,7 @@ function added() {
   return { kv, listeners, member: { onMembership } };
 }
 
-test('a member that was added is waited for until it votes', async () => {
+test('waits until a newly added member is a voter', async () => {
   const { kv, member, listeners } = added();
   const counted = untilCounted(kv, member, new AbortController().signal);
   for (const listener of listeners) listener();
@@ -23,7 +23,7 @@ test('a member that was added is waited for until it votes', async () => {
   expect(listeners.size).toBe(0);
 });
 
-test.each(['before', 'meanwhile'])('nobody waits for it who has given up %s', async (when) => {
+test.each(['before', 'meanwhile'])('stops waiting when aborted (%s)', async (when) => {
   const { kv, member, listeners } = added();
   const controller = new AbortController();
   if (when === 'before') controller.abort('the server ends');

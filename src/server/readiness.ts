@@ -8,9 +8,9 @@ import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
 
 /**
- * Settles when a member that was added votes, or is a learner that has to be promoted first. Who takes
- * it for healthy before may stop the next one, with which the majority would be gone. Rejects with the
- * signal's reason.
+ * Resolves when a newly added member is a voter, or a learner awaiting manual promotion. If it
+ * reported healthy earlier, a rolling update could stop the next member and lose the quorum.
+ * Rejects with the signal's reason.
  */
 export async function untilCounted(
   kv: Pick<Kv, 'isVoter' | 'isLearner'>,
@@ -35,7 +35,7 @@ export async function untilCounted(
   await counted.finally(stopListening);
 }
 
-/** Tells the cluster the member's URLs; answers whether there is a leader, after `limitMs` at last. */
+/** Publishes the member's URLs. Resolves within `limitMs` with whether there is a leader. */
 export async function untilReady(
   kv: Pick<Kv, 'setClientUrls' | 'onLeadership'>,
   clientUrls: readonly string[],

@@ -8,7 +8,7 @@ import type { EtcdFront } from './etcd-front.ts';
 import { Listening, type ListeningHost, type ListeningOptions } from './listening.ts';
 import type { ServerSettings } from './settings/settings.ts';
 
-/** Listeners, and the front that answers at present. */
+/** The listeners, and the front that currently handles their requests. */
 export class Reception {
   readonly #host: ListeningHost;
   readonly #settings: ServerSettings;
@@ -17,19 +17,19 @@ export class Reception {
   #clients: Promise<readonly Listening[]> | undefined;
   #clientUrls: readonly string[] = [];
 
-  /** @param front answers until another is set */
+  /** @param front handles requests until it is replaced */
   constructor(host: ListeningHost, settings: ServerSettings, front: EtcdFront) {
     this.#host = host;
     this.#settings = settings;
     this.#front = front;
   }
 
-  /** Where clients are served, with the ports that were given. */
+  /** The client URLs, with their assigned ports. */
   get clientUrls(): readonly string[] {
     return this.#clientUrls;
   }
 
-  /** Opens the listeners for pages alone. Throws the errors of {@link Listening.open}. */
+  /** Opens the metrics listeners. Throws the errors of {@link Listening.open}. */
   async openPages(): Promise<void> {
     const endpoints = this.#settings.listenMetrics;
     if (endpoints.length === 0) return;
@@ -38,31 +38,33 @@ export class Reception {
   }
 
   /**
-   * Listens for a moment, so that no member begins its life on a first start that cannot serve.
-   * Throws the errors of {@link Listening.open}.
+   * Briefly binds the client addresses, so that a first start that cannot serve does not create a
+   * member. Throws the errors of {@link Listening.open}.
    */
   async tryToListen(): Promise<void> {
     const clients = await this.#listenForClients();
     await Promise.all(clients.map((each) => each.close(0)));
   }
 
-  /** Lets clients in, if nobody has done so yet. Throws the errors of {@link Listening.open}. */
+  /**
+   * Opens the client listeners, unless already open. Throws the errors of {@link Listening.open}.
+   */
   async openToClients(): Promise<void> {
     this.#clients ??= this.#listenForClients();
     const [first] = await this.#clients;
     this.#clientUrls = first!.urls;
   }
 
-  /** Lets another front answer from now on; streams that the one before serves are ended. */
+  /** Switches to another front, and ends the previous one's streams. */
   use(front: EtcdFront): void {
     this.#front.drain();
     this.#front = front;
   }
 
-  /** Accepts no more; settles when nothing is left, after `graceMs` at the latest. */
+  /** Stops accepting connections. Resolves when all have closed, or after `graceMs`. */
   async close(graceMs: number): Promise<void> {
     this.#front.drain();
-    // Listeners that could not be opened were said to be so where they were asked for.
+    // A failure to open was already reported to the caller that opened them.
     const clients = (await this.#clients?.catch(() => [])) ?? [];
     await Promise.all([...clients, ...this.#pages].map((each) => each.close(graceMs)));
   }

@@ -17,16 +17,16 @@ import type { Http, HttpConnection } from '../ports/http.ts';
 import { settled } from '../ports/settled.ts';
 import type { Credentials } from '../ports/streams.ts';
 
-/** Whom to ask, and as whom. */
+/** The server to connect to, and the credentials to use. */
 export interface SnapshotSource {
   /** `http://HOST:PORT`, or `https://`. */
   readonly url: string;
   readonly user?: { readonly name: string; readonly password: string };
-  /** For `https`: the authority that the server's certificate comes from, and the own certificate. */
+  /** For `https`: the CA that signed the server's certificate, and the client certificate. */
   readonly credentials?: Credentials;
 }
 
-/** What saving stands on. */
+/** Dependencies for saving a snapshot. */
 export interface SavingPorts {
   readonly http: Http;
   readonly clock: Clock;
@@ -45,10 +45,10 @@ const connectMsMax = 5_000;
 const authenticateMsMax = 10_000;
 
 /**
- * Streams a snapshot into `write`, which is waited for.
- * @throws QuorateError `invalid-config` for a URL that is none, `connection-refused` and what else
- *   connecting fails with, `rpc-failed`, `rpc-unavailable`, `snapshot-damaged` where the checksum
- *   does not fit, or what `write` throws
+ * Streams a snapshot into `write`, awaiting each call.
+ * @throws QuorateError `invalid-config` for an invalid URL, `connection-refused` and other
+ * connection errors, `rpc-failed`, `rpc-unavailable`, `snapshot-damaged` on a checksum mismatch, or
+ * whatever `write` throws
  */
 export async function streamSnapshotFrom(
   ports: SavingPorts,
@@ -102,7 +102,7 @@ function stream(client: GrpcClient, { token, crypto, write }: Streaming): Promis
         received: (response) => {
           version = response.version;
           checksum.add(response.blob);
-          // One piece at a time: the server waits as long as the disk does.
+          // Backpressure: pause the stream until the chunk is written.
           call.pause();
           last = last.then(() => write(response.blob)).then(() => call.resume());
           last.catch((error: unknown) => {
@@ -122,7 +122,7 @@ function stream(client: GrpcClient, { token, crypto, write }: Streaming): Promis
   });
 }
 
-/** Of all that comes but for the last 32 bytes, which are the checksum itself. */
+/** Hashes the stream except for its last 32 bytes, which are the expected checksum. */
 class Checksum {
   readonly #sum: ReturnType<Crypto['createSha256']>;
   #tail: Uint8Array = new Uint8Array();

@@ -1,4 +1,4 @@
-/** Certificates of a server: read from files, and read again whenever the files change. */
+/** Loads a server's certificates, and reloads them when the files change. */
 import { base64Of } from '../base/base64.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Cancel } from '../ports/callbacks.ts';
@@ -8,13 +8,13 @@ import type { Credentials, CredentialsPart } from '../ports/streams.ts';
 import type { TextFiles } from '../ports/text-files.ts';
 import type { TlsFiles } from './settings/settings.ts';
 
-/** What reads them. */
+/** Dependencies for loading certificates. */
 export interface TlsReader {
   readonly textFiles: TextFiles;
   readonly logger: Logger;
 }
 
-/** The credentials in some files. Throws the errors of {@link TextFiles.read}. */
+/** Loads credentials from files. Throws the errors of {@link TextFiles.read}. */
 export async function readCredentials(
   { textFiles }: Pick<TlsReader, 'textFiles'>,
   files: TlsFiles,
@@ -38,7 +38,7 @@ export async function readCredentials(
   };
 }
 
-/** Names of the flags of each side, by what their files hold. */
+/** The client and peer flag names for each kind of file. */
 const flagNames = {
   client: {
     certificate: 'cert-file',
@@ -54,7 +54,7 @@ const flagNames = {
   },
 } as const;
 
-/** The error, with file and flag if it is about credentials that cannot be used; any other as it is. */
+/** Adds the file and flag to an error about unusable credentials. Other errors are unchanged. */
 export function namingFile(
   error: unknown,
   files: TlsFiles | undefined,
@@ -78,7 +78,9 @@ export function namingFile(
   return new QuorateError(code, `${text}: ${message}`, { details, cause: error });
 }
 
-/** A revocation list as PEM: authorities give them out as bare DER too, and etcd wants them so. */
+/**
+ * Converts a revocation list to PEM. CAs also publish raw DER, which is the format etcd requires.
+ */
 function pemOfList(bytes: Uint8Array): string {
   const text = new TextDecoder().decode(bytes);
   if (text.includes('-----BEGIN')) return text;
@@ -87,8 +89,8 @@ function pemOfList(bytes: Uint8Array): string {
 }
 
 /**
- * Reads them again when they change, and gives them to `use`. Files that are half written, or do not
- * belong together, are warned of; what was in use stays in use.
+ * Reloads changed credentials and passes them to `use`. If the files are partly written or do not
+ * match, it logs a warning and keeps the current credentials.
  */
 export function watchCredentials(
   reader: TlsReader,

@@ -1,4 +1,4 @@
-/** `--auth-token`: simple tokens, or JWTs by keys in files, in etcd's notation. */
+/** Parses `--auth-token` in etcd's syntax: simple tokens, or JWTs signed with key files. */
 import { durationMs } from '../base/duration.ts';
 import { invalid } from '../etcd/invalid.ts';
 import type { TokenOptions } from '../kv/auth-service.ts';
@@ -10,7 +10,7 @@ import type { ServerSettings } from './settings/settings.ts';
 /** Etcd's default for JWTs. */
 const jwtTtlMs = 300_000;
 
-/** Reads the keys that are named. Throws `invalid-config`, `file-not-found`. */
+/** Parses the setting and loads its key files. Throws `invalid-config` or `file-not-found`. */
 export async function tokenOptions(
   { signing, textFiles }: { readonly signing: Signing; readonly textFiles: TextFiles },
   { authToken, authTokenTtlMs }: Pick<ServerSettings, 'authToken' | 'authTokenTtlMs'>,

@@ -9,7 +9,7 @@ import type { HttpExchange } from '../ports/http.ts';
 import type { FrontPage } from './etcd-front.ts';
 import { answerText, answerWhenWhole } from './http/front.ts';
 
-/** What a server's page needs. */
+/** Options of a server's web console. */
 export interface UiOptions {
   readonly member: Member;
   readonly kv: Kv;
@@ -17,7 +17,7 @@ export interface UiOptions {
   readonly readPage: ReadConsolePage;
   readonly hostNames: readonly string[];
   readonly timeline: Timeline;
-  /** What it may do where the store has no access control. */
+  /** The access level when authentication is disabled. */
   readonly rights: 'read' | 'write';
 }
 
@@ -30,11 +30,11 @@ export class Ui implements FrontPage {
     this.#console = new Console({ ...options, authorize });
   }
 
-  /** Answers what is asked of the page; false for all else. */
+  /** Handles a console request. Returns false for any other request. */
   answer(exchange: HttpExchange): boolean {
     const { path, method, headers } = exchange.request;
     if (/^\/ui(?:[/?]|$)/.test(path)) this.#console.handle(exchange);
-    // A browser that is sent to the server itself wants to see something.
+    // Redirect a browser that opens the server's root URL to the console.
     else if (path === '/' && method === 'GET' && String(headers.accept).includes('text/html')) {
       const answer = { text: '', headers: { location: '/ui/' } };
       answerWhenWhole(exchange, () => answerText(exchange, 307, answer));

@@ -1,7 +1,7 @@
 /** What can go wrong with a simulated disk, and how fast it is. */
 import type { ErrorCode } from '../base/errors.ts';
 
-/** From … to, drawn evenly. */
+/** A range that is sampled uniformly. */
 export type RangeMs = readonly [fromMs: number, toMs: number];
 
 /** Disk latencies and faults. Probabilities are per operation, from 0 to 1. */
@@ -24,7 +24,7 @@ export interface DiskFaults {
   readonly rotChance: number;
 }
 
-/** A quick disk that never fails. */
+/** A fast disk that never fails. */
 export const healthyDisk: DiskFaults = {
   operationMs: [0.01, 0.1],
   syncMs: [0.1, 0.4],
@@ -38,10 +38,10 @@ export const healthyDisk: DiskFaults = {
   rotChance: 0,
 };
 
-/** What an operation of a disk does, as far as faults are concerned. */
+/** The kinds of disk operations that faults distinguish. */
 export type DiskOperation = 'read' | 'write' | 'sync' | 'names';
 
-/** An error to come: see `SimVolume.failNext`. */
+/** A scheduled error; see `SimVolume.failNext`. */
 export interface PlannedFailure {
   readonly operation: DiskOperation;
   readonly code: Extract<
@@ -50,7 +50,7 @@ export interface PlannedFailure {
   >;
   /** Only for this path; any by default. */
   readonly path?: string;
-  /** How many such operations go well before. */
+  /** How many matching operations succeed first. */
   after?: number;
   /** How many fail; 1 by default. */
   times?: number;

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { EventHeap, type EventTicket } from './event-heap.ts';
 
-/** The same by sorting a list each time. */
+/** A reference implementation that sorts a list each time. */
 class EventList {
   readonly #events: { time: number; sequence: number; name: number }[] = [];
   #sequence = 0;
@@ -24,7 +24,7 @@ class EventList {
   }
 }
 
-test('gives events in the order of time, and of planning within a moment', () => {
+test('pops events by time, then in scheduling order', () => {
   const push = fc.record({ do: fc.constant('push' as const), time: fc.nat(20) });
   const pop = fc.record({ do: fc.constant('pop' as const) });
   const cancel = fc.record({ do: fc.constant('cancel' as const), which: fc.nat() });
@@ -85,7 +85,7 @@ test('stays small when nearly everything is cancelled, and keeps the order', () 
   expect(order.length).toBe(200);
 });
 
-test('a ticket of an event that has happened cancels no later one', () => {
+test('a stale ticket does not cancel a later event', () => {
   const heap = new EventHeap<null>();
   const first = heap.push(1, null, 'first', () => {});
   heap.pop();

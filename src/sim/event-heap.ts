@@ -8,13 +8,13 @@
  */
 import { assert } from '../base/assert.ts';
 
-/** How many events may wait: more means that something plans faster than time passes. */
+/** The maximum number of pending events. More indicates a runaway scheduling loop. */
 export const eventsMax = 2 ** 22;
 
-/** How many events one world can live through: a ticket must stay an exact number. */
+/** The maximum number of events per world, which keeps tickets safe integers. */
 export const sequenceMax = 2 ** 31;
 
-/** Planned events; `Owner` says whose they are. */
+/** Scheduled events, each with an optional `Owner`. */
 export class EventHeap<Owner> {
   #size = 0;
   #cancelled = 0;
@@ -30,20 +30,20 @@ export class EventHeap<Owner> {
   readonly #sequenceOfSlot: number[] = [];
   readonly #free: number[] = [];
 
-  /** The last event taken: when, its place in the order of planning, whose, and what it is. */
+  /** The time, sequence number, owner and label of the last popped event. */
   time = 0;
   sequence = 0;
   owner: Owner | null = null;
   label = '';
 
-  /** Events that will happen. */
+  /** The number of pending events, excluding cancelled ones. */
   get size(): number {
     return this.#size - this.#cancelled;
   }
 
   /**
-   * Plans `action` for `time` ≥ 0; `label` is a constant that says what it is.
-   * Answers a ticket to {@link cancel} it with.
+   * Schedules `action` at `time` ≥ 0, described by the constant `label`. Returns a ticket for
+   * {@link cancel}.
    */
   push(time: number, owner: Owner | null, label: string, action: () => void): EventTicket {
     const slot = this.#free.pop() ?? this.#actions.length;
@@ -58,7 +58,7 @@ export class EventHeap<Owner> {
     return (sequence * eventsMax + slot) as EventTicket;
   }
 
-  /** Withdraws an event; nothing happens if it has happened already. */
+  /** Cancels an event. Does nothing if it has already run. */
   cancel(ticket: EventTicket): void {
     const slot = ticket % eventsMax;
     const sequence = Math.floor(ticket / eventsMax);
@@ -75,7 +75,7 @@ export class EventHeap<Owner> {
     return this.#size === 0 ? Number.POSITIVE_INFINITY : this.#times[0]!;
   }
 
-  /** Takes the next event and answers what is to be done; `undefined` if there is none. */
+  /** Removes the next event and returns its action, or `undefined` if there is none. */
   pop(): (() => void) | undefined {
     this.#dropCancelled();
     if (this.#size === 0) return undefined;
@@ -109,7 +109,7 @@ export class EventHeap<Owner> {
     this.#free.push(slot);
   }
 
-  /** Moves an event from a free place up until its parent is earlier. */
+  /** Sifts an event up from a vacant position until its parent is earlier. */
   #rise(place: number, time: number, sequence: number, slot: number): void {
     const times = this.#times;
     const sequences = this.#sequences;
@@ -129,7 +129,7 @@ export class EventHeap<Owner> {
     slots[at] = slot;
   }
 
-  /** Moves an event from a free place down until no child is earlier. */
+  /** Sifts an event down from a vacant position until no child is earlier. */
   #sink(place: number, time: number, sequence: number, slot: number): void {
     const times = this.#times;
     const sequences = this.#sequences;
@@ -163,7 +163,7 @@ export class EventHeap<Owner> {
     slots[at] = slot;
   }
 
-  /** Throws the cancelled out, and makes a heap of the rest. */
+  /** Purges cancelled events and rebuilds the heap. */
   #sweep(): void {
     let kept = 0;
     for (let at = 0; at < this.#size; at++) {
@@ -199,5 +199,5 @@ export class EventHeap<Owner> {
 }
 
 declare const ticketBrand: unique symbol;
-/** Names a planned event. */
+/** Identifies a scheduled event. */
 export type EventTicket = number & { readonly [ticketBrand]: true };

@@ -6,7 +6,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { Address } from '../ports/streams.ts';
 import { type Host, isAny, isLoopback } from './network.ts';
 
-/** Where free ports begin. */
+/** The first ephemeral port. */
 const freePortMin = 32_768;
 const portMax = 65_535;
 
@@ -20,7 +20,7 @@ export class HostSockets<Socket> {
     this.#host = host;
   }
 
-  /** Takes a place, and answers the address with its port, or why it cannot be had. */
+  /** Binds a socket. Returns the address with its port, or an error. */
   bind(address: Address, socket: Socket): Address | QuorateError {
     const { host: ip, port } = address;
     if (!isAny(ip) && !isLoopback(ip) && ip !== this.#host.ip) {
@@ -38,7 +38,7 @@ export class HostSockets<Socket> {
     this.#bound.delete(port);
   }
 
-  /** Who gets what arrives for an address. */
+  /** The socket that receives traffic for an address. */
   at(ip: string, port: number): Socket | undefined {
     const found = this.#bound.get(port);
     if (found === undefined) return undefined;

@@ -54,7 +54,7 @@ describe('packets', () => {
     expect(from).toEqual([`${a.ip}:7`]);
   });
 
-  test('are lost, doubled, overtaken and damaged by chance', () => {
+  test('are randomly lost, duplicated, reordered and corrupted', () => {
     world.network.setFaults({ lossChance: 0.2 });
     send(1_000);
     world.runFor(10);
@@ -108,7 +108,7 @@ describe('packets', () => {
     expect(c.running).toBe(true);
   });
 
-  test('wait at a clog', () => {
+  test('are held on a clogged link until it heals', () => {
     world.network.clog('a', 'b');
     send(10);
     world.runFor(1_000);
@@ -117,7 +117,7 @@ describe('packets', () => {
     expect(received.length).toBe(10);
   });
 
-  test('have links of their own', () => {
+  test('follow per-link fault settings', () => {
     world.network.setLink('a', 'b', { delayMs: [100, 100] });
     send(1);
     world.runFor(99);
@@ -126,7 +126,7 @@ describe('packets', () => {
     expect(received.length).toBe(1);
   });
 
-  test('find nobody where no machine is on, and are dropped when too many wait', () => {
+  test('are dropped when the machine is off or its buffer is full', () => {
     b.pause();
     send(1_000);
     world.runFor(10);
@@ -176,7 +176,7 @@ describe('streams', () => {
     heard.stream.write([new TextEncoder().encode(text)]);
   };
 
-  test('arrive in order and whole in pieces of any size, though packets are lost and slow', () => {
+  test('deliver all data in order, in chunks of any size, despite loss and delay', () => {
     world.network.setFaults({ lossChance: 0.2, slowChance: 0.2, slowMs: [1, 50] });
     let sent = '';
     let pieces = 0;
@@ -191,7 +191,7 @@ describe('streams', () => {
     expect(pieces).toBeGreaterThan(1);
   });
 
-  test('wait out a partition, also one-way, and then go on', () => {
+  test('resume after a two-way or one-way partition heals', () => {
     world.network.partition(['a'], ['b']);
     say(client, 'held up');
     world.runFor(5_000);
@@ -207,12 +207,12 @@ describe('streams', () => {
     world.runUntil(() => client.text === 'does not', { limitMs: 10_000 });
   });
 
-  test('are given up after long silence', () => {
+  test('time out after a long silence', () => {
     world.network.partition(['a'], ['b']);
     say(client, 'hello?');
     world.runUntil(() => client.closed !== undefined, { limitMs: 2 * streamPatienceMs });
     expect(client.closed?.code).toBe('connection-timeout');
-    // The other end has said nothing, and so has noticed nothing: it is half open.
+    // The server has sent nothing and so has not noticed: the connection is half-open.
     expect(server.closed).toBeUndefined();
     world.network.heal();
     say(server, 'still there?');
@@ -245,7 +245,7 @@ describe('streams', () => {
     expect([...ends].sort()).toEqual(['connection-reset', 'ended']);
   });
 
-  test('break at both ends when they are told to, or by chance', async () => {
+  test('are reset at both ends, on request or at random', async () => {
     world.network.reset('b', 'a');
     world.runFor(10);
     expect(client.closed?.code).toBe('connection-reset');
@@ -260,7 +260,7 @@ describe('streams', () => {
     expect(accepted[1]!.closed?.code).toBe('connection-reset');
   });
 
-  test('lose a flipped bit to nobody but the reader’s checksum', () => {
+  test('deliver flipped bits undetected', () => {
     world.network.setFaults({ flipChance: 1 });
     client.stream.write([new Uint8Array(8)]);
     const before = server.text;
@@ -269,7 +269,7 @@ describe('streams', () => {
     expect(server.text).not.toBe('\0'.repeat(8));
   });
 
-  test('hold back a writer whose reader is paused as a process', () => {
+  test('apply backpressure while the reading process is paused', () => {
     b.pause();
     const piece = new Uint8Array(64 * 1024);
     let sent = 0;
@@ -281,7 +281,7 @@ describe('streams', () => {
     world.runUntil(() => client.drained === 1, { limitMs: 1_000 });
   });
 
-  test('name why they cannot be had', async () => {
+  test('report why a connection failed', async () => {
     const connectTo = (port: number, timeoutMs: number) =>
       failure(waits, (end) => {
         a.ports.streams.connect({ address: { host: 'b', port }, timeoutMs }, end);
@@ -294,7 +294,7 @@ describe('streams', () => {
     expect(await connectTo(7, 1_000)).toBe('connection-timeout');
   });
 
-  test('can be had again once the other side is up', async () => {
+  test('connect once the peer is back up', async () => {
     b.crash();
     let heard: Heard | undefined;
     const options = { address: { host: 'b', port: 7 }, timeoutMs: 30_000 };
@@ -317,7 +317,7 @@ describe('streams', () => {
     expect(again.stream.remote.host).toBe(b.ip);
   });
 
-  test('have no TLS here', async () => {
+  test('reject TLS', async () => {
     const credentials = {};
     expect(
       await failure(waits, (end) => {

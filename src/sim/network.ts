@@ -26,7 +26,7 @@ export interface LinkFaults {
   readonly resetChance: number;
 }
 
-/** A quick network that loses nothing. */
+/** A fast, lossless network. */
 export const healthyLink: LinkFaults = {
   delayMs: [0.05, 0.3],
   slowChance: 0,
@@ -37,35 +37,35 @@ export const healthyLink: LinkFaults = {
   resetChance: 0,
 };
 
-/** How long a stream waits before it sends again, at first and at most. */
+/** The initial and maximum retransmission delay. */
 export const retransmitMs: RangeMs = [200, 3_000];
 
-/** After how long without an answer a stream is given up. */
+/** How long a stream may go without a response before it times out. */
 export const streamPatienceMs = 20_000;
 
 /** The buffer that small copies share. */
 const slabBytes = 64 * 1024;
 
-/** How many packets a clog holds up, in one direction; more are lost. */
+/** How many packets a clogged link buffers in one direction. Further ones are dropped. */
 const cloggedMax = 10_000;
 
 /** A node as the network sees it. */
 export interface Host {
   readonly name: string;
-  /** Its IP address; `127.0.0.1` is its own too. */
+  /** Its IP address. It is also reachable from itself at `127.0.0.1`. */
   readonly ip: string;
   /** The process that runs on it; `null` while the machine is off. */
   readonly process: SimProcess | null;
 }
 
-/** How it stands about the way from one node to another. */
+/** The state of a one-way link. */
 export type LinkState = 'whole' | 'slow' | 'cut';
 
 interface Link {
   cut: boolean;
   clogged: boolean;
   faults: Partial<LinkFaults> | null;
-  /** What waits for a clog to end. */
+  /** Deliveries that wait for the clog to end. */
   waiting: (() => void)[];
 }
 
@@ -84,7 +84,7 @@ export class SimNetwork {
   /** Called when the state of a link changes. */
   onLink: ((from: string, to: string, state: LinkState) => void) | undefined;
   readonly #hosts = new Map<string, Host>();
-  /** What was found before; a node may have moved since. */
+  /** A lookup cache. A node's address may have changed since. */
   readonly #hostOfIp = new Map<string, Host>();
   readonly #links = new Map<string, Map<string, Link>>();
   readonly #streams = new Set<Breakable>();
@@ -100,7 +100,7 @@ export class SimNetwork {
     this.#faults = { ...healthyLink, ...faults };
   }
 
-  // What tests and fault schedules do to the network.
+  // Fault injection, for tests and fault schedules.
 
   /** Changes the faults of all links. Overrides from {@link setLink} still apply. */
   setFaults(faults: Partial<LinkFaults>): void {
@@ -180,7 +180,7 @@ export class SimNetwork {
     return link === undefined || !(link.cut || link.clogged);
   }
 
-  // What nodes and ports do with the network.
+  // Operations for nodes and ports.
 
   /** Allocates an unused IP address. */
   freshIp(): string {
@@ -256,8 +256,8 @@ export class SimNetwork {
   }
 
   /**
-   * A copy in a piece of a larger buffer, as the platform's own are: cheaper than a buffer each, and
-   * a trap for those who take `bytes.buffer` for the bytes.
+   * Copies into a slice of a shared buffer, as Node does. This is cheaper than a buffer per copy,
+   * and exposes code that mistakes `bytes.buffer` for the bytes.
    */
   #copy(bytes: Uint8Array): Uint8Array {
     if (bytes.length > slabBytes / 8) return bytes.slice();
@@ -312,12 +312,12 @@ export function isIp(host: string): boolean {
   return /^\d{1,3}(\.\d{1,3}){3}$/.test(host) || host.includes(':');
 }
 
-/** Whether an address means the node itself. */
+/** Whether an address is a loopback address. */
 export function isLoopback(ip: string): boolean {
   return ip.startsWith('127.') || ip === '::1';
 }
 
-/** Whether an address means all of a node's own. */
+/** Whether an address is the wildcard address. */
 export function isAny(ip: string): boolean {
   return ip === '0.0.0.0' || ip === '::';
 }

@@ -37,7 +37,7 @@ test('behaves as an array does, also when pages are shared with a copy', () => {
           copies.push({ paged, expected: expected.slice() });
           paged = paged.clone();
         } else {
-          // Sharing equal pages changes nothing, but then none may write to what is the other's.
+          // Sharing equal pages changes no content, but neither side may then write to the other's.
           const copy = paged.clone();
           copy.sharePage(paged, step.page);
           copies.push({ paged: copy, expected: expected.slice() });

@@ -7,9 +7,9 @@ export const pageBytes = 4096;
 
 const zeroPage = new Uint8Array(pageBytes);
 
-/** A sparse run of bytes; what was never written is zero, and not allocated. */
+/** A sparse byte array. Unwritten ranges read as zero and are not allocated. */
 export class PagedBytes {
-  /** Pages that may be in use elsewhere too, unless they are in {@link #own}. */
+  /** Pages may be shared with other instances, unless they are in {@link #own}. */
   readonly #pages = new Map<number, Uint8Array>();
   readonly #own = new Set<number>();
   sizeBytes = 0;
@@ -19,7 +19,7 @@ export class PagedBytes {
     return this.#pages.size;
   }
 
-  /** The pages that are allocated from `position` to before `end`. */
+  /** The number of allocated pages in the byte range [`position`, `end`). */
   allocatedWithin(position: number, end: number): number {
     let count = 0;
     for (let page = Math.floor(position / pageBytes); page * pageBytes < end; page++) {
@@ -53,7 +53,7 @@ export class PagedBytes {
     if (bytes.length > 0) this.sizeBytes = Math.max(this.sizeBytes, position + bytes.length);
   }
 
-  /** Allocates whole pages of zeros where there are none, up to a size. */
+  /** Fills unallocated pages with zeros, up to a size. */
   allocate(sizeBytes: number): void {
     for (let page = 0; page * pageBytes < sizeBytes; page++) {
       if (!this.#pages.has(page)) this.#pages.set(page, zeroPage);
@@ -75,7 +75,7 @@ export class PagedBytes {
     this.sizeBytes = sizeBytes;
   }
 
-  /** Takes a page as it is in `other`, and shares it from now on. */
+  /** Replaces a page with that of `other`, shared copy-on-write. */
   sharePage(other: PagedBytes, page: number): void {
     const content = other.#pages.get(page);
     if (content === undefined) this.#pages.delete(page);
@@ -84,7 +84,7 @@ export class PagedBytes {
     other.#own.delete(page);
   }
 
-  /** The page that holds these bytes, for those who know whom they share it with. */
+  /** Returns a page without copying it. The caller must know who else shares it. */
   page(number: number): Uint8Array | undefined {
     return this.#pages.get(number);
   }

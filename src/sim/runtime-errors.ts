@@ -5,13 +5,13 @@
  */
 import { AssertionError } from '../base/assert.ts';
 
-/** What the engine throws where a program is wrong. */
+/** The errors that the JavaScript engine throws for programming mistakes. */
 export const runtimeErrorNames = ['TypeError', 'RangeError', 'ReferenceError'] as const;
 
 const kinds: readonly unknown[] = runtimeErrorNames.map((name) => globalThis[name].prototype);
 const madeOnPurpose = new WeakSet<object>();
 
-/** Stands in for a constructor of errors while a trap is set, and remembers what is made with it. */
+/** Wraps an error constructor while the trap is set, to track the errors that code creates. */
 export function remembering(name: (typeof runtimeErrorNames)[number]): ErrorConstructor {
   const remember = (error: object): object => {
     madeOnPurpose.add(error);
@@ -23,7 +23,7 @@ export function remembering(name: (typeof runtimeErrorNames)[number]): ErrorCons
   });
 }
 
-/** Whether a program is wrong that throws this; the trap's own errors say so too. */
+/** Whether an error indicates a programming mistake. The trap's own errors count. */
 export function isRuntimeError(error: unknown): error is Error {
   if (error instanceof AssertionError) return true;
   if (!(error instanceof Error) || madeOnPurpose.has(error)) return false;

@@ -6,16 +6,16 @@ import { crc32c } from '../base/crc32c.ts';
 import { SeededRandom } from '../base/seeded-random.ts';
 import { EventHeap, type EventTicket } from './event-heap.ts';
 
-/** Whose an event is: it happens only while its owner lives, and waits while that is paused. */
+/** An event's owner. Its events are dropped once it dies, and deferred while it is paused. */
 export interface Owner {
   readonly name: string;
   readonly alive: boolean;
   readonly paused: boolean;
-  /** Keeps an event that came due during a pause, for the end of it. */
+  /** Holds an event that became due during a pause until the pause ends. */
   defer(label: string, action: () => void): void;
 }
 
-/** Something thrown by simulated code, with the words that lead back to the moment. */
+/** An error thrown by simulated code, with the seed, step and time to reproduce it. */
 export class SimulationError extends Error {
   override readonly name = 'SimulationError';
   readonly seed: number;
@@ -34,7 +34,7 @@ export class SimulationError extends Error {
   }
 }
 
-/** Gets a line for everything that happens: see {@link Scheduler.note}. */
+/** Receives a trace line for every event; see {@link Scheduler.note}. */
 export type EventListener = (line: string) => void;
 
 export class Scheduler {
@@ -55,18 +55,18 @@ export class Scheduler {
     this.#onEvent = onEvent;
   }
 
-  /** A number that two runs share only if the same happened in both, as good as surely. */
+  /** A hash of the run's events. Different runs almost certainly have different digests. */
   get digest(): string {
     const word = (value: number): string => (value >>> 0).toString(16).padStart(8, '0');
     return word(this.#digestA) + word(this.#digestB);
   }
 
-  /** Events that wait. */
+  /** The number of pending events. */
   get pending(): number {
     return this.#heap.size;
   }
 
-  /** A generator of its own for a purpose, the same whatever else was asked for before. */
+  /** Returns a generator for `purpose`, whose sequence is independent of all other generators. */
   randomFor(purpose: string): SeededRandom {
     const base = new SeededRandom(this.seed);
     const name = crc32c(new TextEncoder().encode(purpose));
@@ -75,7 +75,7 @@ export class Scheduler {
     return new SeededRandom(high * 2 ** 32 + low);
   }
 
-  /** Plans an event `delayMs` ≥ 0 from now; `label` is a constant that says what it is. */
+  /** Schedules an event `delayMs` ≥ 0 from now, described by the constant `label`. */
   plan(delayMs: number, owner: Owner | null, label: string, action: () => void): EventTicket {
     return this.#heap.push(this.nowMs + delayMs, owner, label, action);
   }
@@ -84,12 +84,12 @@ export class Scheduler {
     this.#heap.cancel(ticket);
   }
 
-  /** When the next event is due; infinite if none is planned. */
+  /** When the next event is due, or Infinity if there is none. */
   nextTimeMs(): number {
     return this.#heap.nextTime();
   }
 
-  /** Lets the next event happen; answers whether there was one. */
+  /** Runs the next event. Returns false if there is none. */
   step(): boolean {
     const heap = this.#heap;
     const action = heap.pop();
@@ -117,15 +117,15 @@ export class Scheduler {
   }
 
   /**
-   * Adds a fact of an event to the digest and, if somebody listens, to the log: what was drawn,
-   * sent or decided. `detail` is called only for the log.
+   * Adds a detail of an event, such as a random draw or a send, to the digest and the trace.
+   * `detail` is called only if there is a trace listener.
    */
   note(value: number, detail: () => string): void {
     this.#mix(value | 0);
     this.#onEvent?.(`${this.nowMs.toFixed(6)}   ${detail()}`);
   }
 
-  /** Whether somebody listens: for details that cost something. */
+  /** Whether there is a trace listener, so that callers can skip expensive details. */
   get listening(): boolean {
     return this.#onEvent !== undefined;
   }

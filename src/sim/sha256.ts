@@ -11,7 +11,7 @@ const roundConstants = fractions((prime) => Math.cbrt(prime), 64);
 /** Likewise of the square roots of the first 8. */
 const initialState = fractions((prime) => Math.sqrt(prime), 8);
 
-/** Hashes pieces. */
+/** Creates an incremental hasher. */
 export function createSha256(): Sha256 {
   const state = initialState.slice();
   const block = new Uint8Array(blockBytes);
@@ -46,7 +46,7 @@ export function createSha256(): Sha256 {
   return { update, finish };
 }
 
-/** Hashes the pieces one after the other. */
+/** Hashes the concatenation of the chunks. */
 export function sha256(...pieces: readonly Uint8Array[]): Uint8Array {
   const hash = createSha256();
   for (const piece of pieces) hash.update(piece);

@@ -10,13 +10,13 @@ import type { EventTicket } from './event-heap.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { SimProcess } from './sim-process.ts';
 
-/** When worlds begin, for wall clocks. */
+/** The wall-clock time at which every world starts. */
 const worldBeginMs = Date.UTC(2026, 0, 1);
 
-/** How late timers ring at most: they never ring early, and never quite on time. */
+/** The maximum timer lateness. Timers always fire slightly late, never early. */
 const timerLateMsMax = 0.05;
 
-/** How long a turn of the event loop lasts at most, unless a node is made slower: a quick one. */
+/** The default maximum duration of an event loop turn, as on a fast machine. */
 export const turnMsMaxDefault = 0.02;
 
 /** The hardware clocks of a node: they outlive its processes. Faults are set here. */
@@ -26,9 +26,9 @@ export class NodeClocks {
   /** Virtual time, and this clock's, when the rate was last changed. */
   #anchorMs = 0;
   #elapsedMs = 0;
-  /** What the wall clock shows beyond the true time. */
+  /** The wall clock's offset from the true time. */
   wallOffsetMs = 0;
-  /** How long a turn of the event loop lasts at most: what comes meanwhile is part of it. */
+  /** The maximum duration of an event loop turn. Events within it belong to the same turn. */
   readonly turnMsMax: number;
 
   constructor(scheduler: Scheduler, turnMsMax = turnMsMaxDefault) {
@@ -94,7 +94,7 @@ export class SimClock implements Clock {
     const dueMs = this.monotonicMs() + delayMs;
     let ticket: EventTicket;
     const wait = (leftMs: number): void => {
-      // Never by nothing: sums of fractions are not exact, and a timer must not ring early.
+      // Never zero: floating-point sums are inexact, and a timer must not fire early.
       const lateMs = timerLateMsMax * (0.1 + 0.9 * this.#random.fraction());
       ticket = this.#process.plan(leftMs / this.#clocks.rate + lateMs, 'timer', ring);
     };
@@ -116,7 +116,7 @@ export class SimClock implements Clock {
     this.#process.plan(delayMs, 'end of turn', this.#endTurn);
   }
 
-  /** One for all turns: nearly half of a run's events are this. */
+  /** One closure for all turns, because they make up nearly half of a run's events. */
   readonly #endTurn = (): void => {
     const turn = this.#turn;
     this.#turn = [];

@@ -103,7 +103,7 @@ function check({ key, nonce }: AesGcmInput): void {
   );
 }
 
-/** Covers bytes with a stream made of key and nonce; the same again uncovers them. */
+/** XORs bytes with a keystream derived from the key and nonce. Applying it again decrypts. */
 function cover(input: AesGcmInput, from: Uint8Array, into: Uint8Array): void {
   let stream = nothing;
   for (let at = 0; at < from.length; at++) {

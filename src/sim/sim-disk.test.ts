@@ -52,7 +52,7 @@ describe('a power loss', () => {
       await act(machine, (done) => file.sync(done));
       await act(machine, (done) => file.writeAndSync([bytes('durable')], 3000, done));
       await act(machine, (done) => file.write([new Uint8Array(3000).fill(2)], 4000, done));
-      // Under way at the moment of the loss.
+      // This write is in flight when the power fails.
       file.write([new Uint8Array(100).fill(3)], 7500, () => {});
       machine.restart();
       const content = machine.node.volume.content('log');
@@ -63,7 +63,7 @@ describe('a power loss', () => {
       expect(later.every((byte) => byte === 0 || byte === 2)).toBe(true);
       const written = later.filter((byte) => byte === 2).length;
       fates[written === 3000 ? 'kept' : written === 0 ? 'lost' : 'torn']++;
-      // Sectors are whole: at most the write's own borders lie within one.
+      // Sectors are atomic: only the write's own boundaries can fall inside one.
       for (let at = 4096; at < 6656; at += 512) {
         expect(new Set(content.subarray(at, at + 512)).size).toBe(1);
       }
@@ -87,7 +87,7 @@ describe('a power loss', () => {
     expect([...seen].sort()).toEqual(['\0\0', '\0B', 'A\0', 'AB']);
   });
 
-  test('forgets names that were not synced, though the content was', async () => {
+  test('may lose an unsynced directory entry of a synced file', async () => {
     let kept = 0;
     for (let seed = 0; seed < 40; seed++) {
       const machine = new Machine(seed);
@@ -102,7 +102,7 @@ describe('a power loss', () => {
     expect(kept).toBeLessThan(35);
   });
 
-  test('takes renames back that were not synced, in the order of their directory', async () => {
+  test('undoes unsynced renames in journal order', async () => {
     const seen = new Set<string>();
     for (let seed = 0; seed < 60; seed++) {
       const machine = new Machine(seed);
@@ -115,7 +115,7 @@ describe('a power loss', () => {
     expect([...seen].sort()).toEqual(['a', 'b', 'c']);
   });
 
-  test('leaves old or new of a file that is replaced as a whole, at any moment', async () => {
+  test('leaves an atomically replaced file old or new, at any crash point', async () => {
     const seen = new Set<string>();
     for (let call = 1; call < 12; call++) {
       for (let seed = 0; seed < 20; seed++) {
@@ -137,7 +137,7 @@ describe('a power loss', () => {
     expect([...seen].sort()).toEqual(['new false', 'new true', 'old false']);
   });
 
-  test('takes nothing when only the process is killed', async () => {
+  test('loses nothing when only the process is killed', async () => {
     const machine = new Machine(1);
     const file = await machine.open('f', 'create');
     await act(machine, (done) => file.write([bytes('in the page cache')], 0, done));
@@ -158,7 +158,7 @@ describe('a power loss', () => {
 });
 
 describe('a failing disk', () => {
-  test('after a failed sync another one that succeeds proves nothing', async () => {
+  test('may lose data from a failed sync even if the next sync succeeds', async () => {
     let lost = 0;
     for (let seed = 0; seed < 40; seed++) {
       const machine = new Machine(seed);
@@ -200,7 +200,7 @@ describe('a failing disk', () => {
     );
   });
 
-  test('is full in the end: a short write, then none; what is allocated stays writable', async () => {
+  test('fills up with a short write, then disk-full, while allocated space stays writable', async () => {
     const machine = new Machine(1, { capacityBytes: 10 * 4096 });
     const file = await machine.open('f', 'create');
     await act(machine, (done) => file.preallocate(4 * 4096, done));
@@ -223,7 +223,7 @@ describe('a failing disk', () => {
     await act(machine, (done) => file.write([much], 4096, done));
   });
 
-  test('lets bits rot, writes go astray, and tails vanish', async () => {
+  test('simulates bit rot, misdirected writes and truncation', async () => {
     const machine = new Machine(3);
     const { volume } = machine.node;
     const file = await machine.open('f', 'create');
@@ -259,7 +259,7 @@ describe('a failing disk', () => {
     expect(machine.world.nowMs - startMs).toBeGreaterThan(500);
   });
 
-  test('finds out who changes a buffer that is being written', async () => {
+  test('exposes a caller that modifies a buffer during a write', async () => {
     const machine = new Machine(1);
     const file = await machine.open('f', 'create');
     const buffer = bytes('promised');
@@ -294,7 +294,7 @@ describe('the Windows profile', () => {
     expect(machine.files()).toEqual(['a', 'e/f']);
   });
 
-  test('makes names durable with the next file that is synced, not by syncing a directory', async () => {
+  test('makes directory entries durable on the next file sync, not on a directory sync', async () => {
     let lost = 0;
     for (let seed = 0; seed < 40; seed++) {
       const machine = new Machine(seed, windows);
@@ -312,7 +312,7 @@ describe('the Windows profile', () => {
   });
 });
 
-test('a backup is what was durable, and replaces everything', async () => {
+test('a backup holds the durable data, and restoring it replaces everything', async () => {
   const machine = new Machine(1);
   const { volume } = machine.node;
   await act(machine, (done) => machine.disk.makeDirectory('d', done));

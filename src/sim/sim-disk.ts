@@ -84,7 +84,7 @@ export class SimDisk implements Disk {
       const parent = this.#directory(parts.slice(0, -1), path);
       if (parent.seen.get(parts.at(-1)!)?.kind === 'directory')
         throw error('file-exists', 'writing', path);
-      // As opening with O_TRUNC does: the same file, emptied.
+      // Truncate the existing file, as opening with O_TRUNC does.
       const left = parent.seen.get(names.at(-1)!);
       if (left?.kind !== 'file') return this.#create(names, temporary);
       left.apply({ kind: 'size', sizeBytes: 0 });
@@ -196,7 +196,9 @@ export class SimDisk implements Disk {
     });
   }
 
-  /** Plans an operation with a result; what `work` throws is the answer. */
+  /**
+   * Schedules an operation with a result. A `QuorateError` that `work` throws becomes the result.
+   */
   #ask<T>(
     label: string,
     path: string,
@@ -279,7 +281,7 @@ export class SimDisk implements Disk {
     this.#ground.volume.recount();
   }
 
-  /** On Windows open files cannot be moved, nor directories that hold some. */
+  /** On Windows, open files and directories that contain them cannot be moved or removed. */
   #checkUse(node: SimNodeOnDisk, path: string): void {
     if (this.#ground.volume.profile === 'windows' && isOpen(node)) {
       throw error('file-in-use', 'changing', path);

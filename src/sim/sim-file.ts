@@ -9,12 +9,12 @@ import { type BegunChange, type SimFileNode, sectorBytes, type Write } from './s
 import type { SimProcess } from './sim-process.ts';
 import type { SimVolume } from './sim-volume.ts';
 
-/** What a file of one process stands on. */
+/** The dependencies of a process's files. */
 export interface FileGround {
   readonly volume: SimVolume;
   readonly process: SimProcess;
   readonly random: Random;
-  /** Tells the world's log what was written. */
+  /** Reports a write to the world's trace. */
   readonly wrote: (path: string, position: number, bytes: Uint8Array) => void;
 }
 
@@ -186,7 +186,7 @@ export class SimFile implements DiskFile {
     return null;
   }
 
-  /** How many of `count` bytes find space, and takes it for them. */
+  /** Allocates space for up to `count` bytes, and returns how many fit. */
   #fitting(position: number, count: number): number {
     const { volume } = this.#ground;
     const { seen } = this.#node;
@@ -249,8 +249,8 @@ export class SimFile implements DiskFile {
 }
 
 /**
- * A write that has not happened yet. Its bytes are looked at when it does, not before: who changes
- * them meanwhile has broken the port's rule, and finds out.
+ * A pending write. Its buffers are read only when it executes, which exposes callers that break the
+ * port's contract by modifying them in the meantime.
  */
 class BegunWrite implements BegunChange {
   readonly #buffers: readonly Uint8Array[];
@@ -263,7 +263,7 @@ class BegunWrite implements BegunChange {
     this.#length = length;
   }
 
-  /** With `room` the bytes are there if they fit, and good until the next change. */
+  /** Uses `room` for the bytes if they fit. They are then valid only until its next use. */
   change(room?: Uint8Array): Write {
     const length = this.#length;
     const fits = room !== undefined && length <= room.length;
@@ -272,7 +272,7 @@ class BegunWrite implements BegunChange {
   }
 }
 
-/** For durable writes, of which nothing but the disk keeps the bytes: most are small. */
+/** A reusable buffer for durable writes, which are mostly small and are not retained. */
 const scratch = new Uint8Array(64 * 1024);
 
 function joined(buffers: readonly Uint8Array[], bytes: Uint8Array): Uint8Array {

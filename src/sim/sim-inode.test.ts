@@ -17,7 +17,7 @@ class Model {
     for (const [at, byte] of bytes.entries()) this.possible[position + at]!.add(byte);
   }
 
-  /** Bytes that are durable now, but for what is unsynced above them. */
+  /** Marks bytes as durable, apart from any later unsynced writes to them. */
   settle(position: number, bytes: Uint8Array): void {
     for (const [at, byte] of bytes.entries()) this.possible[position + at] = new Set([byte]);
     for (const write of this.unsynced) {
@@ -28,7 +28,7 @@ class Model {
     }
   }
 
-  /** A durable write: it can be undone by nothing that came before. */
+  /** A durable write, which no earlier write can undo. */
   writeDurably(position: number, bytes: Uint8Array): void {
     this.now.set(bytes, position);
     for (const [at, byte] of bytes.entries()) this.possible[position + at] = new Set([byte]);

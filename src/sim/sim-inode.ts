@@ -6,7 +6,7 @@ import { assert } from '../base/assert.ts';
 import type { Random } from '../ports/random.ts';
 import { PagedBytes, pageBytes } from './paged-bytes.ts';
 
-/** What a disk writes as a whole or not at all. */
+/** The unit of atomic writes. */
 export const sectorBytes = 512;
 
 /** How many changes of one file may wait for a sync. */
@@ -21,12 +21,12 @@ export type Change =
 /** A change that writes. */
 export type Write = Extract<Change, { readonly kind: 'write' }>;
 
-/** A change that was begun: what it would write if it happened now. */
+/** A change in flight. `change()` returns what it would write now. */
 export interface BegunChange {
   change(): Change;
 }
 
-/** A change that is done and not synced, by its place among all changes of the file. */
+/** A completed but unsynced change, with its sequence number in the file. */
 interface Unsynced {
   readonly number: number;
   change: Change;
@@ -37,28 +37,28 @@ export class SimFileNode {
   readonly kind = 'file';
   /** What processes read. */
   seen = new PagedBytes();
-  /** What is there after a power loss, but for the fate of the unsynced. */
+  /** What survives a power loss, along with any part of the unsynced changes. */
   durable = new PagedBytes();
-  /** Changes that are done, in order, and not synced. */
+  /** Completed but unsynced changes, in order. */
   #unsynced: Unsynced[] = [];
   /** How many of them set a size. */
   #resizes = 0;
-  /** No unsynced write lies before this, or from `#unsyncedEnd` on. */
+  /** All unsynced writes are in the range [`#unsyncedFrom`, `#unsyncedEnd`). */
   #unsyncedFrom = Number.POSITIVE_INFINITY;
   #unsyncedEnd = 0;
-  /** Changes that were begun and are not done. */
+  /** Changes in flight. */
   readonly underWay = new Set<BegunChange>();
-  /** Pages that differ between `seen` and `durable` on account of what is unsynced. */
+  /** Pages that differ between `seen` and `durable` because of unsynced changes. */
   readonly #dirty = new Set<number>();
-  /** Pages that `seen` and `durable` share with each other and with nobody else. */
+  /** Pages shared only between `seen` and `durable`. */
   readonly #paired = new Map<number, Uint8Array>();
   /** How many handles are open. */
   handles = 0;
 
-  /** How many changes were done since the file was made, but for durable writes. */
+  /** The number of completed changes since the file was created, excluding durable writes. */
   #done = 0;
 
-  /** Names the changes done so far, for a sync that begins now. */
+  /** Identifies the changes completed so far, for a sync that starts now. */
   get mark(): number {
     return this.#done;
   }
@@ -71,7 +71,7 @@ export class SimFileNode {
     this.#markUnsynced(change);
   }
 
-  /** Makes a write visible and durable, whatever is unsynced beside it. */
+  /** Makes a write visible and durable, regardless of other unsynced changes. */
   applyDurably(change: Write): void {
     const { position, bytes } = change;
     if (bytes.length === 0) return;
@@ -88,7 +88,7 @@ export class SimFileNode {
       this.seen.page(page) === paired &&
       this.durable.page(page) === paired
     ) {
-      // What a log does all the time: both views at once, without a copy.
+      // The fast path for log appends: update both views at once, without a copy.
       paired.set(bytes, from);
       return;
     }
@@ -98,12 +98,12 @@ export class SimFileNode {
       if (this.#dirty.has(each)) continue;
       this.durable.sharePage(this.seen, each);
       const content = this.seen.page(each);
-      // Just written to, and so a copy of its own: never the page of zeros that all files share.
+      // The page was just written, so it is a private copy and never the shared zero page.
       if (content !== undefined) this.#paired.set(each, content);
     }
   }
 
-  /** Another file with what is durable of this one. */
+  /** Copies the durable content into a new file. */
   copyDurable(): SimFileNode {
     const copy = new SimFileNode();
     this.#paired.clear();
@@ -125,9 +125,8 @@ export class SimFileNode {
   }
 
   /**
-   * A sync that failed: any part of what it was to write may have reached the disk, and the system
-   * takes all of it for written, so that a later sync does not try again, though processes go on
-   * reading it (Rebello et al., ATC 2020).
+   * A failed sync: any part of the data may have reached the disk. The OS marks all of it clean, so
+   * a later sync does not retry, although processes can still read it (Rebello et al., ATC 2020).
    */
   failSync(mark: number, random: Random): void {
     for (const change of this.#settle(mark)) decide(this.durable, change, random);
@@ -140,7 +139,7 @@ export class SimFileNode {
     decide(this.durable, change, random);
   }
 
-  /** The power goes: each unsynced change is kept, lost or torn. */
+  /** A power failure: each unsynced change is kept, lost or torn. */
   losePower(random: Random): void {
     for (const { change } of this.#unsynced) decide(this.durable, change, random);
     for (const begun of this.underWay) decide(this.durable, begun.change(), random);
@@ -151,7 +150,7 @@ export class SimFileNode {
     this.handles = 0;
   }
 
-  /** The process dies, the system lives: what was under way happened, or did not. */
+  /** A process crash without an OS crash: each change in flight either completes or is lost. */
   loseProcess(random: Random): void {
     for (const begun of this.underWay) {
       if (random.fraction() < 0.5) this.apply(begun.change());
@@ -160,15 +159,14 @@ export class SimFileNode {
     this.handles = 0;
   }
 
-  /** Changes bytes on disk and in memory alike, behind everybody's back. */
+  /** Silently corrupts bytes, both on disk and in memory. */
   damage(position: number, bytes: Uint8Array): void {
     this.applyDurably({ kind: 'write', position, bytes });
   }
 
   /**
-   * What is durable cannot be undone by what came before it: where they overlap, an unsynced
-   * earlier write now has these bytes, as the page that holds both has; one that lies within them
-   * cannot be told from them any more, and is forgotten.
+   * Prevents earlier unsynced writes from undoing a durable one. An overlapping write takes on the
+   * new bytes, as the page that holds both does. A fully covered write is dropped.
    */
   #supersede({ position, bytes }: Write): void {
     if (this.#resizes > 0) this.#settleSizes();
@@ -194,7 +192,7 @@ export class SimFileNode {
     this.#markAllDirty();
   }
 
-  /** New sizes, since a durable write makes the size durable too. */
+  /** Syncs pending size changes, because a durable write also makes the size durable. */
   #settleSizes(): void {
     const last = this.#unsynced.findLast(({ change }) => change.kind === 'size');
     if (last !== undefined) this.syncUpTo(last.number + 1);
@@ -234,11 +232,11 @@ export class SimDirectoryNode {
   readonly kind = 'directory';
   seen = new Map<string, SimNodeOnDisk>();
   durable = new Map<string, SimNodeOnDisk>();
-  /** Who has locked it: anything that tells whether it still lives. */
+  /** The holder of the lock, which lasts only while the holder is alive. */
   lockedBy: { readonly alive: boolean } | null = null;
 }
 
-/** What a name stands for. */
+/** The target of a directory entry. */
 export type SimNodeOnDisk = SimFileNode | SimDirectoryNode;
 
 function pagesOf(change: Change): number[] {

@@ -69,6 +69,7 @@ export class SimNode implements PacketHost, StreamEndpoint {
   #ports: Ports;
   #program: Program = () => {};
   #starts = 0;
+  #hasLostPower = false;
 
   constructor(name: string, scheduler: Scheduler, network: SimNetwork, options: NodeOptions) {
     assert(name !== '' && !isIp(name) && name !== 'localhost', () => `invalid node name ${name}`);
@@ -98,6 +99,11 @@ export class SimNode implements PacketHost, StreamEndpoint {
   /** Whether a process is running or paused. */
   get running(): boolean {
     return this.#process !== null;
+  }
+
+  /** Whether the machine is on. It then refuses connections even if no process is running. */
+  get hasPower(): boolean {
+    return this.running || !this.#hasLostPower;
   }
 
   /** How many processes have run here. */
@@ -133,6 +139,7 @@ export class SimNode implements PacketHost, StreamEndpoint {
     if (power === 'lost') this.volume.losePower();
     else this.volume.loseProcess();
     this.#process = null;
+    this.#hasLostPower = power === 'lost';
     this.#onProcess?.('down');
   }
 

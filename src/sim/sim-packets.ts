@@ -13,10 +13,10 @@ import type { HostSockets } from './host-sockets.ts';
 import { type Host, isIp, isLoopback, type LinkFaults, type SimNetwork } from './network.ts';
 import type { SimProcess } from './sim-process.ts';
 
-/** How many packets wait for a process that is paused; the system drops more. */
+/** How many packets are buffered for a paused process. Further ones are dropped. */
 const waitingMax = 256;
 
-/** A node whose processes take packets. */
+/** A node whose processes receive packets. */
 export interface PacketHost extends Host {
   readonly packetSockets: HostSockets<SimPacketSocket>;
 }
@@ -92,7 +92,7 @@ export class SimPacketSocket implements PacketSocket {
     if (done !== undefined) this.#process.plan(0, 'packets: closed', () => done(null));
   }
 
-  /** Takes a packet from the network. */
+  /** Receives a packet from the network. */
   arrive(bytes: Uint8Array, from: Address): void {
     if (this.#process.paused && this.#waiting >= waitingMax) return;
     this.#waiting++;
@@ -111,7 +111,7 @@ export class SimPacketSocket implements PacketSocket {
         network.scheduler.note(bytes.length, () => `lost ${this.#describe(bytes, to)}`);
         continue;
       }
-      // Copied as it leaves: the sender has its bytes back when the system has taken them.
+      // Copy on send: the sender may reuse its buffer once the OS has accepted the packet.
       const content = network.deliver(bytes, faults);
       this.#carry(content, from, to, target, faults);
     }

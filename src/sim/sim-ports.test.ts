@@ -1,4 +1,4 @@
-/** The conformance suites of all ports, on a simulated node: the same that the real ports pass. */
+/** Runs the conformance suites that the real ports pass on a simulated node. */
 import { clockSuite } from '../../test/ports/clock-suite.ts';
 import { cryptoSuite } from '../../test/ports/crypto-suite.ts';
 import { diskSuite } from '../../test/ports/disk-suite.ts';

@@ -34,14 +34,14 @@ export class SimProcess implements Owner {
     return this.#paused;
   }
 
-  /** Plans an event of this process. */
+  /** Schedules an event of this process. */
   plan(delayMs: number, label: string, action: () => void): EventTicket {
     return this.#scheduler.plan(delayMs, this, label, action);
   }
 
   /**
-   * To be called first in every call of a port: answers whether the call has any effect. It has none
-   * when the process is dead, or dies just now.
+   * Every port method must call this first. Returns false, meaning that the call must have no
+   * effect, if the process is dead or crashes at this call.
    */
   calls(): boolean {
     if (!this.#alive) return false;
@@ -58,7 +58,7 @@ export class SimProcess implements Owner {
     this.#crash = crash;
   }
 
-  /** Lets the process handle what has arrived for it now, when it can. */
+  /** Runs an action now, or when the process resumes if it is paused. */
   receive(label: string, action: () => void): void {
     if (!this.#alive) return;
     if (this.#paused) this.defer(label, action);
@@ -82,7 +82,7 @@ export class SimProcess implements Owner {
     this.#paused = true;
   }
 
-  /** What came due meanwhile happens at once, in its order. */
+  /** Resumes the process. Deferred events run immediately, in order. */
   resume(): void {
     this.#paused = false;
     const deferred = this.#deferred;

@@ -56,13 +56,15 @@ export class SimStores implements Stores {
     const parts = pathParts(path);
     this.#process.plan(this.#volume.latencyMs('sync'), `store: remove ${path}`, () => {
       if (parts instanceof QuorateError) return done(parts);
-      this.#volume.stores.delete(path);
+      for (const stored of [...this.#volume.stores.keys()]) {
+        if (stored === path || stored.startsWith(`${path}/`)) this.#volume.stores.delete(stored);
+      }
       done(null);
     });
   }
 }
 
-/** What is to become of a store: the changes, or everything gone. */
+/** A pending change: a batch of writes, or clearing the store. */
 type Change = readonly StoreWrite[] | 'clear';
 
 class SimStore implements OrderedStore {
@@ -70,7 +72,7 @@ class SimStore implements OrderedStore {
   readonly #content: StoreContent;
   readonly #volume: SimVolume;
   readonly #process: SimProcess;
-  /** Batches not yet durable, the oldest under way: a store writes one after the other. */
+  /** Batches not yet durable. They are written one at a time, oldest first. */
   readonly #queue: { readonly change: Change; readonly done: Done }[] = [];
   #unanswered = 0;
   #closing: Done | undefined;

@@ -17,23 +17,23 @@ import { type Host, retransmitMs, type SimNetwork } from './network.ts';
 import type { SimProcess } from './sim-process.ts';
 import { type Piece, StreamPipe } from './stream-pipe.ts';
 
-/** How much may be under way: what the systems of both sides buffer. */
+/** The flow-control window: how much the kernels on both sides buffer. */
 const windowBytes = 256 * 1024;
 
-/** How much arrives at once. */
+/** The maximum size of a delivered chunk. */
 const pieceBytesMax = 64 * 1024;
 
-/** How often a piece is split at a random place, to surprise those who take it for a message. */
+/** The probability of a random split, which exposes code that treats a chunk as a message. */
 const splitChance = 0.1;
 
-/** What an end of a stream stands on. */
+/** The dependencies of one end of a stream. */
 export interface StreamEnd {
   readonly network: SimNetwork;
   readonly host: Host;
   readonly process: SimProcess;
   readonly local: Address;
   readonly limits: StreamLimits;
-  /** Called once when the stream is over for this end. */
+  /** Called once when this end closes. */
   readonly forget: (stream: SimStream) => void;
 }
 
@@ -49,12 +49,12 @@ export class SimStream implements Stream {
   readonly #bufferedBytesMax: number;
   #peer: SimStream | null = null;
   #events: StreamEvents | null = null;
-  /** Written and not yet under way. */
+  /** Written but not yet sent. */
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #underWayBytes = 0;
   #full = false;
-  /** Arrived and not yet taken. */
+  /** Received but not yet delivered to the program. */
   #arrived: Piece[] = [];
   #open = false;
   #paused = false;
@@ -85,13 +85,13 @@ export class SimStream implements Stream {
     );
   }
 
-  /** Makes two ends one stream. */
+  /** Connects two ends. */
   static join(a: SimStream, b: SimStream): void {
     a.#peer = b;
     b.#peer = a;
   }
 
-  /** From now on this end's program has the stream, and has said who gets its events. */
+  /** Starts delivering events, once the program has the stream and has subscribed. */
   opened(): void {
     assert(this.#events !== null, 'a stream must be subscribed to when it is handed over');
     this.#open = true;
@@ -153,7 +153,7 @@ export class SimStream implements Stream {
     this.#end.process.plan(0, 'stream: resumed', () => this.#take());
   }
 
-  /** The stream is over, for a reason. */
+  /** Closes the stream with an error. */
   fail(code: ErrorCode, message: string): void {
     if (this.#over) return;
     this.#stop();
@@ -161,12 +161,12 @@ export class SimStream implements Stream {
     this.#tellClosed(new QuorateError(code, message));
   }
 
-  /** The system took the connection, and the listener does not want it. */
+  /** Closes a connection that the OS accepted but the listener rejects. */
   turnAway(): void {
     if (!this.#over) this.#leave();
   }
 
-  /** The process of this end was killed: its system says goodbye, in one way or the other. */
+  /** This end's process was killed, so its OS closes or resets the connection. */
   orphan(): void {
     if (this.#over) return;
     const { network, host } = this.#end;
@@ -179,14 +179,14 @@ export class SimStream implements Stream {
     this.#peer!.#resetSoon(host);
   }
 
-  /** The machine of this end is off: nobody says anything. */
+  /** This end's machine lost power, so the peer is not notified. */
   vanish(): void {
     if (this.#over) return;
     this.#stop();
     this.#pipe.close();
   }
 
-  /** Ends this side: what is under way arrives, then the end. */
+  /** Closes this end. Data in flight arrives first, then the end of the stream. */
   #leave(): void {
     this.#stop();
     if (!this.#endSent) this.#pipe.send(null);
@@ -229,7 +229,7 @@ export class SimStream implements Stream {
     }
   }
 
-  /** The next bytes to leave: several buffers in one piece, or a part of one. */
+  /** The next chunk to send: several buffers coalesced, or part of one. */
   #nextPiece(): Uint8Array {
     const { random } = this.#end.network;
     const limit = random.fraction() < splitChance ? 1 + random.below(1024) : pieceBytesMax;
@@ -255,11 +255,11 @@ export class SimStream implements Stream {
     return piece;
   }
 
-  /** A piece has come out of the other end's pipe. */
+  /** Receives a chunk from the peer's pipe. */
   #arrive(piece: Piece): void {
     const { network, host, process } = this.#end;
     if (this.#over || !process.alive) {
-      // Nobody is here any more, and the system says so.
+      // The socket is gone, so the OS responds with a reset.
       if (piece !== null) this.#peer!.#resetSoon(host);
       return;
     }
@@ -273,7 +273,7 @@ export class SimStream implements Stream {
     process.receive('stream: received', () => this.#take());
   }
 
-  /** Gives the program what has arrived, if it wants it. */
+  /** Delivers received data to the program, unless the stream is paused. */
   #take(): void {
     while (this.#open && !this.#paused && !this.#over && this.#arrived.length > 0) {
       const piece = this.#arrived.shift()!;
@@ -294,7 +294,7 @@ export class SimStream implements Stream {
     this.#tellClosed(null);
   }
 
-  /** The other side has taken bytes: the window opens, after a while if somebody waits for it. */
+  /** The peer consumed bytes, which opens the window: after a delay if the writer is blocked. */
   #confirm(bytes: number, from: Host): void {
     if (this.#queue.length === 0 && !this.#full) {
       this.#underWayBytes -= bytes;
@@ -324,7 +324,7 @@ export class SimStream implements Stream {
     network.scheduler.plan(delayMs, null, 'stream: confirm', arrive);
   }
 
-  /** A reset comes from the other side, if it can. */
+  /** Delivers a reset from the peer, if the network allows it. */
   #resetSoon(from: Host): void {
     const { network, host } = this.#end;
     const delayMs = network.delayMs(network.faultsBetween(from, host));

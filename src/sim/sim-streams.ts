@@ -20,15 +20,16 @@ import { type Breakable, type Host, isLoopback, type SimNetwork } from './networ
 import type { SimProcess } from './sim-process.ts';
 import { SimStream } from './sim-stream.ts';
 
-/** How long a connecting system waits before it asks again. */
+/** The retransmission interval of the connection handshake. */
 const askAgainMs = 1_000;
 
-/** Where the ports of connecting sides begin, and how many there are. */
+/** The first local port for outgoing connections, and the size of the range. */
 const localPortMin = 10_000;
 const localPorts = 20_000;
 
 /** A node whose processes listen and connect. */
 export interface StreamEndpoint extends Host {
+  readonly hasPower: boolean;
   readonly streamListeners: HostSockets<SimListener>;
   /** The ends of streams that its process has. */
   readonly streams: Set<SimStream>;
@@ -134,7 +135,7 @@ export class SimListener implements Listener {
     this.#process.plan(0, 'streams: listener closed', () => done(null));
   }
 
-  /** The listener's end of a stream that somebody asks for. */
+  /** Creates the listener's end of an incoming connection. */
   accept(
     network: SimNetwork,
     client: { host: StreamEndpoint; address: Address },
@@ -231,15 +232,14 @@ class Attempt {
     if (answer instanceof SimStream) answer.opened();
   }
 
-  /** Asks for a stream, and again for as long as nobody answers. */
+  /** Sends the connection request, and retries while the target is unreachable. */
   #ask(ip: string, delayMs: number): void {
     const target = this.#network.hostAt(this.#host, ip) as StreamEndpoint | undefined;
     if (target === undefined) return;
     const there = this.#network.delayMs(this.#network.faultsBetween(this.#host, target));
     this.#network.scheduler.plan(delayMs + there, null, 'stream: ask', () => {
       if (this.#settled || !this.#process.alive) return;
-      const reached =
-        target.process !== null && this.#network.reaches(this.#host.name, target.name);
+      const reached = target.hasPower && this.#network.reaches(this.#host.name, target.name);
       if (!reached) this.#ask(ip, askAgainMs);
       else this.#arrive(target, { host: ip, port: this.#options.address.port });
     });
@@ -302,7 +302,7 @@ class Attempt {
     return stream;
   }
 
-  /** Brings the answer home, trying for as long as the way is blocked. */
+  /** Delivers the response to the client, retrying while the link is blocked. */
   #return(target: StreamEndpoint, arrive: () => void): void {
     const delayMs = this.#network.delayMs(this.#network.faultsBetween(target, this.#host));
     const go = (): void => {

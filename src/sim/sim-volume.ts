@@ -20,7 +20,7 @@ import { SimDirectoryNode, type SimFileNode, type SimNodeOnDisk } from './sim-in
 /** The file system semantics of a volume. */
 export type VolumeProfile = 'posix' | 'windows';
 
-/** What a name is to stand for from now on; nothing if `null`. */
+/** A change of directory entries. `null` removes an entry. */
 interface NameChange {
   readonly directory: SimDirectoryNode;
   readonly names: readonly (readonly [name: string, node: SimNodeOnDisk | null])[];
@@ -28,11 +28,11 @@ interface NameChange {
 
 export class SimVolume {
   readonly profile: VolumeProfile;
-  /** Faults that come by chance; may be changed at any time. */
+  /** Random faults. May be changed at any time. */
   faults: DiskFaults;
-  /** How much fits, in pages of 4 KiB; may be changed at any time. */
+  /** The capacity, allocated in pages of 4 KiB. May be changed at any time. */
   capacityBytes: number;
-  /** How many times longer operations take than `faults` says: how slow the disk is made. */
+  /** A multiplier for the latencies in `faults`. */
   readonly slowness: number;
   /** The stores on it, by path. */
   stores: Map<string, SortedTable<Uint8Array>> = new Map();
@@ -67,7 +67,7 @@ export class SimVolume {
     return Math.max(0, Math.floor(this.capacityBytes / pageBytes) - this.#usedPages);
   }
 
-  /** Counts pages that were allocated; the count is made anew when some are freed. */
+  /** Counts newly allocated pages. Usage is recounted when pages are freed. */
   allocated(pages: number): void {
     this.#usedPages += pages;
   }
@@ -77,14 +77,14 @@ export class SimVolume {
     for (const [, file] of this.#walk(this.#root, '')) this.#usedPages += file.seen.pageCount;
   }
 
-  // What tests and fault schedules do to a volume.
+  // Fault injection, for tests and fault schedules.
 
-  /** Lets a coming operation fail. */
+  /** Makes a future operation fail. */
   failNext(failure: PlannedFailure): void {
     this.#failures.push({ ...failure });
   }
 
-  /** Forgets what {@link failNext} has planned. */
+  /** Cancels the failures scheduled with {@link failNext}. */
   clearFailures(): void {
     this.#failures = [];
   }
@@ -112,19 +112,19 @@ export class SimVolume {
     file.damage(position, byte);
   }
 
-  /** Puts other bytes in a file's place, on disk. */
+  /** Overwrites part of a file on disk. */
   overwrite(path: string, position: number, bytes: Uint8Array): void {
     this.#file(path).damage(position, bytes);
   }
 
-  /** Cuts a file's end off, on disk. */
+  /** Truncates a file on disk. */
   cut(path: string, sizeBytes: number): void {
     const file = this.#file(path);
     file.seen.truncate(sizeBytes);
     file.durable.truncate(sizeBytes);
   }
 
-  /** The power goes: what was not synced has the fate that chance gives it. */
+  /** Simulates a power failure: unsynced changes are randomly kept, lost or torn. */
   losePower(): void {
     const keep = new Map<SimDirectoryNode, number>();
     if (this.profile === 'windows') {
@@ -147,7 +147,7 @@ export class SimVolume {
     this.recount();
   }
 
-  /** The process is killed: the system still writes what it was given. */
+  /** Simulates a killed process: the OS still persists the writes that it accepted. */
   loseProcess(): void {
     for (const [, file] of this.#walk(this.#root, '')) file.loseProcess(this.#random);
     this.recount();
@@ -161,12 +161,12 @@ export class SimVolume {
     this.#usedPages = 0;
   }
 
-  /** A copy of all that is durable, as a backup takes it; see {@link restore}. */
+  /** Copies all durable data, as a backup would; see {@link restore}. */
   backup(): VolumeBackup {
     return { root: copyDurable(this.#root), stores: copyStores(this.stores) };
   }
 
-  /** Puts a backup in place of everything. */
+  /** Replaces the volume's content with a backup. */
   restore(backup: VolumeBackup): void {
     this.wipe();
     this.#root = copyDurable(backup.root);
@@ -174,7 +174,7 @@ export class SimVolume {
     this.recount();
   }
 
-  // What the disk port does with a volume.
+  // Operations for the disk port.
 
   find(parts: readonly string[]): SimNodeOnDisk | undefined {
     let node: SimNodeOnDisk | undefined = this.#root;
@@ -185,7 +185,7 @@ export class SimVolume {
     return node;
   }
 
-  /** Changes names in a directory: seen at once, durable after a sync. */
+  /** Changes directory entries. They are visible immediately, and durable after a sync. */
   changeNames(
     directory: SimDirectoryNode,
     names: readonly (readonly [string, SimNodeOnDisk | null])[],
@@ -194,21 +194,21 @@ export class SimVolume {
     this.#journal.push({ directory, names });
   }
 
-  /** Makes the names of a directory durable, where the profile can. */
+  /** Makes a directory's entries durable, if the profile supports it. */
   syncNames(directory: SimDirectoryNode): void {
     if (this.profile === 'windows') return;
     this.#makeDurable(this.#journal.filter((change) => change.directory === directory));
     this.#journal = this.#journal.filter((change) => change.directory !== directory);
   }
 
-  /** What a sync of any file does beside. */
+  /** On Windows, syncing any file also makes all directory changes durable. */
   fileSynced(): void {
     if (this.profile === 'posix' || this.#journal.length === 0) return;
     this.#makeDurable(this.#journal);
     this.#journal = [];
   }
 
-  /** The error that an operation is to end with, if any: a planned one, or by chance. */
+  /** The scheduled or random error with which an operation fails, if any. */
   failureOf(operation: DiskOperation, path: string): PlannedFailure['code'] | null {
     for (const [at, failure] of this.#failures.entries()) {
       if (failure.operation !== operation || (failure.path ?? path) !== path) continue;
@@ -270,7 +270,7 @@ export class SimVolume {
   }
 }
 
-/** What {@link SimVolume.backup} gives. */
+/** The result of {@link SimVolume.backup}. */
 export interface VolumeBackup {
   readonly root: SimDirectoryNode;
   readonly stores: ReadonlyMap<string, SortedTable<Uint8Array>>;

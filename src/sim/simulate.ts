@@ -89,7 +89,7 @@ export function readSimulationOptions<
   return options;
 }
 
-/** Calls a query of one member's own state, at once. */
+/** Calls a query synchronously on one member's local state. */
 type OwnCall<Input, Output> = undefined extends Input
   ? (input?: Input) => Output
   : (input: Input) => Output;
@@ -138,7 +138,7 @@ export class SimulationFailure extends Error {
 
   constructor(report: FailureReport) {
     super(report.text);
-    // Not enumerable: who prints the error on a terminal has no use for the page in it.
+    // Not enumerable, so that printing the error does not dump the HTML page.
     Object.defineProperty(this, 'report', { value: report });
   }
 }
@@ -156,7 +156,7 @@ const groupName = 'simulated';
 const seedsDefault = 10;
 const shrinkRunsDefault = 40;
 
-/** A machine with the engine's own interface, made anew for each replica. */
+/** Adapts a custom `Machine`, with a new instance for each replica. */
 export function rawMachine<State extends Machine>(make: () => State): MachineKind<Group<State>> {
   return {
     open: (member, { timeoutMs }) => member.group(groupName, make(), { timeoutMs }),
@@ -165,20 +165,20 @@ export function rawMachine<State extends Machine>(make: () => State): MachineKin
   };
 }
 
-/** A machine that was stated with `machine()`. */
+/** Adapts a definition from `machine()`. */
 export function typedMachine<Definition extends AnyDefinition>(
   definition: Definition,
 ): MachineKind<TypedGroup<Definition>> {
   return {
     open: (member, { timeoutMs }) => member.group(groupName, definition, { timeoutMs }),
-    // What lives in a store is compared among the members, but not played again: it would need one.
+    // On-disk state is compared across members but not replayed, which would need a store.
     fresh: definition.onDisk ? undefined : () => definition.create({ name: groupName }),
     words: { command: typedCommand, state: typedState },
     alone: (machine) => ({ machine }) as unknown as TypedGroup<Definition>,
   };
 }
 
-/** The queries of a typed machine as one member answers them. */
+/** A typed machine's queries, run against one member's local state. */
 export function ownQueries<Definition extends AnyDefinition>({
   machine,
 }: TypedGroup<Definition>): OwnQueries<Definition> {
@@ -189,12 +189,12 @@ export function ownQueries<Definition extends AnyDefinition>({
   return Object.freeze(calls) as OwnQueries<Definition>;
 }
 
-/** Runs seeds one after the other; fails with the first that fails. */
+/** Runs seeds in sequence, and throws on the first failure. */
 export async function simulateKind<Service>(
   kind: MachineKind<Service>,
   options: SimulateOptions<Service>,
   telling: Pick<TrialOptions, 'replay' | 'readPlayer'> & {
-    /** Keeps the page of a failure, if that is wished for; answers what to say of it. */
+    /** Saves a failure's HTML page if requested. Returns a note for the error message. */
     readonly keepPage: (failure: FailureReport) => Promise<string>;
   },
 ): Promise<SimulationSummary> {

@@ -5,10 +5,10 @@
 import type { EventTicket } from './event-heap.ts';
 import { type Host, retransmitMs, type SimNetwork, streamPatienceMs } from './network.ts';
 
-/** Bytes, or `null` for the end. */
+/** Bytes, or `null` for the end of the stream. */
 export type Piece = Uint8Array | null;
 
-/** How many pieces may be under way; the window of a stream keeps far below. */
+/** The maximum number of chunks in flight. A stream's window keeps it far below this. */
 const piecesMax = 100_000;
 
 interface Travelling {
@@ -54,7 +54,7 @@ export class StreamPipe {
     if (this.#pieces.length === 1) this.#await(arrivesMs - scheduler.nowMs);
   }
 
-  /** Drops what is under way. */
+  /** Drops the chunks in flight. */
   close(): void {
     this.#closed = true;
     this.#pieces = [];

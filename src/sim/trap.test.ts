@@ -10,7 +10,7 @@ describe('the trap', () => {
   let release = (): void => {};
   afterEach(() => release());
 
-  test('tells what a command has instead', () => {
+  test('suggests the deterministic alternative', () => {
     release = trapNondeterminism();
     expect(() => Date.now()).toThrow('use `time` from the context in a command');
     expect(() => Math.random()).toThrow('use `random` from the context in a command');
@@ -43,12 +43,12 @@ describe('the trap', () => {
     release();
     expect(caught).toBeInstanceOf(AssertionError);
     expect(String(caught)).toMatch(/was used within a simulation/);
-    // And lets go again.
+    // Lifting the trap restores it.
     const undo = use();
     if (typeof undo === 'object') clearTimeout(undo as NodeJS.Timeout);
   });
 
-  test('leaves calendars alone', () => {
+  test('allows date arithmetic', () => {
     release = trapNondeterminism();
     const date = new Date(0);
     const utc = Date.UTC(2026, 0);
@@ -58,7 +58,7 @@ describe('the trap', () => {
     expect(utc).toBe(1_767_225_600_000);
   });
 
-  test('may be set within a trap, and is lifted by the last', () => {
+  test('can be nested, and is lifted by the last release', () => {
     const outer = trapNondeterminism();
     const inner = trapNondeterminism();
     inner();
@@ -74,7 +74,7 @@ describe('the trap', () => {
     expect(Math.random()).toBeLessThan(1);
   });
 
-  test('names the node that went around its ports', () => {
+  test('names the node that bypassed its ports', () => {
     const world = new World({ seed: 1, trap: true });
     world.node('a').run(({ clock }) => {
       clock.after(5, () => void Date.now());

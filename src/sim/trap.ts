@@ -13,7 +13,7 @@ interface Trapped {
   readonly names: readonly string[];
 }
 
-/** Node's modules, where there is Node: what is trapped in each. */
+/** The trapped functions of each Node built-in module. */
 const builtins: Readonly<Record<string, readonly string[]>> = {
   crypto: ['randomBytes', 'randomFillSync', 'randomFill', 'randomInt', 'randomUUID', 'scrypt'],
   fs: [
@@ -32,7 +32,7 @@ const builtins: Readonly<Record<string, readonly string[]>> = {
   child_process: ['spawn', 'spawnSync', 'exec', 'execFile', 'fork'],
 };
 
-/** How many traps are set, one within the other. */
+/** The nesting depth of traps. */
 let depth = 0;
 let restore: () => void = () => {};
 
@@ -55,7 +55,7 @@ function setTrap(): () => void {
   for (const { of, object, names } of everything()) {
     for (const name of names) {
       const before = Object.getOwnPropertyDescriptor(object, name);
-      // A method of the prototype is covered by an own one, which goes away again.
+      // An inherited method is shadowed by an own property, which is deleted afterwards.
       if (!(name in object) || before?.configurable === false) continue;
       const original: unknown = Reflect.get(object, name);
       const value = standsIn[name]?.() ?? thrower(`${of}.${name}`, original);
@@ -103,13 +103,13 @@ function everything(): Trapped[] {
   return trapped;
 }
 
-/** What was imported from Node's modules by name follows the changes only when told to. */
+/** Named imports of Node's built-in modules see the changes only after an explicit sync. */
 function syncBuiltins(): void {
   if (typeof process === 'undefined') return;
   process.getBuiltinModule?.('node:module')?.syncBuiltinESMExports();
 }
 
-/** A calendar is fine; the present is not. */
+/** Allows date arithmetic, but not reading the current time. */
 function trappedDate(): DateConstructor {
   return new Proxy(Date, {
     construct(target, input: [], newTarget) {
@@ -124,13 +124,13 @@ function trappedDate(): DateConstructor {
   });
 }
 
-/** What takes the place of what may be used, but not in every way. */
+/** Replacements for globals that remain partly usable. */
 const standsIn: Readonly<Record<string, () => unknown>> = {
   Date: trappedDate,
   ...Object.fromEntries(runtimeErrorNames.map((name) => [name, () => remembering(name)])),
 };
 
-/** A function that is caught, with all functions that hang on the original (hrtime.bigint). */
+/** A function that throws, as do the original's function properties (hrtime.bigint). */
 function thrower(what: string, original?: unknown): () => never {
   const trapped = (): never => caught(what);
   if (typeof original !== 'function') return trapped;

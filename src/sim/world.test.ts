@@ -50,7 +50,7 @@ function busy(names: readonly string[]): Program {
   };
 }
 
-/** A run with faults of all kinds, of which everything is drawn from the seed. */
+/** A run with all kinds of faults, determined entirely by the seed. */
 function chaos(seed: number, onEvent?: (line: string) => void): World {
   const names = ['a', 'b', 'c'];
   const world = new World({
@@ -111,9 +111,9 @@ describe('determinism', () => {
     expect(logs[0]!.lines.length).toBeGreaterThan(5_000);
     expect(logs[0]!.lines.join('\n') === logs[1]!.lines.join('\n')).toBe(true);
     expect(logs[0]!.digest).toBe(logs[1]!.digest);
-    // Listening changes nothing.
+    // Tracing does not affect the run.
     expect(chaos(42).digest).toBe(logs[0]!.digest);
-    // The log tells of everything that was tried.
+    // The trace covers everything that was attempted.
     const told = logs[0]!.lines.join('\n');
     for (const what of [
       'crashes, power lost',
@@ -131,7 +131,7 @@ describe('determinism', () => {
     expect(digests.size).toBe(5);
   });
 
-  test('what a node draws does not depend on which nodes there are beside', () => {
+  test('the random numbers of a node are independent of other nodes', () => {
     const drawn = (names: string[]): number => {
       const world = new World({ seed: 9 });
       for (const name of names) world.node(name);
@@ -142,7 +142,7 @@ describe('determinism', () => {
 });
 
 describe('processes', () => {
-  test('a crashed process neither acts nor hears any more', () => {
+  test('a crashed process makes no calls and gets no callbacks', () => {
     const world = new World({ seed: 1 });
     const node = world.node('a');
     const heard: string[] = [];
@@ -168,7 +168,7 @@ describe('processes', () => {
     expect(node.starts).toBe(2);
   });
 
-  test('dies between any two things that it does in one callback', () => {
+  test('can crash between any two port calls of one callback', () => {
     const done: number[] = [];
     for (let call = 1; call <= 4; call++) {
       const world = new World({ seed: call });
@@ -199,7 +199,7 @@ describe('processes', () => {
     expect(done).toEqual([]);
   });
 
-  test('a paused process hears later what came meanwhile, in order', () => {
+  test('a paused process runs deferred events in order when it resumes', () => {
     const world = new World({ seed: 1 });
     const node = world.node('a');
     const rung: number[] = [];
@@ -239,7 +239,7 @@ describe('processes', () => {
     expect(starts).toBe(1);
   });
 
-  test('what a program throws comes out with the seed and the moment', () => {
+  test('a thrown error is reported with the seed, step and time', () => {
     const world = new World({ seed: 1234 });
     world.node('a').run(({ clock }) => {
       clock.after(3, () => {
@@ -278,7 +278,7 @@ describe('time', () => {
     expect(rung).toEqual(['fast 1200', 'slow 1600']);
   });
 
-  test('a timer does not ring early when the clock slows down under it', () => {
+  test('a timer does not fire early when the clock slows down', () => {
     const world = new World({ seed: 1 });
     const node = world.node('a');
     let rungMs = 0;
@@ -292,7 +292,7 @@ describe('time', () => {
     expect(rungMs).toBeLessThan(101);
   });
 
-  test('jumps on the wall only, and the wall outlives a crash', () => {
+  test('jumps affect only the wall clock, which survives a crash', () => {
     const world = new World({ seed: 1 });
     const node = world.node('a');
     world.runFor(10);
@@ -306,7 +306,7 @@ describe('time', () => {
     expect(node.ports.clock.wallMs()).toBe(before - 86_400_000);
   });
 
-  test('is not waited for: a day passes at once', () => {
+  test('is virtual: a day passes in one step', () => {
     const world = new World({ seed: 1 });
     let rung = false;
     world.node('a').ports.clock.after(86_400_000, () => {
@@ -318,7 +318,7 @@ describe('time', () => {
 });
 
 describe('runs', () => {
-  test('fail when a condition does not come true, and say which', () => {
+  test('fail with the source of a condition that never holds', () => {
     const world = new World({ seed: 5 });
     expect(() => world.runUntil(() => world.nowMs < 0, { limitMs: 10 })).toThrow(
       /ran out of events.*world\.nowMs < 0.*seed 5/,

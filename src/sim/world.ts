@@ -49,27 +49,27 @@ export interface Limits {
   readonly limitMs: number;
 }
 
-/** Virtual time that may pass before promises are settled, where not every event does it. */
+/** The virtual time that may pass between promise drains when events are batched. */
 const settlingMs = 0.2;
 
-/** A turn of the real event loop, in which all promises that can be settled are. */
+/** Schedules a callback on the real event loop, after pending promise callbacks have run. */
 type EndOfRealTurn = (callback: () => void) => unknown;
 const endOfRealTurn: EndOfRealTurn = globalThis.setImmediate ?? turnByMessage();
 
-/** In Node, a callback that comes once all promises have settled, within the same turn. */
+/** In Node, schedules a callback after pending promise callbacks, within the same turn. */
 const onceSettled: EndOfRealTurn = globalThis.process?.nextTick ?? endOfRealTurn;
 
-/** How many times promises are settled before a real turn ends: timers and signals are due as well. */
+/** How many promise drains run before yielding a real turn, so that timers and signals can fire. */
 const settlingsPerTurn = 64;
 let settlings = 0;
 
-/** Lets all promises settle that can. */
+/** Drains pending promise callbacks. */
 function settle(): Promise<void> {
   const wait = ++settlings % settlingsPerTurn === 0 ? endOfRealTurn : onceSettled;
   return new Promise((resolve) => wait(resolve));
 }
 
-/** Browsers have no `setImmediate`, and make timers wait for milliseconds. */
+/** Browsers have no `setImmediate`, and delay timers by milliseconds. */
 function turnByMessage(): EndOfRealTurn {
   const { port1, port2 } = new MessageChannel();
   const waiting: (() => void)[] = [];

@@ -3,7 +3,7 @@ import type { StoreWrite } from '../ports/store.ts';
 import { type Layered, type LayerView, MergedCursor } from './merged-iterator.ts';
 import { SortedTable, SortedView } from './sorted-table.ts';
 
-/** What the store has to take in: `head`, then what the layers hold together, in the order of the keys. */
+/** Yields the writes of one batch: `head`, then the merged layers in key order. */
 export function* writesOf(
   head: readonly StoreWrite[],
   layers: readonly LayerView[],
@@ -16,8 +16,8 @@ export function* writesOf(
 }
 
 /**
- * The same layers with neighbours made one, but for those of very large commands: so they do not pile up
- * while a disk is full.
+ * Merges adjacent layers, except those of very large commands, so that layers do not accumulate
+ * while the disk is full.
  */
 export function joined(layers: readonly LayerView[]): readonly LayerView[] {
   const all: LayerView[] = [];

@@ -1,4 +1,5 @@
 /** A point-in-time view of a layered store: its memory layers over a snapshot of the store. */
+import { isolateShallow, ownFields } from '../base/prototypes.ts';
 import type { StorePair, StoreRange, StoreSnapshot } from '../ports/store.ts';
 import { type LayerView, MergedIterator } from './merged-iterator.ts';
 
@@ -6,7 +7,7 @@ export class LayeredSnapshot implements StoreSnapshot {
   readonly #layers: readonly LayerView[];
   readonly #store: StoreSnapshot | undefined;
 
-  /** @param layers the uppermost first */
+  /** @param layers ordered from top to bottom */
   constructor(layers: readonly LayerView[], store: StoreSnapshot | undefined) {
     this.#layers = layers;
     this.#store = store;
@@ -33,9 +34,12 @@ export class LayeredSnapshot implements StoreSnapshot {
 
 const afterMark = Uint8Array.of(1);
 
-/** The layered store's own mark, which comes first, is nobody else's business. */
+/** Excludes the layered store's internal mark, which is the first key, from a range. */
 export function withoutMark(range: StoreRange): StoreRange {
-  if (range.from !== undefined) return range;
-  const { to, reverse = false } = range;
-  return to === undefined ? { from: afterMark, reverse } : { from: afterMark, to, reverse };
+  const own = ownFields(range);
+  if (own.from !== undefined) return own;
+  const { to, reverse = false } = own;
+  return isolateShallow(
+    to === undefined ? { from: afterMark, reverse } : { from: afterMark, to, reverse },
+  );
 }

@@ -1,16 +1,17 @@
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { AssertionError } from '../base/assert.ts';
 import type { OrderedStore } from '../ports/store.ts';
 import { World } from '../sim/world.ts';
 import { LayeredStore } from './layered-store.ts';
+import { SortedView } from './sorted-table.ts';
 import { StagedLayer } from './staged-layer.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (content: Uint8Array | undefined): string | undefined =>
   content && new TextDecoder().decode(content);
 
-/** A store of a simulated node, and the layer of the process that runs there. */
+/** A simulated node's store, and the layered store of the process that runs on it. */
 class Place {
   readonly world: World;
   readonly node;
@@ -45,7 +46,7 @@ class Place {
     this.wait((done) => this.layer.flush(markAt(index), done));
   }
 
-  /** A power loss and a new process. */
+  /** Simulates a power loss and a restart. */
   crash(): void {
     this.node.crash();
     this.node.restart();
@@ -89,6 +90,21 @@ test('holds what was written, in the layer and in the store', () => {
   expect(place.layer.mark()).toEqual(markAt(1));
 });
 
+test('searches its layers for few of the keys that they do not have', () => {
+  const place = new Place(1);
+  const keys = Array.from({ length: 2_000 }, (_, at) => `key ${at}`);
+  for (const key of keys.slice(0, 1_000)) place.put(key, key);
+  place.layer.commit();
+  place.layer.flush(markAt(1), () => {});
+  for (const key of keys.slice(1_000)) place.put(key, key);
+  expect(keys.map((key) => text(place.layer.get(bytes(key))))).toEqual(keys);
+  const searches = vi.spyOn(SortedView.prototype, 'get');
+  onTestFinished(() => searches.mockRestore());
+  for (const key of keys) expect(place.layer.get(bytes(`no ${key}`))).toBeUndefined();
+  const ofLayers = searches.mock.contexts.filter((table) => Object(table).size === 1_000);
+  expect(ofLayers.length).toBeLessThan(50);
+});
+
 test('changes made while a batch is written are not part of it', () => {
   const place = new Place(2);
   place.put('a', '1');
@@ -113,7 +129,7 @@ test('changes made while a batch is written are not part of it', () => {
 });
 
 describe('guards', () => {
-  test('a walk over a state that changes is a bug', () => {
+  test('asserts if the state changes during iteration', () => {
     const place = new Place(3);
     place.put('a', '1');
     const walk = place.layer.range({});
@@ -121,14 +137,14 @@ describe('guards', () => {
     expect(() => walk.next()).toThrow(AssertionError);
   });
 
-  test('a command is flushed whole or not at all', () => {
+  test('flushes a command completely or not at all', () => {
     const place = new Place(4);
     place.put('a', '1');
     expect(() => place.layer.flush(markAt(1), () => {})).toThrow(AssertionError);
     expect(() => place.layer.snapshot()).toThrow(AssertionError);
   });
 
-  test('keys of the layer itself and keys without bounds are refused', () => {
+  test('rejects reserved keys and invalid key lengths', () => {
     const { layer } = new Place(5);
     for (const key of [new Uint8Array(0), Uint8Array.of(0), new Uint8Array(1901).fill(1)]) {
       expect(() => layer.put(key, key)).toThrow(AssertionError);
@@ -136,7 +152,7 @@ describe('guards', () => {
   });
 });
 
-test('tells when it should be flushed, and a full disk loses nothing', () => {
+test('reports when to flush, and loses nothing on a full disk', () => {
   const place = new Place(6);
   const { layer } = place;
   expect(layer.pressure()).toBe('little');
@@ -159,7 +175,7 @@ test('tells when it should be flushed, and a full disk loses nothing', () => {
   expect(place.all()).toBe(before);
 });
 
-test('a failed disk is told of for good', () => {
+test('reports a disk failure permanently', () => {
   const place = new Place(7);
   place.put('a', '1');
   place.layer.commit();
@@ -168,7 +184,7 @@ test('a failed disk is told of for good', () => {
   expect(() => place.flush(2)).toThrow('simulated');
 });
 
-test('a restore puts another state in place, and half of one counts for nothing', () => {
+test('a restore replaces the state, and a partial restore is discarded', () => {
   const place = new Place(8);
   for (let at = 0; at < 30; at++) place.put(`old${at}`, 'x');
   place.layer.commit();
@@ -197,7 +213,7 @@ test('a restore puts another state in place, and half of one counts for nothing'
   expect(place.all()).not.toContain('old');
 });
 
-test('a flush that waits until an old state is removed holds what was there when it was asked for', () => {
+test('a flush that waits for a clear writes the state as of the flush call', () => {
   const place = new Place(9);
   place.put('old', 'x');
   place.layer.commit();
@@ -230,7 +246,7 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.record({ run: fc.integer({ min: 1, max: 30 }) }) },
 );
 
-test('behaves as a map does, and wakes up from a crash as it was at its mark', () => {
+test('behaves like a map, and recovers to its mark after a crash', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 150, size: 'max' }), fc.nat(), (steps, seed) => {
       const place = new Place(seed);

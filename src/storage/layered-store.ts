@@ -24,6 +24,7 @@ import {
   type StoreView,
   storeKeyBytesMax,
 } from '../ports/store.ts';
+import { KeyFilter } from './key-filter.ts';
 import { joined, writesOf } from './layer-writes.ts';
 import { LayeredSnapshot, withoutMark } from './layered-snapshot.ts';
 import { type Layered, type LayerView, MergedIterator } from './merged-iterator.ts';
@@ -32,85 +33,90 @@ import { SortedTable } from './sorted-table.ts';
 import { decodeMark, encodeMark, type StoreMark } from './store-mark.ts';
 import { UndoList } from './undo-list.ts';
 
-/** How much a layer may hold. */
+/** The size limits of the memory layer. */
 export interface LayerLimits {
-  /** From so many bytes on a flush is worth while; also the size of a restore's batches. */
+  /** The size at which a flush is due. Also the batch size of a restore. */
   readonly muchBytes: number;
-  /**
-   * With so many beside what is being written, nothing more should be applied before that is done:
-   * this bounds the next batch, and so the time in which it is handed to the store in one go.
-   */
+  /** The size, excluding the batch being written, at which applying should wait for that write. */
   readonly fullBytes: number;
 }
 
+/** `fullBytes` leaves room for a write-back of all cached records, so that it delays no command. */
+export const defaultLayerLimits: LayerLimits = { muchBytes: 2 ** 20, fullBytes: 8 * 2 ** 20 };
+
 /**
- * LMDB takes a batch in one go: 1 MiB, some three thousand entries, stalls the member for 3 to 10 ms,
- * 4 MiB for as much as 40 while the machine has other work. Larger batches write fewer pages, and
- * stall longer.
+ * Passing a batch to LMDB is synchronous, and takes 2 to 4 µs per entry. A batch beyond either of
+ * these limits is written incrementally.
  */
-export const defaultLayerLimits: LayerLimits = { muchBytes: 2 ** 20, fullBytes: 4 * 2 ** 20 };
+const entriesAtOnceMax = 2_500;
+const bytesAtOnceMax = 5 * 2 ** 20;
 
-/** While a very large batch is written bit by bit, the next may grow larger too, which is written likewise. */
-const longerBy = 16;
+/**
+ * Multiplies `fullBytes` while a batch is written incrementally, which takes longer.
+ */
+const longerBy = 8;
 
-/** What an entry costs beside its bytes: two objects, and its place in two arrays. */
+/** The memory overhead of an entry: two objects and two array slots. */
 const entryOverheadBytes = 200;
 
 const markKey = Uint8Array.of(0);
 
-/** It fulfils the engine's `Kept` for the machine that stands on it. */
+/** Implements the engine's `Kept` interface for the state machine that uses it. */
 export class LayeredStore implements StoreView {
   readonly #store: OrderedStore;
   readonly #limits: LayerLimits;
   #active = new SortedTable<Layered>();
   #activeBytes = 0;
-  /** Committed before the active table was begun, and not handed to the store yet; the latest comes first. */
+  /** Unflushed layers committed before the active table was created, newest first. */
   #below: readonly LayerView[] = [];
   #belowBytes = 0;
   #frozen: readonly LayerView[] = [];
   #frozenBytes = 0;
-  /** For the changes since the last commit. */
+  /** The keys of the active table and the layers below it, and those of the frozen layers. */
+  #gatheredKeys = new KeyFilter();
+  #frozenKeys = new KeyFilter();
+  /** The undo log of changes since the last commit. */
   readonly #undo = new UndoList();
   #mark: StoreMark | undefined;
-  /** Raised by whatever would invalidate a walk. */
+  /** Incremented by anything that invalidates an open iterator. */
   #changes = 0;
-  /** While an old state is being removed, what the store still holds does not count. */
+  /** Hides the store's contents from reads while an old state is being cleared. */
   #masked = false;
   #restoring = false;
   #writing = false;
-  /** Whether what is being written is written bit by bit. */
+  /** Whether the in-flight batch is being written incrementally. */
   #writesLong = false;
-  /** Counts restores: a flush begun before one says nothing about what comes after it. */
+  /** Counts restores, so that the completion of an earlier flush does not affect the new state. */
   #life = 0;
   #failure: QuorateError | undefined;
   #waiting: Done | undefined;
 
-  /** @param store open; nobody else may write to it. */
+  /** @param store an open store with no other writer */
   constructor(store: OrderedStore, limits: LayerLimits = defaultLayerLimits) {
     assert(limits.muchBytes <= limits.fullBytes, 'muchBytes must not exceed fullBytes');
     this.#store = store;
     this.#limits = limits;
     const mark = store.get(markKey);
     if (mark !== undefined) this.#mark = decodeMark(mark);
-    // What a restore left that never came to its end is nobody's state.
+    // Data without a mark is left over from an unfinished restore.
     else if (!isEmpty(store)) this.#clear();
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    const active = this.#active.get(key);
-    if (active !== undefined) return active ?? undefined;
-    for (const layers of [this.#below, this.#frozen]) {
-      for (const layer of layers) {
-        const found = layer.get(key);
-        if (found !== undefined) return found ?? undefined;
-      }
+    const bit = KeyFilter.bitOf(key);
+    let found: Layered | undefined;
+    if (this.#gatheredKeys.mayHave(bit)) {
+      found = this.#active.get(key);
+      if (found === undefined) found = firstIn(this.#below, key);
     }
+    if (found === undefined && this.#frozenKeys.mayHave(bit)) found = firstIn(this.#frozen, key);
+    if (found !== undefined) return found ?? undefined;
     return this.#masked ? undefined : this.#store.get(key);
   }
 
   /**
-   * The state as it is now; nothing may be changed until the walk has ended.
-   * @param above lies on top of all that is here
+   * Iterates over the current state, which must not change until the iteration ends.
+   * @param above additional layers that take precedence over this store's
    */
   range(range: StoreRange, above: readonly LayerView[] = []): IterableIterator<StorePair> {
     const changes = this.#changes;
@@ -123,35 +129,36 @@ export class LayeredStore implements StoreView {
     );
   }
 
-  /** Part of the command that is being applied. */
+  /** Writes a key as part of the current command. */
   put(key: Uint8Array, value: Uint8Array): void {
     this.#set(key, value);
   }
 
-  /** Part of the command that is being applied. It is no error if there is no such key. */
+  /** Removes a key as part of the current command. The key need not exist. */
   remove(key: Uint8Array): void {
     this.#set(key, null);
   }
 
-  /** Takes over what a command has written beside this, with this below it; nothing was changed meanwhile. */
+  /** Publishes a command's staged writes. The store must not have changed since staging began. */
   adopt(written: PackedTable): void {
     assert(
       !this.uncommitted,
       "cannot adopt a command's writes while another command is uncommitted",
     );
     this.#changes++;
+    this.#gatheredKeys.addAll();
     this.#below = [written, ...this.#settled()];
     this.#belowBytes += this.#activeBytes + written.bytes;
     this.#active = new SortedTable();
     this.#activeBytes = 0;
   }
 
-  /** The command took effect: what was changed stays. */
+  /** Keeps the current command's changes. */
   commit(): void {
     this.#undo.clear();
   }
 
-  /** The command was refused: nothing of what it changed since the last commit stays. */
+  /** Reverts all changes since the last commit, after a command was rejected. */
   rollback(): void {
     this.#undo.takeBack((key, before) => {
       const after = before === undefined ? this.#active.remove(key) : this.#active.set(key, before);
@@ -161,8 +168,8 @@ export class LayeredStore implements StoreView {
   }
 
   /**
-   * To be called after each command: what the store could not give may have passed for a refusal.
-   * @throws QuorateError `store-damaged`, or what else ended the store's use
+   * Call this after each command, because a failed read may have looked like a rejection.
+   * @throws QuorateError `store-damaged`, or any other error that made the store unusable
    */
   checkHealth(): void {
     const failure = this.#failed;
@@ -178,14 +185,14 @@ export class LayeredStore implements StoreView {
     return !this.#undo.isEmpty;
   }
 
-  /** The last mark that is synced; undefined where the store holds no whole state. */
+  /** The last synced mark, or undefined if the store holds no complete state. */
   mark(): StoreMark | undefined {
     return this.#mark;
   }
 
   /**
-   * Writes and syncs everything committed until this call, with the mark, as one batch. One at a
-   * time, and not within a command. `disk-full`: it may be called again. Other failures last.
+   * Writes and syncs all committed changes and the mark as one batch. Flushes must not overlap or
+   * start during a command. It may be retried after `disk-full`; other failures are permanent.
    */
   flush(mark: StoreMark, done: Done): void {
     assert(!this.uncommitted, 'cannot flush during a command');
@@ -193,43 +200,43 @@ export class LayeredStore implements StoreView {
     this.#write(mark, done);
   }
 
-  /** How much waits in memory; see the engine's `Kept`. */
+  /** The memory pressure from unflushed changes; see the engine's `Kept`. */
   pressure(): 'little' | 'much' | 'full' {
-    // The flush that follows says why nothing more can be done.
+    // Trigger a flush, which reports the failure.
     if (this.#failed !== undefined) return 'much';
-    // What a full disk refused goes into the next batch too.
+    // A batch that failed with `disk-full` counts towards the next one.
     const gathered = this.#activeBytes + this.#belowBytes;
     const next = gathered + (this.#writing ? 0 : this.#frozenBytes);
     if (next >= this.#limits.fullBytes * (this.#writesLong ? longerBy : 1)) return 'full';
     return gathered >= this.#limits.muchBytes ? 'much' : 'little';
   }
 
-  /** The committed state as it is now, to be walked whenever it suits; to be closed. */
+  /** Returns a point-in-time view of the committed state. The caller must close it. */
   snapshot(): StoreSnapshot {
     assert(!this.uncommitted, 'cannot take a snapshot during a command');
     const layers = [this.#active.snapshot(), ...this.#below, ...this.#frozen];
     return new LayeredSnapshot(layers, this.#masked ? undefined : this.#store.snapshot());
   }
 
-  /** Bytes on disk, and of those in use; what waits in memory is not counted. */
+  /** The total and used bytes on disk, excluding unflushed changes. */
   size(): StoreSize {
     return this.#store.size();
   }
 
-  /** Gives back to the disk what the store's files hold for nothing; it is used meanwhile. */
+  /** Returns unused file space to the file system. The store remains usable meanwhile. */
   shrink(done: Done): void {
     if (this.#store.shrink === undefined || this.#failed !== undefined) this.#later(done);
     else this.#store.shrink(done);
   }
 
-  /** Bytes that wait in memory. */
+  /** The size of unflushed changes in bytes. */
   get layerBytes(): number {
     return this.#activeBytes + this.#belowBytes + this.#frozenBytes;
   }
 
   /**
-   * Empties the store, to take another state by {@link put}. There is no mark until the next flush,
-   * so that a crash on the way leaves a store that says that it holds no whole state.
+   * Empties the store so that {@link put} can load another state. There is no mark until the next
+   * flush, so a crash during the restore leaves a store that is recognizably incomplete.
    */
   beginRestore(): void {
     this.#life++;
@@ -243,35 +250,37 @@ export class LayeredStore implements StoreView {
     this.#changes++;
     this.#mark = undefined;
     this.#restoring = true;
-    // A flush that has not begun has nothing left to write.
+    // A flush that has not started has nothing left to write.
     const waiting = this.#waiting;
     this.#waiting = undefined;
     if (waiting !== undefined) this.#later(waiting);
     this.#clear();
   }
 
-  /** The other state is there as a whole: from now on commands change it. */
+  /** Completes the restore, after which commands may change the state. */
   endRestore(): void {
     this.commit();
     this.#restoring = false;
   }
 
-  /** Empties the store for good; `done` when that would survive a loss of power. */
+  /** Empties the store permanently. Calls `done` once that is durable. */
   clear(done: Done): void {
     this.beginRestore();
     this.#restoring = false;
     this.#store.write([], (error) => done(error ?? this.#failure ?? null));
   }
 
-  /** Between the parts of a restored state: `done` when there is room for more. */
+  /** Applies backpressure between the chunks of a restore: calls `done` when it can accept more. */
   drain(done: Done): void {
     assert(this.#restoring, 'no restore is in progress');
     this.commit();
-    if (this.#activeBytes >= this.#limits.muchBytes) this.#write(undefined, done);
+    const isDue =
+      this.#activeBytes >= this.#limits.muchBytes || this.#active.size >= entriesAtOnceMax / 2;
+    if (isDue) this.#write(undefined, done);
     else this.#later(done);
   }
 
-  /** Waits for what is being written, then closes the store. What was not flushed is forgotten. */
+  /** Waits for in-flight writes, then closes the store. Unflushed changes are discarded. */
   close(done: Done): void {
     this.#store.close(done);
   }
@@ -282,12 +291,13 @@ export class LayeredStore implements StoreView {
       'a key is too long, empty, or begins with a zero byte',
     );
     this.#changes++;
+    this.#gatheredKeys.add(KeyFilter.bitOf(key));
     const before = this.#active.set(key, value);
     this.#activeBytes += entryBytes(key, value) - entryBytes(key, before);
     if (!this.#restoring) this.#undo.add(key, before);
   }
 
-  /** Empties the store; until that is done, what it holds does not count. */
+  /** Empties the store, hiding its contents until that completes. */
   #clear(): void {
     const life = this.#life;
     this.#masked = true;
@@ -302,7 +312,7 @@ export class LayeredStore implements StoreView {
     });
   }
 
-  /** Freezes what there is now, and writes it: at once, or when an old state has been removed. */
+  /** Freezes the current layers and writes them, after any pending clear has finished. */
   #write(mark: StoreMark | undefined, done: Done): void {
     if (this.#failed !== undefined) return this.#later(done);
     const isIdle = this.#waiting === undefined && (!this.#writing || this.#masked);
@@ -337,13 +347,13 @@ export class LayeredStore implements StoreView {
     });
   }
 
-  /** Hands the store what is frozen; what would hold everybody up for long bit by bit, where it can do that. */
+  /** Writes the frozen layers. A large batch is written incrementally if the store can. */
   #hand(mark: StoreMark | undefined, done: Done): void {
     const head = mark === undefined ? [] : [{ key: markKey, value: encodeMark(mark) }];
     const layers = this.#frozen;
-    const { muchBytes, fullBytes } = this.#limits;
-    const isLong = mark !== undefined && this.#frozenBytes > fullBytes + muchBytes;
-    if (!isLong || this.#store.writeLong === undefined) {
+    const entries = layers.reduce((sum, { size }) => sum + size, 0);
+    const isLong = entries > entriesAtOnceMax || this.#frozenBytes > bytesAtOnceMax;
+    if (!isLong || mark === undefined || this.#store.writeLong === undefined) {
       this.#store.write([...writesOf(head, layers)], done);
       return;
     }
@@ -351,10 +361,13 @@ export class LayeredStore implements StoreView {
     this.#store.writeLong({ [Symbol.iterator]: () => writesOf(head, layers) }, done);
   }
 
-  /** What a full disk refused before is still frozen, and goes into the same batch. */
+  /** Layers of a flush that failed with `disk-full` are still frozen, and join this batch. */
   #freeze(): void {
     this.#changes++;
     const layers = [...this.#settled(), ...this.#frozen];
+    [this.#frozenKeys, this.#gatheredKeys] = [this.#gatheredKeys, this.#frozenKeys];
+    this.#gatheredKeys.clear();
+    if (this.#frozen.length > 0) this.#frozenKeys.addAll();
     this.#frozen = this.#frozen.length === 0 ? layers : joined(layers);
     this.#frozenBytes += this.#activeBytes + this.#belowBytes;
     this.#below = [];
@@ -363,7 +376,7 @@ export class LayeredStore implements StoreView {
     this.#activeBytes = 0;
   }
 
-  /** All that is committed and was not handed to the store. */
+  /** The committed layers that have not been passed to the store. */
   #settled(): readonly LayerView[] {
     return this.#active.size === 0 ? this.#below : [this.#active.snapshot(), ...this.#below];
   }
@@ -374,7 +387,7 @@ export class LayeredStore implements StoreView {
     waiting?.(this.#failure ?? null);
   }
 
-  /** Answers as callbacks are answered: not before the call has returned. */
+  /** Calls `done` asynchronously, with the store's failure if there is one. */
   #later(done: Done): void {
     const failure = this.#failed;
     if (failure === undefined) this.#store.write([], done);
@@ -382,12 +395,20 @@ export class LayeredStore implements StoreView {
   }
 }
 
-/** What an entry of the layer counts for; undefined: there is none. */
+function firstIn(layers: readonly LayerView[], key: Uint8Array): Layered | undefined {
+  for (const layer of layers) {
+    const found = layer.get(key);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
+/** The size counted for a layer entry, or 0 if `value` is undefined. */
 function entryBytes(key: Uint8Array, value: Layered | undefined): number {
   return value === undefined ? 0 : entryOverheadBytes + key.length + (value?.length ?? 0);
 }
 
-/** Whether a store that no layer lies on yet has a whole state. */
+/** Whether a raw store, not yet wrapped in a `LayeredStore`, holds a complete state. */
 export function holdsState(store: OrderedStore): boolean {
   return store.get(markKey) !== undefined;
 }

@@ -17,7 +17,7 @@ export class MemoryOrderedStore implements OrderedStore {
   #table = new SortedTable<Uint8Array>();
   readonly #later: (callback: () => void) => void;
 
-  /** @param later calls back after this turn, as ports do */
+  /** @param later defers a callback until after the current turn, as ports require */
   constructor(later: (callback: () => void) => void) {
     this.#later = later;
   }
@@ -52,7 +52,7 @@ export class MemoryOrderedStore implements OrderedStore {
     };
   }
 
-  /** It has no files. */
+  /** Always zero, because there are no files. */
   size(): StoreSize {
     return { fileBytes: 0, usedBytes: 0 };
   }

@@ -6,17 +6,19 @@ import { compareBytes } from '../base/compare-bytes.ts';
 import type { StorePair, StoreRange, StoreView } from '../ports/store.ts';
 import type { TableCursor, TableRange } from './sorted-table.ts';
 
-/** What a layer holds for a key; `null` says that it was removed. */
+/** A layer's value for a key. `null` is a tombstone. */
 export type Layered = Uint8Array | null;
 
-/** One layer: what it holds, and what it says is removed. */
+/** A read-only layer of values and tombstones. */
 export interface LayerView {
-  /** Undefined: it says nothing of this key. */
+  /** An upper bound on the number of entries. */
+  readonly size: number;
+  /** Returns undefined if this layer has neither a value nor a tombstone for the key. */
   get(key: Uint8Array): Layered | undefined;
   cursor(range?: TableRange): TableCursor<Layered>;
 }
 
-/** Several layers as one, in which removals are told too. The uppermost comes first. */
+/** A cursor over merged layers, ordered from top to bottom. It also yields tombstones. */
 export class MergedCursor implements TableCursor<Layered> {
   readonly #sources: readonly TableCursor<Layered>[];
   #first: TableCursor<Layered> | undefined;
@@ -44,7 +46,7 @@ export class MergedCursor implements TableCursor<Layered> {
   }
 }
 
-/** The source that comes next; of several with one key the uppermost. */
+/** The source with the next key. On a tie, the topmost source wins. */
 function firstOf(
   sources: readonly TableCursor<Layered>[],
   sign: number,
@@ -66,14 +68,14 @@ function passOver(sources: readonly TableCursor<Layered>[], first: TableCursor<L
   first.advance();
 }
 
-/** The sources come with the uppermost first. */
+/** Iterates over layers, ordered from top to bottom, merged with the store below them. */
 export class MergedIterator implements IterableIterator<StorePair> {
   readonly #sources: readonly TableCursor<Layered>[];
   readonly #store: StoreCursor;
   readonly #sign: number;
   readonly #check: () => void;
 
-  /** @param check called before each step, to throw if the ground has moved. */
+  /** @param check called before each step; it should throw if the state has changed */
   constructor(
     layers: readonly TableCursor<Layered>[],
     store: StoreView | undefined,
@@ -107,7 +109,7 @@ export class MergedIterator implements IterableIterator<StorePair> {
   }
 }
 
-/** A store's own walk, as a cursor. */
+/** Adapts a store's iterator to a cursor. */
 class StoreCursor implements TableCursor<Layered> {
   readonly #walk: IterableIterator<StorePair> | undefined;
   #pair: StorePair | undefined;

@@ -8,14 +8,16 @@ import type { Logger } from '../ports/logger.ts';
 import type { OrderedStore, Stores } from '../ports/store.ts';
 import { holdsState } from './layered-store.ts';
 
-/** What this needs of whoever opens the store. */
+/** What the caller of `openOrRenew` must provide. */
 export interface Renewal {
-  /** Whether nobody else has the state. */
+  /** Whether no other member has the state. */
   isAlone(): boolean;
   readonly logger: Logger;
 }
 
-/** @throws QuorateError `store-damaged` where nobody else has the state; `disk-failed`, `disk-full` */
+/**
+ * @throws QuorateError `store-damaged` if no other member has the state; `disk-failed`, `disk-full`
+ */
 export async function openOrRenew(
   stores: Stores,
   path: string,
@@ -25,7 +27,11 @@ export async function openOrRenew(
     new Promise((resolve) => stores.open(path, resolve));
   const found = await open();
   if (!(found instanceof QuorateError)) {
-    if (holdsState(found)) stores.remove(asidePath(path), () => {});
+    if (holdsState(found)) {
+      await settled((done) => stores.remove(asidePath(path), done)).catch((err: unknown) =>
+        logger.warn({ store: path, err }, 'removing the copy of a corrupt store failed'),
+      );
+    }
     return found;
   }
   if (found.code !== 'store-damaged') throw found;
@@ -45,7 +51,7 @@ export async function openOrRenew(
   return renewed;
 }
 
-/** Beside the directories in which it is looked for stores. */
+/** The path of the corrupt copy, outside the directories that are scanned for stores. */
 function asidePath(path: string): string {
   return `damaged/${path}`;
 }

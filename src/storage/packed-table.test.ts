@@ -15,11 +15,11 @@ function entries(cursor: TableCursor<Layered>): string {
 const step = fc.oneof(
   fc.record({ set: fc.nat({ max: 1_500 }), length: fc.nat({ max: 3 }) }),
   fc.record({ remove: fc.nat({ max: 1_500 }) }),
-  // Rising keys, so many that pages fill up and are split.
+  // Enough ascending keys to fill and split pages.
   fc.record({ run: fc.nat({ max: 1_500 }), count: fc.nat({ max: 700 }) }),
 );
 
-test('holds what a table of objects holds, and walks as that does', () => {
+test('matches a sorted table in contents and iteration order', () => {
   const key = fc.option(fc.nat({ max: 1_500 }), { nil: undefined });
   const property = fc.property(fc.array(step, { maxLength: 12 }), key, key, (steps, from, to) => {
     const packed = new PackedTable();

@@ -10,30 +10,32 @@
 import type { Layered } from './merged-iterator.ts';
 import type { TableCursor, TableRange } from './sorted-table.ts';
 
-/** Of one buffer; a longer entry has one of its own. */
+/** The size of a buffer. A larger entry gets a buffer of its own. */
 const bufferBytes = 2 ** 20;
 
-/** An array that would hold more is split in two. */
+/** The maximum number of entries in a page before it is split. */
 const pageEntriesMax = 256;
 
-/** Before key and value: the length of the key, and that of the value plus one; 0 for a removal. */
+/** An entry's header: the key length, then the value length plus one, or 0 for a tombstone. */
 const headBytes = 6;
 
-/** Where entries are, in the order of their keys: the number of the buffer × its size, and the place in it. */
+/** Entry locations in key order, each encoded as buffer index × `bufferBytes` + offset. */
 type Page = number[];
 
 export class PackedTable {
   readonly #buffers: Uint8Array[] = [];
-  /** Free from here on in the last buffer. */
+  /** The offset of the free space in the last buffer. */
   #free = bufferBytes;
-  /** By first byte. */
+  /** The pages for each first key byte. */
   readonly #rows: (Page[] | undefined)[] = [];
-  /** All pages in order; undefined once they have changed. */
+  /** A cached list of all pages in order, reset when a page is added. */
   #pages: Page[] | undefined;
-  /** Bytes that it takes, near enough. */
+  /** The approximate memory usage in bytes. */
   bytes = 0;
+  /** The number of entries, including overwritten ones. */
+  size = 0;
 
-  /** Puts a value in a key's place; `null` says that the key is removed. Both are copied. */
+  /** Sets a key's value, or a tombstone for `null`. The key and value are copied. */
   set(key: Uint8Array, value: Layered): void {
     const place = this.#write(key, value);
     const row = this.#rows[key[0]!] ?? [];
@@ -60,7 +62,7 @@ export class PackedTable {
     this.#pages = undefined;
   }
 
-  /** Undefined: nothing is said of this key. */
+  /** Returns undefined if the table has neither a value nor a tombstone for the key. */
   get(key: Uint8Array): Layered | undefined {
     const row = this.#rows[key[0]!];
     if (row === undefined) return undefined;
@@ -69,7 +71,7 @@ export class PackedTable {
     return place === undefined || this.#compare(place, key) !== 0 ? undefined : this.valueAt(place);
   }
 
-  /** A walk over the entries, which must not change during it. */
+  /** Returns a cursor over the entries. The table must not change while it is in use. */
   cursor(range: TableRange = {}): TableCursor<Layered> {
     this.#pages ??= this.#rows.flatMap((row) => row ?? []);
     const pages = this.#pages;
@@ -114,6 +116,7 @@ export class PackedTable {
     if (value !== null) buffer.set(value, from + headBytes + key.length);
     this.#free += bytes;
     this.bytes += bytes + 8;
+    this.size++;
     return (this.#buffers.length - 1) * bufferBytes + from;
   }
 
@@ -129,7 +132,7 @@ export class PackedTable {
     return low - 1;
   }
 
-  /** The place of the first entry that is not before `key`. */
+  /** The index of the first entry whose key is at least `key`. */
   #lowerBound(page: Page, key: Uint8Array): number {
     let low = 0;
     let high = page.length;
@@ -141,7 +144,7 @@ export class PackedTable {
     return low;
   }
 
-  /** How the key that is there stands to `key`: as `compareBytes` of the two. */
+  /** Compares the key stored at `place` with `key`, like `compareBytes`. */
   #compare(place: number, key: Uint8Array): number {
     const buffer = this.#buffers[Math.floor(place / bufferBytes)]!;
     const from = (place % bufferBytes) + headBytes;
@@ -160,7 +163,7 @@ function keyLength(buffer: Uint8Array, from: number): number {
   return buffer[from - 6]! | (buffer[from - 5]! << 8);
 }
 
-/** −1: there is none. */
+/** Returns −1 for a tombstone. */
 function valueLength(buffer: Uint8Array, from: number): number {
   const low = buffer[from - 4]! | (buffer[from - 3]! << 8) | (buffer[from - 2]! << 16);
   return low + buffer[from - 1]! * 2 ** 24 - 1;
@@ -168,7 +171,7 @@ function valueLength(buffer: Uint8Array, from: number): number {
 
 interface CursorInit {
   readonly range: TableRange;
-  /** The page in which a key is or would be, and its place there. */
+  /** Returns the page index and the index in that page where a key is or would be inserted. */
   readonly placeOf: (key: Uint8Array) => readonly [number, number];
 }
 
@@ -176,7 +179,7 @@ class PackedCursor implements TableCursor<Layered> {
   readonly #table: PackedTable;
   readonly #pages: readonly Page[];
   readonly #step: 1 | -1;
-  /** Where the walk ends: the first place that is not part of it. */
+  /** The range's boundary: exclusive going forward, inclusive in reverse. */
   readonly #endPage: number;
   readonly #endAt: number;
   #pageAt: number;
@@ -217,7 +220,7 @@ class PackedCursor implements TableCursor<Layered> {
     this.#settle();
   }
 
-  /** No page is empty. */
+  /** Moves to the adjacent page at a page boundary. One step suffices, because no page is empty. */
   #settle(): void {
     if (this.#step === 1) {
       if (this.#at < (this.#pages[this.#pageAt]?.length ?? Number.POSITIVE_INFINITY)) return;

@@ -26,7 +26,7 @@ const step = fc.oneof(
   },
 );
 
-test('is an ordered map, and its snapshots stay as they were', () => {
+test('is an ordered map with immutable snapshots', () => {
   fc.assert(
     fc.property(
       fc.array(step, { maxLength: 400, size: 'max' }),

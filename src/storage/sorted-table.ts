@@ -7,24 +7,24 @@
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 
-/** A page that would hold more is split in two. */
+/** The maximum number of entries in a page before it is split. */
 const pageEntriesMax = 128;
 
 interface Page<V> {
-  /** The table state that may change the page; any other copies it. */
+  /** The copy-on-write token: only the table that holds it may modify the page in place. */
   readonly owner: object;
   readonly keys: Uint8Array[];
   readonly values: V[];
 }
 
-/** Bounds of a walk, as in the Store port. */
+/** The bounds of a scan, as in the Store port. */
 export interface TableRange {
   readonly from?: Uint8Array | undefined;
   readonly to?: Uint8Array | undefined;
   readonly reverse?: boolean | undefined;
 }
 
-/** Stands on one entry after the other: `key` and `value` hold while {@link TableCursor.valid}. */
+/** A cursor over entries. Read `key` and `value` only while {@link TableCursor.valid} is true. */
 export interface TableCursor<V> {
   readonly valid: boolean;
   readonly key: Uint8Array;
@@ -32,7 +32,7 @@ export interface TableCursor<V> {
   advance(): void;
 }
 
-/** What can be read of a table, and of the snapshot of one. */
+/** The read-only interface shared by a table and its snapshots. */
 export class SortedView<V> {
   protected pages: Page<V>[];
   protected entryCount: number;
@@ -42,7 +42,6 @@ export class SortedView<V> {
     this.entryCount = entryCount;
   }
 
-  /** How many entries there are. */
   get size(): number {
     return this.entryCount;
   }
@@ -55,7 +54,7 @@ export class SortedView<V> {
     return found !== undefined && compareBytes(found, key) === 0 ? page.values[at] : undefined;
   }
 
-  /** A walk over the entries as they are now, in a snapshot; a table must not change during it. */
+  /** Returns a cursor. A table must not change while it is in use; use a snapshot if it may. */
   cursor(range: TableRange = {}): TableCursor<V> {
     return range.reverse === true
       ? new BackwardCursor(this.pages, range, (key) => this.pageFor(key))
@@ -75,9 +74,9 @@ export class SortedView<V> {
   }
 }
 
-/** The map itself. Values are never undefined. */
+/** The mutable map. Values are never undefined. */
 export class SortedTable<V> extends SortedView<V> {
-  /** Pages with this owner, and the array of pages if its owner is this, are nobody else's. */
+  /** Pages with this owner, and the page array if `#pagesOwner` matches, are not shared. */
   #owner: object = {};
   #pagesOwner: object = this.#owner;
 
@@ -85,7 +84,7 @@ export class SortedTable<V> extends SortedView<V> {
     super([], 0);
   }
 
-  /** Puts a value in a key's place; answers the one that was there. */
+  /** Sets a key's value and returns the previous one. */
   set(key: Uint8Array, value: V): V | undefined {
     this.#ownPages();
     if (this.pages.length === 0) {
@@ -115,7 +114,7 @@ export class SortedTable<V> extends SortedView<V> {
     return undefined;
   }
 
-  /** Takes an entry out; answers the value that was there. */
+  /** Removes a key and returns its previous value. */
   remove(key: Uint8Array): V | undefined {
     if (this.pages.length === 0) return undefined;
     const pageAt = this.pageFor(key);
@@ -132,13 +131,13 @@ export class SortedTable<V> extends SortedView<V> {
     return before;
   }
 
-  /** The entries as they are now, whatever happens to the table. */
+  /** Returns a view of the current entries that later changes do not affect. */
   snapshot(): SortedView<V> {
     this.#owner = {};
     return new Snapshot(this.pages, this.entryCount);
   }
 
-  /** Keys that count up, as revisions do, need not be looked for. */
+  /** A fast path that avoids the search for ascending keys, such as revisions. */
   #isBehindAll(key: Uint8Array): boolean {
     const { keys } = this.pages[this.pages.length - 1]!;
     return compareBytes(keys[keys.length - 1]!, key) < 0;
@@ -158,7 +157,7 @@ export class SortedTable<V> extends SortedView<V> {
     return copy;
   }
 
-  /** Keys that arrive in order leave full pages behind; others are split in the middle. */
+  /** Splits at the end after an append, so ascending keys fill pages; otherwise in the middle. */
   #split(pageAt: number, page: Page<V>, insertedAt: number): void {
     const appended = insertedAt === page.keys.length - 1;
     const half = appended ? page.keys.length - 1 : page.keys.length >>> 1;
@@ -171,13 +170,13 @@ export class SortedTable<V> extends SortedView<V> {
 }
 
 class Snapshot<V> extends SortedView<V> {
-  // Public, unlike the view's own, which is for those who extend it.
+  // Makes the view's protected constructor public.
   constructor(pages: Page<V>[], entryCount: number) {
     super(pages, entryCount);
   }
 }
 
-/** The place of the first key that is not before `key`. */
+/** The index of the first key that is at least `key`. */
 function lowerBound(keys: readonly Uint8Array[], key: Uint8Array): number {
   let low = 0;
   let high = keys.length;

@@ -6,10 +6,10 @@ import type { StorePair, StoreRange, StoreView } from '../ports/store.ts';
 import type { LayeredStore } from './layered-store.ts';
 import { PackedTable } from './packed-table.ts';
 
-/** A state that is read and changed. */
+/** Read and write access to a state. */
 export interface StoreEditor extends StoreView {
   put(key: Uint8Array, value: Uint8Array): void;
-  /** It is no error if there is no such key. */
+  /** Removes a key, which need not exist. */
   remove(key: Uint8Array): void;
 }
 
@@ -17,7 +17,7 @@ export class StagedLayer implements StoreEditor {
   readonly written = new PackedTable();
   readonly #below: LayeredStore;
 
-  /** @param below must not change as long as this is used, but for what the store takes in */
+  /** @param below must not change while this layer is in use, although it may be flushed */
   constructor(below: LayeredStore) {
     this.#below = below;
   }
@@ -27,7 +27,7 @@ export class StagedLayer implements StoreEditor {
     return found === undefined ? this.#below.get(key) : (found ?? undefined);
   }
 
-  /** Nothing may be written until the walk has ended. */
+  /** Nothing may be written until the iteration ends. */
   range(range: StoreRange): IterableIterator<StorePair> {
     return this.#below.range(range, [this.written]);
   }

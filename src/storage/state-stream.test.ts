@@ -34,7 +34,7 @@ const entries = (store: LayeredStore): string[] =>
 
 let path = 0;
 
-test('another store becomes the same, however the stream is cut', () => {
+test('restores an identical store however the stream is chunked', () => {
   fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 3 }), fc.nat({ max: 300_000 })), {
@@ -72,7 +72,23 @@ test('another store becomes the same, however the stream is cut', () => {
   );
 });
 
-test('a stream that is cut, or goes on after its end, is refused', () => {
+test('streams and restores small entries a bounded number at a time', () => {
+  const [source, target] = [open('small'), open('small-copy')];
+  for (let at = 0; at < 5_000; at++) source.put(Uint8Array.of(1, at >> 8, at), Uint8Array.of(at));
+  source.commit();
+  const restore = new StateRestore(target);
+  const chunks = [...{ [Symbol.iterator]: () => streamState(source) }];
+  expect(chunks).toHaveLength(10);
+  for (const chunk of chunks) {
+    restore.chunk(chunk);
+    wait((done) => restore.drain(done));
+    expect(target.layerBytes).toBeLessThan(1_250 * 204);
+  }
+  restore.finish();
+  expect(entries(target)).toEqual(entries(source));
+});
+
+test('rejects a truncated stream or data after the end marker', () => {
   const source = open('whole');
   source.put(Uint8Array.of(1), new Uint8Array(1000));
   source.commit();

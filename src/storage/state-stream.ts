@@ -8,15 +8,17 @@ import type { Done } from '../ports/callbacks.ts';
 import { type StoreSnapshot, storeKeyBytesMax } from '../ports/store.ts';
 import type { LayeredStore } from './layered-store.ts';
 
-/** What the engine takes at a time. */
+/** The target size of a chunk passed to the engine. */
 const chunkBytes = 128 * 2 ** 10;
+/** Small entries end a chunk sooner. Each chunk is read, and later restored, without yielding. */
+const chunkEntriesMax = 512;
 
-/** Nothing that the stream carries may be longer, so that a damaged length is noticed. */
+/** The maximum size of a key or value, used to detect a corrupt length. */
 const fieldBytesMax = 2 ** 30;
 
 /**
- * The state as it is now, in chunks of at most 256 KiB that may be taken whenever it suits. The walk
- * must be used up or ended by `return()`, which frees the snapshot.
+ * Streams a snapshot of the current state in chunks of at most 256 KiB. The caller must exhaust the
+ * iterator or call `return()` to release the snapshot.
  */
 export function streamState(store: LayeredStore): Iterator<Uint8Array, void> {
   return chunksOf(store.snapshot());
@@ -26,7 +28,18 @@ function* chunksOf(snapshot: StoreSnapshot): Generator<Uint8Array, void> {
   try {
     let writer = new ByteWriter(chunkBytes + 4096);
     let length = 0;
+    let entries = 0;
+    const take = (): Uint8Array => {
+      const chunk = writer.finish();
+      // The next chunk probably has a similar size.
+      writer = new ByteWriter(Math.min(length, chunkBytes) + 4096);
+      length = 0;
+      entries = 0;
+      return chunk;
+    };
     for (const { key, value } of snapshot.range({})) {
+      if (entries === chunkEntriesMax) yield take();
+      entries++;
       for (const field of [key, value]) {
         writer.number(field.length);
         length += numberBytes(field.length);
@@ -35,10 +48,7 @@ function* chunksOf(snapshot: StoreSnapshot): Generator<Uint8Array, void> {
           writer.raw(piece);
           length += piece.length;
           from += piece.length;
-          if (length < chunkBytes) continue;
-          yield writer.finish();
-          writer = new ByteWriter(chunkBytes + 4096);
-          length = 0;
+          if (length >= chunkBytes) yield take();
         }
       }
     }
@@ -48,10 +58,10 @@ function* chunksOf(snapshot: StoreSnapshot): Generator<Uint8Array, void> {
   }
 }
 
-/** Puts a streamed state in a store's place: see `MachineRestore` of the engine, which it is made for. */
+/** Replaces a store's contents with a streamed state, as the engine's `MachineRestore`. */
 export class StateRestore {
   readonly #store: LayeredStore;
-  /** What has come and is not yet a whole entry. */
+  /** Received bytes that do not yet form a complete entry. */
   #rest = new Uint8Array(0);
   #ended = false;
 
@@ -84,7 +94,7 @@ export class StateRestore {
     this.#store.endRestore();
   }
 
-  /** Takes one entry; answers its bytes, 0 if it is not all there. */
+  /** Restores one entry. Returns the number of bytes consumed, or 0 if it is incomplete. */
   #entry(all: Uint8Array, from: number): number {
     if (this.#ended) {
       if (from < all.length) throw damaged('unexpected data after the end marker');
@@ -105,7 +115,7 @@ export class StateRestore {
   }
 }
 
-/** A field with its length before it; undefined if it is not all there. */
+/** Reads a length-prefixed field, or returns undefined if it is incomplete. */
 function fieldAt(
   all: Uint8Array,
   from: number,

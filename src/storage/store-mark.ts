@@ -2,14 +2,14 @@
 import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
 
-/** What the store holds all effects up to; the same as the engine's `KeptMark`. */
+/** The position up to which the store holds all effects. Matches the engine's `KeptMark`. */
 export interface StoreMark {
   readonly position: { readonly index: number; readonly term: number };
-  /** What the engine keeps with it. */
+  /** Engine state that is persisted with the position. */
   readonly state: Uint8Array;
 }
 
-/** From 2 on the store's records may have checksums, which an earlier release would take for content. */
+/** Since version 2, records may have checksums, which earlier releases would misread as data. */
 const markVersion = 2;
 
 export function encodeMark({ position, state }: StoreMark): Uint8Array {

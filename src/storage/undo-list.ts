@@ -5,11 +5,11 @@
  */
 import type { Layered } from './merged-iterator.ts';
 
-/** What is kept for the next command holds on to as many byte strings. */
+/** The maximum length of a reused array, which bounds the stale buffers that it retains. */
 const keptMax = 8;
 
 export class UndoList {
-  /** A key, then what it had; only the first `#length` count. */
+  /** Alternating keys and previous values. Only the first `#length` items are valid. */
   #items: (Layered | undefined)[] = [];
   #length = 0;
 
@@ -17,13 +17,13 @@ export class UndoList {
     return this.#length === 0;
   }
 
-  /** @param before undefined: there was no such key */
+  /** @param before undefined if the key did not exist */
   add(key: Uint8Array, before: Layered | undefined): void {
     this.#items[this.#length++] = key;
     this.#items[this.#length++] = before;
   }
 
-  /** Hands out every change, the latest first, and forgets them. */
+  /** Calls `undo` for every change, newest first, then clears the list. */
   takeBack(undo: (key: Uint8Array, before: Layered | undefined) => void): void {
     for (let at = this.#length - 2; at >= 0; at -= 2) undo(this.#items[at]!, this.#items[at + 1]);
     this.clear();

@@ -5,7 +5,7 @@ import type { Core } from './runtime/core.ts';
 import { Deadline } from './runtime/deadline.ts';
 import type { CallOptions } from './runtime/options.ts';
 
-/** A server lays out its whole snapshot before it sends the first chunk. */
+/** A server builds its entire snapshot before it sends the first chunk. */
 const chunkTimeoutMsDefault = 120_000;
 
 export async function* backupOf(

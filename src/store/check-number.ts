@@ -4,8 +4,8 @@ import { wrongValue } from '../base/known-options.ts';
 import { durationMsMax } from '../primitives/shape.ts';
 
 /**
- * Undefined is right: a default takes its place.
- * @throws QuorateError `invalid-config`, with the name of what is wrong
+ * Accepts undefined, for which the caller uses a default.
+ * @throws QuorateError `invalid-config`, naming the invalid option
  */
 export function checkNumber(
   name: string,

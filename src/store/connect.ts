@@ -61,12 +61,12 @@ const connectOptionNames: NamesOf<ConnectStoreOptions> = {
   logger: 'logger',
 };
 
-/** @throws QuorateError as `connectStore` says */
+/** @throws QuorateError as documented for `connectStore` */
 export function connectStoreOn(
   ports: EtcdPorts & { readonly random: Random; readonly logger: Logger },
   options: ConnectStoreOptions & { readonly name: string },
 ): Store {
-  checkOptions(options, connectOptionNames);
+  checkOptions(options, connectOptionNames, options?.strict === true);
   const { endpoints: urls, tls: credentials = {}, user, name } = options;
   const endpoints = parseClientUrls(urlsOf(urls), 'endpoints');
   if (endpoints.length === 0) {
@@ -93,17 +93,17 @@ const connectMembersOptionNames: NamesOf<ConnectMembersOptions> = {
   logger: 'logger',
 };
 
-/** @throws QuorateError as `connectStore` says */
+/** @throws QuorateError as documented for `connectStore` */
 export function connectMembersOn(
   ports: { readonly clock: Clock; readonly random: Random; readonly logger: Logger },
   options: ConnectMembersOptions & { readonly name: string },
 ): Store {
-  checkOptions(options, connectMembersOptionNames);
+  checkOptions(options, connectMembersOptionNames, options?.strict === true);
   const { client, name } = options;
   return new Store(new RemoteBackend({ ...ports, client }), { ...options, instance: name });
 }
 
-/** As etcd's own tools take them: without a scheme it is `http`. */
+/** Parses endpoints as etcd's tools do: the scheme defaults to `http`. */
 function urlsOf(endpoints: string | readonly string[] = []): string[] {
   const texts = (typeof endpoints === 'string' ? endpoints.split(',') : endpoints).map((text) =>
     text.trim(),

@@ -11,7 +11,10 @@ import { type CallOptions, callOptionNames } from './runtime/options.ts';
 export interface StoreHealth {
   /** Whether this instance can read and write. */
   readonly ok: boolean;
-  /** `no-quorum` includes a cluster that cannot be reached. `error` is any other failure of the check. */
+  /**
+   * `no-quorum` includes a cluster that cannot be reached, and `corrupt` a quarantined member. `error` is
+   * anything else, such as `peers` that belong to another cluster.
+   */
   readonly status: 'ok' | 'no-quorum' | 'no-space' | 'corrupt' | 'closed' | 'error';
   /** What is wrong. Absent if `ok`. */
   readonly message?: string;
@@ -27,12 +30,10 @@ const messages = {
 
 export async function healthOf(core: Core, options: CallOptions): Promise<StoreHealth> {
   try {
-    checkOptions(options, callOptionNames);
+    checkOptions(options, callOptionNames, core.isStrict);
+    if (core.tasks.draining.aborted) throw core.tasks.draining.reason;
     core.tasks.throwIfEnding();
-    const alarm = await probe(core, options);
-    return alarm === undefined
-      ? { ok: true, status: 'ok' }
-      : { ok: false, status: alarm, message: messages[alarm] };
+    return await probe(core, options);
   } catch (error) {
     if (hasCode(error, 'closing')) return { ok: false, status: 'closed', message: messages.closed };
     const status = isTransient(error) ? 'no-quorum' : 'error';
@@ -54,11 +55,16 @@ export async function readBarrier(backend: Backend, limits: AttemptLimits): Prom
 function probe({ client, executor }: Core, { signal, timeoutMs = timeoutMsDefault }: CallOptions) {
   const { backend } = client;
   backend.checkConnected?.();
-  return client.retry({ signal, timeoutMs }, async (limits) => {
-    const [status] = await Promise.all([
-      executor.cluster.status(limits),
-      readBarrier(backend, limits),
-    ]);
-    return status === undefined ? backend.alarm?.(limits) : status.alarm;
+  return client.retry({ signal, timeoutMs }, async (limits): Promise<StoreHealth> => {
+    const checks = Promise.all([executor.cluster.status(limits), readBarrier(backend, limits)]);
+    // A fault explains why the other checks fail or hang, so it is reported instead.
+    checks.catch(() => {});
+    const fault = await backend.fault?.(limits);
+    if (fault !== undefined) return { ok: false, ...fault };
+    const [status] = await checks;
+    const alarm = status === undefined ? await backend.alarm?.(limits) : status.alarm;
+    return alarm === undefined
+      ? { ok: true, status: 'ok' }
+      : { ok: false, status: alarm, message: messages[alarm] };
   });
 }

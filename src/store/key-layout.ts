@@ -16,6 +16,7 @@
  * | `quorate/queue/NAME/waiting/DUE-ID` | a line of JSON about the item, then the item |
  * | `quorate/queue/NAME/failed/DUE-ID` | the same for dead-lettered items |
  * | `quorate/queue/NAME/worker/…` | the id of the item that a worker has claimed |
+ * | `quorate/socket.io/TOPIC/SERVER/…` | as for locks; exists while that server is alive |
  * | `quorate/turn/counter/NAME/LEASE`, `…/limit/…` | a starved writer's yield request |
  * | `quorate/receipt/LEASE/N` | the last write of a process, so that none takes effect twice |
  *
@@ -24,9 +25,10 @@
  */
 
 import { QuorateError } from '../base/errors.ts';
+import type { Crypto } from '../ports/crypto.ts';
 import { type ByteString, fromText, toText } from '../primitives/byte-string.ts';
 
-/** All keys that are the store's own begin with this. */
+/** The prefix of all the store's internal keys. */
 export const ownPrefix = 'quorate/';
 
 const nameBytesMax = 1_024;
@@ -39,7 +41,7 @@ const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 /** A key or key prefix. Strings are encoded as UTF-8. */
 export type Key = string | Uint8Array;
 
-/** The kinds of things that have names. */
+/** The kinds of named objects. */
 export type NamedKind =
   | 'lock'
   | 'lead'
@@ -51,17 +53,18 @@ export type NamedKind =
   | 'schedule-run'
   | 'counter'
   | 'limit'
-  | 'queue';
+  | 'queue'
+  | 'socket.io';
 
 /**
- * The key of a thing, or with a `/` behind it the beginning of its keys.
+ * The key of a named object. Followed by `/`, it is the prefix of the object's keys.
  * @throws QuorateError `invalid-name`
  */
 export function namedKey(kind: NamedKind, name: string): string {
   return `${ownPrefix}${kind}/${escaped(name)}`;
 }
 
-/** A name as a part of a key. @throws QuorateError `invalid-name` */
+/** Escapes a name for use in a key. @throws QuorateError `invalid-name` */
 export function escaped(name: string): string {
   if (typeof name === 'string' && plainName.test(name)) return name;
   const refuse = (why: string): never => {
@@ -77,6 +80,16 @@ export function escaped(name: string): string {
   });
 }
 
+/** The name itself if it is valid, or else a digest of it. */
+export function fittedName(name: string, crypto: Pick<Crypto, 'sha256'>): string {
+  const isShort = name.length * 3 <= nameBytesMax || encoder.encode(name).length <= nameBytesMax;
+  if (isShort && isWellFormed(name)) return name;
+  const digest = Array.from(crypto.sha256(encoder.encode(name)), (byte) =>
+    byte.toString(16).padStart(2, '0'),
+  );
+  return `sha256:${digest.join('')}`;
+}
+
 /** A name as commands carry it. @throws QuorateError `invalid-name` */
 export function wireName(name: string): ByteString {
   return typeof name === 'string' && plainName.test(name) ? name : fromText(escaped(name));
@@ -86,7 +99,7 @@ export function nameOfWire(name: ByteString): string {
   return name.includes('%') ? unescaped(toText(name)) : toText(name);
 }
 
-/** The name that was {@link escaped}. */
+/** Reverses {@link escaped}. */
 export function unescaped(part: string): string {
   return part.replace(/%([0-9A-F]{2})/g, (_, digits: string) => {
     return String.fromCharCode(Number.parseInt(digits, 16));
@@ -94,8 +107,8 @@ export function unescaped(part: string): string {
 }
 
 /**
- * The bytes of a key; text with half a character has none, nor has what is no text.
- * @throws QuorateError `invalid-name`
+ * Encodes a key.
+ * @throws QuorateError `invalid-name` for a lone surrogate, or a key that is not a string or bytes
  */
 export function keyBytes(key: Key): Uint8Array {
   if (key instanceof Uint8Array) return key;
@@ -111,17 +124,17 @@ export function keyBytes(key: Key): Uint8Array {
   });
 }
 
-/** A key as text; bytes that are no UTF-8 show as replacement characters. */
+/** Decodes a key. Invalid UTF-8 becomes replacement characters. */
 export function keyText(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
 
-/** Text from bytes. Throws a TypeError where they are no UTF-8. */
+/** Decodes UTF-8, and throws a TypeError if it is invalid. */
 export function strictText(bytes: Uint8Array): string {
   return strictDecoder.decode(bytes);
 }
 
-/** Whether every surrogate has its other half, without which there is no UTF-8 for it. */
+/** Whether the string has no lone surrogates, which UTF-8 cannot encode. */
 export function isWellFormed(text: string): boolean {
   return !/[\uD800-\uDBFF](?![\uDC00-\uDFFF])|(?<![\uD800-\uDBFF])[\uDC00-\uDFFF]/.test(text);
 }

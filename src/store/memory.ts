@@ -6,6 +6,7 @@ import type { Logger } from '../ports/logger.ts';
 import { ManualClock } from './backends/manual-clock.ts';
 import { MemoryBackend } from './backends/memory-backend.ts';
 import { MemoryCluster } from './backends/memory-cluster.ts';
+import { drainMsOf } from './closing.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
 
 /** Options of `memoryStore()`. */
@@ -51,7 +52,7 @@ export class MemoryStore extends Store {
     nextTurn: (callback: () => void) => void,
     createSha256: Shared['createSha256'],
   ): MemoryStore {
-    checkOptions(given, memoryOptionNames);
+    checkOptions(given, memoryOptionNames, given?.strict === true);
     const { startAt = new Date(), ...options } = given;
     if (typeof startAt.getTime !== 'function') throw wrongValue('startAt', startAt, 'a Date');
     return new MemoryStore(
@@ -96,8 +97,14 @@ export class MemoryStore extends Store {
     this.#backend.connected = true;
   }
 
-  /** Closes the store without advancing the clock, so handlers get no grace period. */
-  override async close(): Promise<void> {
+  /**
+   * Closes the store without advancing the clock, so handlers get no grace period. With `drainMs`, it
+   * first waits for running work, or for `advance()` to pass that time.
+   */
+  override async close(options: Parameters<Store['close']>[0] = {}): Promise<void> {
+    const drainMs = drainMsOf(this.core, options ?? {}) ?? 0;
+    if (drainMs > 0) await this.core.tasks.drain(drainMs);
+    void this.core.tasks.shortenDrain(0);
     const closing = super.close({ graceMs: 1 });
     await this.advance(1);
     return closing;

@@ -1,5 +1,6 @@
 /** Prometheus metrics of schedules and queues, read on each scrape. Names and labels are public. */
 import { Counter, Gauge, Registry } from '../member/monitoring/prometheus.ts';
+import { LiveRegistry } from './backends/live-registry.ts';
 import { allQueues } from './queues/item-info.ts';
 import type { Core } from './runtime/core.ts';
 import type { CallOptions } from './runtime/options.ts';
@@ -19,7 +20,9 @@ const seconds = (time: string): number => Date.parse(time) / 1000;
 
 export function storeRegistry(core: Core): Registry {
   const registry = new Registry();
-  const { metricsRegistry: ofMember } = core.client.backend;
+  LiveRegistry.follow(core.client.backend.metricsRegistry, (metrics) => {
+    for (const metric of metrics) registry.registerMetric(metric);
+  });
 
   const ofJobs = source(core, registry, (options) => jobsOf(core, options));
   addSchedules(ofJobs, 'schedule', 'runner');
@@ -51,8 +54,15 @@ export function storeRegistry(core: Core): Registry {
     ['queue'],
     ([queue, count]) => [[{ queue }, count]],
   );
+  const ofAbandoned = source(core, registry, async () => [...core.abandonedHandlers]);
+  ofAbandoned(
+    'queue_abandoned_handlers_total',
+    'Handlers on this instance that did not stop within abandonAfterMs of their signal.',
+    ['queue'],
+    ([queue, count]) => [[{ queue }, count]],
+  );
 
-  return ofMember === undefined ? registry : Registry.merge([ofMember, registry]);
+  return registry;
 }
 
 function addSchedules(add: Add<Job>, job: string, runner: string): void {

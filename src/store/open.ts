@@ -2,6 +2,10 @@
 
 import { QuorateError } from '../base/errors.ts';
 import type { NamesOf } from '../base/known-options.ts';
+import { warnOnce } from '../base/warnings.ts';
+import { hasCluster } from '../cluster/has-cluster.ts';
+import type { ClusterPorts } from '../cluster/open-replica.ts';
+import type { ClusterOptions } from '../cluster/options.ts';
 import { isLoopback, parseAddress } from '../engine/peers/address.ts';
 import { caughtUp } from '../kv/caught-up.ts';
 import { openKv } from '../kv/open-kv.ts';
@@ -14,12 +18,19 @@ import { embeddedRequestBytesMax } from '../primitives/native/protocol.ts';
 import type { Backend } from './backends/backend.ts';
 import { KvBackend } from './backends/kv-backend.ts';
 import { answerStores } from './backends/store-calls.ts';
+import { connectSuccessors } from './backends/successors.ts';
 import { checkNumber } from './check-number.ts';
+import { openClusteredBackend } from './clustered.ts';
 import { hasCode } from './runtime/failures.ts';
 import { Store, type StoreOptions, storeOptionNames } from './store.ts';
 
 /** Options of `openStore()`. */
 export interface OpenStoreOptions extends MemberOptions, StoreOptions {
+  /**
+   * Makes identical replicas form a cluster and keep it through deploys. It turns `share`, `strict` and
+   * `thread` on unless they are set. Default: none.
+   */
+  readonly cluster?: ClusterOptions;
   /** How long history is retained so that interrupted watches can resume. Default one hour. */
   readonly historyMs?: number;
   /** The size at which the store rejects new data with `no-space`. May be Infinity. Default 2 GiB. */
@@ -30,27 +41,70 @@ export interface OpenStoreOptions extends MemberOptions, StoreOptions {
   readonly blockedMsMax?: number;
   /** How long to wait for another process to release `dataDir`. Default 60,000 under PM2, otherwise 0. */
   readonly directoryWaitMs?: number;
+  /**
+   * Lets several processes use one `dataDir`. The first runs the member, the others are its clients, and
+   * one of them takes over when it exits. Default false.
+   */
+  readonly share?: boolean;
+}
+
+/** Options of `openStore()` for processes that share a data directory. */
+export interface SharedStoreOptions extends Omit<OpenStoreOptions, 'name'> {
+  /** The member's name. Default: one that is generated once and kept in the directory. */
+  readonly name?: string;
+  /** Lets several processes use one `dataDir`. */
+  readonly share: true;
+}
+
+/** Options of `openStore()` for identical replicas. */
+export interface ClusterStoreOptions extends Omit<OpenStoreOptions, 'name' | 'dataDir'> {
+  /** Gets a suffix if another member has it. Default: the host name and a random suffix. */
+  readonly name?: string;
+  /** The data directory, which may be ephemeral. Default: none, which only a client may have. */
+  readonly dataDir?: string;
+  /** Makes identical replicas form a cluster and keep it through deploys. */
+  readonly cluster: ClusterOptions;
+}
+
+/** Applies the defaults that `cluster` implies. Other options are returned as they are. */
+export function withClusterDefaults(
+  options: OpenStoreOptions | SharedStoreOptions | ClusterStoreOptions,
+): Partial<OpenStoreOptions> {
+  if (!hasCluster(options)) {
+    if (Object(options).cluster !== undefined)
+      warnOnce('the option `cluster` is ignored, because it has neither `bucket` nor `dns`');
+    return options;
+  }
+  const { strict = true, admits, service } = options;
+  // A client that owned a shared directory would keep the other processes from being a member.
+  if (options.cluster.role === 'client')
+    return { ...options, dataDir: options.dataDir ?? '', strict, share: false };
+  // Functions cannot be passed to a worker thread.
+  const { share = true, thread = admits === undefined && service === undefined } = options;
+  return { ...options, strict, share, thread };
 }
 
 export const openStoreOptionNames: NamesOf<OpenStoreOptions> = {
   ...memberOptionNames,
   ...storeOptionNames,
+  cluster: true,
   quotaBytes: true,
   historyMs: true,
   thread: true,
   blockedMsMax: 'number',
   directoryWaitMs: 'number',
+  share: true,
 };
 
 const directoryPollMs = 50;
 const historyMsDefault = 3_600_000;
-/** The others may be started later, by hand. */
+/** Effectively no limit, because the other members may be started manually much later. */
 const openingMsMax = 2 ** 31 - 1;
-/** Ticks of a member until it stands for election. */
+/** The election timeout in ticks. */
 const electionTicks = 20;
 const tickMsDefault = 50;
 
-/** @throws QuorateError as `openStore` says */
+/** @throws QuorateError as documented for `openStore` */
 export async function openStoreOn(
   ports: Ports,
   options: OpenStoreOptions,
@@ -74,16 +128,17 @@ export async function openBackend(
   ports: Ports,
   options: OpenStoreOptions,
   tuning: Tuning = {},
-): Promise<KvBackend> {
+): Promise<Backend> {
   checkNumber('blockedMsMax', options.blockedMsMax);
   checkNumber('directoryWaitMs', options.directoryWaitMs);
-  checkExposure(options);
+  if (!hasCluster(options)) checkExposure(options);
   checkNumber('quotaBytes', options.quotaBytes, { min: 1 });
   const { signal } = options;
   try {
+    if (hasCluster(options)) return await openClustered(ports, options, tuning);
     return await open(ports, options, tuning);
   } catch (error) {
-    // Its member closes then, and all that waits for it fails as `closing`.
+    // An abort closes the member, so pending calls reject with `closing`.
     if (signal?.aborted !== true || !endsWith(error, signal)) throw error;
     throw new QuorateError('aborted', 'opening the store was aborted by its signal', {
       cause: signal.reason,
@@ -95,16 +150,16 @@ function endsWith(error: unknown, { reason }: AbortSignal): boolean {
   return error === reason || (error instanceof QuorateError && error.code === 'closing');
 }
 
-async function openWhenUnlocked(
+async function whenUnlocked<Opened>(
   ports: Ports,
   options: OpenStoreOptions,
-  tuning: Tuning,
-): Promise<Member> {
+  open: () => Promise<Opened>,
+): Promise<Opened> {
   const { logger = ports.logger, dataDir, directoryWaitMs = 0 } = options;
   const untilMs = ports.clock.monotonicMs() + directoryWaitMs;
   for (let attempt = 1; ; attempt++) {
     try {
-      return await openMemberOn(ports, options, tuning);
+      return await open();
     } catch (error) {
       if (!hasCode(error, 'directory-locked') || ports.clock.monotonicMs() >= untilMs) throw error;
     }
@@ -115,37 +170,69 @@ async function openWhenUnlocked(
 }
 
 async function open(ports: Ports, options: OpenStoreOptions, tuning: Tuning): Promise<KvBackend> {
-  const { logger = ports.logger, signal, tickMs = tickMsDefault, name } = options;
-  const member = await openWhenUnlocked(ports, options, tuning);
-  member.onStoreCall(async () => {
-    throw new QuorateError('no-leader', `instance ${name} is still opening the store`);
-  });
+  const { logger = ports.logger } = options;
+  const member = await whenUnlocked(ports, options, () =>
+    openMemberOn(ports, options, { ...tuning, hidesAdditions: true }),
+  );
   try {
-    await member.joined;
-    const kv = await openKv({
-      member,
-      ports,
-      logger,
-      electionTimeoutMs: tickMs * electionTicks,
-      autoCompaction: { mode: 'periodic', retention: options.historyMs ?? historyMsDefault },
-      storeRequestBytesMax: embeddedRequestBytesMax,
-      compactEarly: true,
-      quotaBytes: options.quotaBytes,
-      timeoutMs: openingMsMax,
-      ...(signal === undefined ? {} : { signal }),
+    return await serveStore(ports, member, options, () => {
+      return member.successors && connectSuccessors({ ...ports, logger }, member.successors);
     });
-    await caughtUp(member);
-    const { clock, random } = ports;
-    member.onStoreCall(answerStores(kv, clock));
-    return new KvBackend({ clock, random, logger, kv, member });
   } catch (error) {
     await member.close();
-    // Where the member ended by itself, who waited for it is told only that it has closed.
+    // If the member stopped by itself, report the cause: pending calls only see that it closed.
     throw (await member.closed) ?? error;
   }
 }
 
-/** Whoever reaches a member without having to prove anything could read and write everything. */
+function openClustered(
+  ports: ClusterPorts,
+  options: OpenStoreOptions & { readonly cluster: ClusterOptions },
+  tuning: Tuning,
+): Promise<Backend> {
+  const { signal: _, ...unabortable } = options;
+  return whenUnlocked(ports, options, () =>
+    openClusteredBackend({
+      ports,
+      options,
+      tuning: { ...tuning, hidesAdditions: true },
+      // The signal would close the member, which may still need this group to seal the backup.
+      serve: (member) => serveStore(ports, member, unabortable),
+    }),
+  );
+}
+
+/** Opens the store's group on a member, and serves connected stores from it once it has caught up. */
+async function serveStore(
+  ports: Ports,
+  member: Member,
+  options: OpenStoreOptions,
+  connectSuccessors?: () => Backend | undefined,
+): Promise<KvBackend> {
+  const { logger = ports.logger, signal, tickMs = tickMsDefault } = options;
+  member.onStoreCall(async () => {
+    throw new QuorateError('no-leader', `instance ${member.name} is still opening the store`);
+  });
+  await member.joined;
+  const kv = await openKv({
+    member,
+    ports,
+    logger,
+    electionTimeoutMs: tickMs * electionTicks,
+    autoCompaction: { mode: 'periodic', retention: options.historyMs ?? historyMsDefault },
+    storeRequestBytesMax: embeddedRequestBytesMax,
+    compactEarly: true,
+    quotaBytes: options.quotaBytes,
+    timeoutMs: openingMsMax,
+    ...(signal === undefined ? {} : { signal }),
+  });
+  await caughtUp(member);
+  const { clock, random } = ports;
+  member.onStoreCall(answerStores(kv, clock, member.closed));
+  return new KvBackend({ clock, random, logger, kv, member, connectSuccessors });
+}
+
+/** Without authentication, anyone who can reach the member could read and write every key. */
 function checkExposure({ name, peers, listen, listenAlso = [], secret, tls }: MemberOptions): void {
   if (secret !== undefined || tls !== undefined) return;
   const own = peers?.find((peer) => peer.name === name)?.address;

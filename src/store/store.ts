@@ -8,6 +8,7 @@ import type { SessionFile } from '../ports/session-file.ts';
 import type { Backend, Served, StoreMember } from './backends/backend.ts';
 import { backupOf } from './backup.ts';
 import { checkNumber, durationMsMax } from './check-number.ts';
+import { closeRemoved, closeStore, drainMsOf, graceMsDefault } from './closing.ts';
 import { Counter } from './counters/counter.ts';
 import { type LimitAnswer, type LimitOptions, limit, reset } from './counters/limit.ts';
 import { healthOf, type StoreHealth } from './health.ts';
@@ -36,6 +37,7 @@ import {
 import type { ScheduledRun, ScheduleOptions } from './schedules/options.ts';
 import { Schedule } from './schedules/schedule.ts';
 import { Topic, type TopicOptions } from './topics/topic.ts';
+import { type AnyEvents, Workflow, type WorkflowOptions } from './workflows/workflow.ts';
 
 /** Options common to all backends. */
 export interface StoreOptions {
@@ -47,15 +49,30 @@ export interface StoreOptions {
    * Default 10,000.
    */
   readonly sessionTtlMs?: number;
+  /**
+   * How many bytes the pending calls may hold, counting 1 to 1.4 KiB each plus their data. Further calls
+   * reject with `store-overloaded`, except those that finish work or release locks. May be Infinity.
+   * Default: 90% of the process's heap limit.
+   */
+  readonly pendingBytesMax?: number;
+  /**
+   * Throws `invalid-config` for an unknown or invalid option of any call, instead of ignoring it with a
+   * warning. The result type of `once()` then says what JSON returns. Default false.
+   */
+  readonly strict?: boolean;
 }
 
-export const storeOptionNames: NamesOf<StoreOptions> = { timeoutMs: true, sessionTtlMs: true };
+export const storeOptionNames: NamesOf<StoreOptions> = {
+  timeoutMs: true,
+  sessionTtlMs: true,
+  pendingBytesMax: true,
+  strict: true,
+};
 
 const timeoutMsDefault = 10_000;
 const sessionTtlMsDefault = 10_000;
 /** Leases are counted in seconds. */
 const sessionTtlMsMin = 1_000;
-const graceMsDefault = 5_000;
 
 /** A replicated key-value store with distributed locks, queues, schedules and rate limits. */
 export class Store extends Keyspace<string> {
@@ -69,16 +86,19 @@ export class Store extends Keyspace<string> {
     const { timeoutMs = timeoutMsDefault, sessionTtlMs = sessionTtlMsDefault, instance } = options;
     checkNumber('timeoutMs', timeoutMs);
     checkNumber('sessionTtlMs', sessionTtlMs, { min: sessionTtlMsMin, max: durationMsMax });
-    const core = new Core(backend, { instance, timeoutMs, sessionTtlMs });
+    const { pendingBytesMax, strict } = options;
+    checkNumber('pendingBytesMax', pendingBytesMax, { min: 1 });
+    const core = new Core(backend, { instance, timeoutMs, sessionTtlMs, pendingBytesMax, strict });
     super(core, { prefix: keyBytes(''), own: false }, text);
     this.#core = core;
     this.#closed = new Promise((resolve) => {
       core.client.closed.addEventListener('abort', resolve);
     });
     backend.onEnd((error) => {
-      if (this.#closing !== undefined) return;
+      if (this.#closing !== undefined) return void core.tasks.shortenDrain(0);
       backend.logger.error({ err: error }, 'closing the store because its member has stopped');
-      void this.close({ graceMs: 0 });
+      if (error.code === 'removed-member') this.#closing = closeRemoved(core);
+      else void this.close({ graceMs: 0 });
     });
   }
 
@@ -258,9 +278,22 @@ export class Store extends Keyspace<string> {
     return new Queue(this.#core, name, format, options);
   }
 
+  /**
+   * A durable workflow: a queue whose steps are retried one by one, and whose failures are recorded.
+   *
+   * @param format a schema, or `text`, `json()`, `bytes`. Default `json()`.
+   */
+  workflow<Value = Json, Result = unknown, Events = AnyEvents, Given = Value>(
+    name: string,
+    format: FormatLike<Value, Given> = json<Value>() as Format<Value, never>,
+    options: WorkflowOptions = {},
+  ): Workflow<Value, Result, Events, Given> {
+    return new Workflow(this.#core, name, format, options);
+  }
+
   /** All queues that have items or stored options, with their counts. */
   async queues(options: CallOptions = {}): Promise<readonly QueueInfo[]> {
-    checkOptions(options, callOptionNames);
+    checkOptions(options, callOptionNames, this.#core.isStrict);
     return allQueues(this.#core, options);
   }
 
@@ -295,7 +328,7 @@ export class Store extends Keyspace<string> {
    * @throws QuorateError `native-store-required` on plain etcd, or while a member runs an older release
    */
   async finalize(options: CallOptions = {}): Promise<void> {
-    checkOptions(options, callOptionNames);
+    checkOptions(options, callOptionNames, this.#core.isStrict);
     await this.#core.executor.cluster.finalize(options);
   }
 
@@ -372,7 +405,7 @@ export class Store extends Keyspace<string> {
 
   /** Lists the cluster's members, including which are reachable and which is the leader. */
   async members(options: CallOptions = {}): Promise<readonly StoreMember[]> {
-    checkOptions(options, callOptionNames);
+    checkOptions(options, callOptionNames, this.#core.isStrict);
     const { client } = this.#core;
     return client.retry(options, (limits) => client.backend.members(limits));
   }
@@ -403,7 +436,7 @@ export class Store extends Keyspace<string> {
    * ```
    */
   backup(options: CallOptions = {}): AsyncIterable<Uint8Array> {
-    checkOptions(options, callOptionNames);
+    checkOptions(options, callOptionNames, this.#core.isStrict);
     return { [Symbol.asyncIterator]: () => backupOf(this.#core, options) };
   }
 
@@ -426,11 +459,16 @@ export class Store extends Keyspace<string> {
    * Shuts down gracefully: signals running handlers to stop, waits for them, releases their locks
    * and disconnects from the cluster. Pending calls reject with code `closing`.
    *
-   * @param options.graceMs how long to wait for handlers. Default 5,000.
+   * @param options.drainMs how long running items, scheduled runs, locks and `once` calls may go on
+   *   before they are signalled. Workers and schedules start nothing new meanwhile. A later call can
+   *   shorten it. Default 0.
+   * @param options.graceMs how long to wait for handlers after their signal. Default 5,000.
    */
-  close(options: { readonly graceMs?: number } = {}): Promise<void> {
-    checkOptions(options, { graceMs: 'number' });
-    this.#closing ??= this.#close(options.graceMs ?? graceMsDefault);
+  close(options: { readonly drainMs?: number; readonly graceMs?: number } = {}): Promise<void> {
+    checkOptions(options, { drainMs: true, graceMs: 'number' }, this.#core.isStrict);
+    const drainMs = drainMsOf(this.#core, options);
+    if (drainMs !== undefined) void this.#core.tasks.shortenDrain(drainMs);
+    this.#closing ??= closeStore(this.#core, drainMs ?? 0, options.graceMs ?? graceMsDefault);
     return this.#closing;
   }
 
@@ -441,19 +479,5 @@ export class Store extends Keyspace<string> {
   /** @internal */
   replacePredecessor(file: SessionFile): Promise<void> {
     return replacePredecessor(this.#core, file);
-  }
-
-  async #close(graceMs: number): Promise<void> {
-    const { client, sessions, tasks } = this.#core;
-    const { farewellMs = 1_000 } = client.backend;
-    await tasks.end(graceMs, farewellMs);
-    await sessions.end({ timeoutMs: farewellMs }).catch((error: unknown) => {
-      client.backend.logger.debug(
-        { err: error },
-        'could not revoke the session; it will expire after its TTL',
-      );
-    });
-    client.closed.fire(undefined);
-    await client.backend.close();
   }
 }

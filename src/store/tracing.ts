@@ -7,6 +7,7 @@ import type {
   Context,
   ContextManager,
   Span,
+  SpanContext,
   SpanOptions,
   TextMapGetter,
   TextMapPropagator,
@@ -14,6 +15,7 @@ import type {
   TracerProvider,
 } from '@opentelemetry/api';
 import { QuorateError } from '../base/errors.ts';
+import { warnOnce } from '../base/warnings.ts';
 import { describeError } from './runtime/failures.ts';
 
 interface Sdk {
@@ -42,6 +44,7 @@ const carrierAccess: TextMapGetter<URLSearchParams> & TextMapSetter<URLSearchPar
   keys: (carrier) => [...carrier.keys()],
   set: (carrier, key, value) => carrier.set(key, value),
 };
+const noSpan: OpenSpan = { enter: (work) => work(), fail: () => {}, end: () => {} };
 const rootContext = contextOf({});
 /** The active context for an SDK without a context manager. It does not survive an `await`. */
 let enteredContext = rootContext;
@@ -49,14 +52,17 @@ let enteredContext = rootContext;
 /** The active trace context, to be stored with an item. */
 export function activeTrace(): string | undefined {
   const sdk = registeredSdk();
-  if (sdk === undefined) return undefined;
+  return sdk && guarded(() => carrierOf(sdk));
+}
+
+function carrierOf(sdk: Sdk): string | undefined {
   const context = activeContext(sdk);
   const ids = (context.getValue(spanKey) as Span | undefined)?.spanContext();
   if (ids === undefined) return undefined;
   const flags = ids.traceFlags.toString(16).padStart(2, '0');
   const minimal = `traceparent=00-${ids.traceId}-${ids.spanId}-${flags}`;
   const carrier = new URLSearchParams(minimal);
-  sdk.propagation?.inject(context, carrier, carrierAccess);
+  guarded(() => sdk.propagation?.inject(context, carrier, carrierAccess));
   const full = carrier.toString();
   return full.length <= carrierSizeMax ? full : minimal;
 }
@@ -82,8 +88,8 @@ export function startItemSpan(
     'quorate.attempt': grant.attempt,
   };
   const parent = storedContext(sdk, new URLSearchParams(grant.trace));
-  const pusher = parent.getValue(spanKey) as Span | undefined;
-  const links = pusher === undefined ? [] : [{ context: pusher.spanContext() }];
+  const pusher = guarded(() => (parent.getValue(spanKey) as Span | undefined)?.spanContext());
+  const links = pusher === undefined ? [] : [{ context: pusher }];
   return startSpan(
     sdk,
     `process ${queue}`,
@@ -131,16 +137,46 @@ function registeredSdk(): Sdk | undefined {
 }
 
 function activeContext(sdk: Sdk): Context {
-  return sdk.context?.active() ?? enteredContext;
+  return guarded(() => sdk.context?.active()) ?? enteredContext;
 }
 
 function storedContext(sdk: Sdk, carrier: URLSearchParams): Context {
   const [, traceId, spanId, flags] =
     traceparentPattern.exec(carrier.get('traceparent') ?? '') ?? [];
   if (flags === undefined) return rootContext;
-  const ids = { traceId, spanId, traceFlags: Number.parseInt(flags, 16), isRemote: true };
-  const context = rootContext.setValue(spanKey, { spanContext: () => ids });
-  return sdk.propagation?.extract(context, carrier, carrierAccess) ?? context;
+  const traceFlags = Number.parseInt(flags, 16);
+  const ids = { traceId: traceId!, spanId: spanId!, traceFlags, isRemote: true };
+  const context = rootContext.setValue(spanKey, remoteSpan(ids));
+  return guarded(() => sdk.propagation?.extract(context, carrier, carrierAccess)) ?? context;
+}
+
+/** Samplers and span processors call any method of a parent span. */
+function remoteSpan(ids: SpanContext): Span {
+  const ignore = (): Span => span;
+  const span: Span = {
+    spanContext: () => ids,
+    isRecording: () => false,
+    setAttribute: ignore,
+    setAttributes: ignore,
+    addEvent: ignore,
+    addLink: ignore,
+    addLinks: ignore,
+    setStatus: ignore,
+    updateName: ignore,
+    recordException: () => {},
+    end: () => {},
+  };
+  return span;
+}
+
+/** An SDK failure loses a span, but never fails the traced work. */
+function guarded<T>(trace: () => T): T | undefined {
+  try {
+    return trace();
+  } catch (error) {
+    warnOnce(`tracing failed, so some spans are missing: ${describeError(error).error}`);
+    return undefined;
+  }
 }
 
 function contextOf(values: Readonly<Record<symbol, unknown>>): Context {
@@ -166,11 +202,12 @@ function startSpan(
   options: SpanOptions,
   parent = activeContext(sdk),
 ): OpenSpan {
-  const span = sdk.trace.getTracer('quorate').startSpan(name, options, parent);
-  const context = parent.setValue(spanKey, span);
+  const span = guarded(() => sdk.trace.getTracer('quorate').startSpan(name, options, parent));
+  if (span === undefined) return noSpan;
+  const context = guarded(() => parent.setValue(spanKey, span)) ?? rootContext;
   return {
     enter(work) {
-      if (sdk.context !== undefined) return sdk.context.with(context, work);
+      if (sdk.context !== undefined) return runIn(sdk.context, context, work);
       const outer = enteredContext;
       enteredContext = context;
       try {
@@ -179,18 +216,34 @@ function startSpan(
         enteredContext = outer;
       }
     },
-    fail(error) {
-      if (!span.isRecording()) return;
-      const message = describeError(error).error;
-      const type = error instanceof Error ? error.name : '_OTHER';
-      span.setAttribute('error.type', error instanceof QuorateError ? error.code : type);
-      span.recordException(error instanceof Error ? error : message);
-      span.setStatus({ code: errorStatus, message });
-    },
-    end() {
-      if (span.isRecording()) span.end();
-    },
+    fail: (error) =>
+      guarded(() => {
+        if (!span.isRecording()) return;
+        const message = describeError(error).error;
+        const type = error instanceof Error ? error.name : '_OTHER';
+        span.setAttribute('error.type', error instanceof QuorateError ? error.code : type);
+        span.recordException(error instanceof Error ? error : message);
+        span.setStatus({ code: errorStatus, message });
+      }),
+    end: () => void guarded(() => span.isRecording() && span.end()),
   };
+}
+
+/** Runs `work` exactly once, and throws only what it throws. */
+function runIn<T>(manager: ContextManager, context: Context, work: () => T): T {
+  let outcome: (() => T) | undefined;
+  const run = (): void => {
+    try {
+      const result = work();
+      outcome = () => result;
+    } catch (error) {
+      outcome = () => {
+        throw error;
+      };
+    }
+  };
+  guarded(() => manager.with(context, run));
+  return (outcome ?? work)();
 }
 
 async function within<T>(span: OpenSpan, work: () => T | Promise<T>): Promise<T> {

@@ -20,16 +20,16 @@ import type { Random } from '../ports/random.ts';
 import type { Coordinate } from './coordinate.ts';
 import type { GossipSettings } from './settings.ts';
 
-/** An IP address in numbers (names are resolved by the driver) and a port. */
+/** A numeric IP address and a port. The driver resolves host names. */
 export interface Address {
-  /** IPv4 in four decimal numbers, or IPv6 as written by RFC 5952, without a zone. */
+  /** Dotted-decimal IPv4, or IPv6 in RFC 5952 form without a zone. */
   readonly host: string;
   readonly port: number;
 }
 
 /**
- * A TCP connection. Whoever opens it numbers it: connections that the core opens are even, those
- * that the driver accepted are odd. A number is never used twice.
+ * Identifies a TCP connection. The core assigns even ids to outgoing connections, and the driver
+ * assigns odd ids to accepted ones. Ids are never reused.
  */
 export type StreamId = number;
 
@@ -79,18 +79,18 @@ export type KeyOperation =
   | { readonly kind: 'install' | 'use' | 'remove'; readonly key: Uint8Array }
   | { readonly kind: 'list' };
 
-/** What the application asks for. */
+/** A command from the application. */
 export type GossipCommand =
-  /** Joins by a push/pull with each address. `ignoreOldEvents` hides events of before the join. */
+  /** Joins by a push/pull with each address. `ignoreOldEvents` skips earlier events. */
   | {
       readonly type: 'join';
       readonly request: number;
       readonly addresses: readonly Address[];
       readonly ignoreOldEvents?: boolean;
     }
-  /** Leaves gracefully. After its `done` the core is silent for good and may be dropped. */
+  /** Leaves gracefully. After its `done`, the core emits nothing more and can be discarded. */
   | { readonly type: 'leave'; readonly request: number }
-  /** Turns a failed member into one that has left; with `prune` it is also forgotten. */
+  /** Marks a failed member as left. With `prune`, also removes it from the member list. */
   | {
       readonly type: 'force-leave';
       readonly request: number;
@@ -99,14 +99,14 @@ export type GossipCommand =
     }
   /** Replaces this member's tags; encoded they take at most 512 bytes. */
   | { readonly type: 'set-tags'; readonly tags: ReadonlyMap<string, string> }
-  /** Tells everybody. With `coalesce`, receivers may skip all but the newest of this name. */
+  /** Broadcasts an event. With `coalesce`, receivers may skip all but the newest of this name. */
   | {
       readonly type: 'user-event';
       readonly name: string;
       readonly payload: Uint8Array;
       readonly coalesce?: boolean;
     }
-  /** Asks everybody. Answers come as `query-ack` and `query-response`, the end as `done`. */
+  /** Queries all members. Emits `query-ack` and `query-response` effects, then `done`. */
   | {
       readonly type: 'query';
       readonly request: number;
@@ -114,16 +114,16 @@ export type GossipCommand =
       readonly payload: Uint8Array;
       readonly filter?: QueryFilter;
       readonly acknowledge?: boolean;
-      /** Answers also travel through this many other members, 0 … 5. */
+      /** How many other members relay each response: 0 … 5. */
       readonly relayFactor?: number;
-      /** By default GossipInterval · 16 · ⌈log10(n + 1)⌉, as Serf has it. */
+      /** Default GossipInterval · 16 · ⌈log10(n + 1)⌉, as in Serf. */
       readonly timeoutMs?: number;
     }
-  /** Stops listening to a query of ours; its `done` comes at once. */
+  /** Cancels an outgoing query. Its `done` is emitted immediately. */
   | { readonly type: 'query-cancel'; readonly request: number }
-  /** Answers a query that came as the effect `query`, once, before its deadline. */
+  /** Responds to a `query` effect. Allowed once, before the query's deadline. */
   | { readonly type: 'respond'; readonly query: QueryKey; readonly payload: Uint8Array }
-  /** Changes or lists the keys of all members by Serf's internal queries. */
+  /** Changes or lists the keys of all members, using Serf's internal queries. */
   | {
       readonly type: 'keys';
       readonly request: number;
@@ -131,8 +131,8 @@ export type GossipCommand =
       readonly relayFactor?: number;
     }
   /**
-   * Sends bytes to one member of our own kind (see the effect `direct`): in a packet, or with
-   * `reliable` over a connection, where they may be as large as streamBytesMax allows.
+   * Sends bytes to one Quorate member (see the `direct` effect). They go in a packet or, with
+   * `reliable`, over TCP, where the limit is `streamBytesMax`.
    */
   | {
       readonly type: 'send-direct';
@@ -140,10 +140,10 @@ export type GossipCommand =
       readonly payload: Uint8Array;
       readonly reliable?: boolean;
     }
-  /** The bytes that every push/pull of ours carries from now on beside Serf's state. */
+  /** Sets the bytes that every later push/pull carries in addition to Serf's state. */
   | { readonly type: 'set-shared-state'; readonly payload: Uint8Array };
 
-/** Everything that can happen to a gossip member. */
+/** An input to the gossip core. */
 export type GossipInput =
   | GossipCommand
   | { readonly type: 'wake' }
@@ -152,10 +152,10 @@ export type GossipInput =
   /** A connection was accepted; `stream` is odd. */
   | { readonly type: 'stream-accepted'; readonly stream: StreamId; readonly from: Address }
   | { readonly type: 'stream-data'; readonly stream: StreamId; readonly bytes: Uint8Array }
-  /** The connection ended, failed or could not be opened; nothing more comes from it. */
+  /** The connection ended, failed or could not be opened. No further input comes from it. */
   | { readonly type: 'stream-closed'; readonly stream: StreamId; readonly error?: string };
 
-/** What became of a request. */
+/** The result of a request. */
 export type Outcome =
   | {
       readonly type: 'join';
@@ -168,13 +168,13 @@ export type Outcome =
   | { readonly type: 'query'; readonly acks: number; readonly responses: number }
   | {
       readonly type: 'keys';
-      /** Members that should have answered, that did, and that refused. */
+      /** The number of members expected to respond, that responded, and that reported an error. */
       readonly members: number;
       readonly responses: number;
       readonly errors: number;
-      /** Refusals and warnings by member. */
+      /** Errors and warnings by member name. */
       readonly messages: ReadonlyMap<string, string>;
-      /** For each key (base64), on how many members it is installed. */
+      /** The number of members that have each key (base64) installed. */
       readonly keys: ReadonlyMap<string, number>;
       readonly primaryKeys: ReadonlyMap<string, number>;
     };
@@ -184,10 +184,10 @@ export type MemberChange = 'join' | 'leave' | 'failed' | 'update' | 'reap';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
-/** Everything that a gossip member asks of its driver. */
+/** An action that the gossip core asks its driver to perform. */
 export type GossipEffect =
   | { readonly type: 'send-packet'; readonly to: Address; readonly bytes: Uint8Array }
-  /** Connect, then write `bytes`; give up (`stream-closed`) once `timeoutMs` has passed. */
+  /** Connect, then write `bytes`. Report `stream-closed` if `timeoutMs` expires. */
   | {
       readonly type: 'open-stream';
       readonly stream: StreamId;
@@ -206,7 +206,7 @@ export type GossipEffect =
       readonly payload: Uint8Array;
       readonly coalesce: boolean;
     }
-  /** Somebody asks; answer with `respond` until `deadlineMs` (on the core's clock). */
+  /** An incoming query. Reply with `respond` before `deadlineMs` (on the core's clock). */
   | {
       readonly type: 'query';
       readonly query: QueryKey;
@@ -223,26 +223,26 @@ export type GossipEffect =
       readonly payload: Uint8Array;
     }
   | { readonly type: 'done'; readonly request: number; readonly outcome: Outcome }
-  /** Bytes of a `send-direct` command of another member; `from` is where it came from. */
+  /** The payload of another member's `send-direct` command. `from` is the source address. */
   | { readonly type: 'direct'; readonly from: Address; readonly payload: Uint8Array }
   /** The shared state of another member, from a push/pull in either direction. */
   | { readonly type: 'shared-state'; readonly payload: Uint8Array; readonly join: boolean }
-  /** Keep these keys, the primary first, for the next start. */
+  /** Persist these keys, primary first, for the next start. */
   | { readonly type: 'keyring'; readonly keys: readonly Uint8Array[] }
-  /** This member must go: another one holds its name, says the majority. The core is silent now. */
+  /** This member lost a name conflict by majority vote and must shut down. The core has stopped. */
   | { readonly type: 'shutdown'; readonly reason: string }
   | { readonly type: 'log'; readonly level: LogLevel; readonly message: string };
 
 /**
- * AES-GCM, synchronously, with tags of 16 bytes; given to the core by its driver because pure
- * folders hold no platform modules.
+ * Synchronous AES-GCM with 16-byte tags. The driver injects it because pure folders cannot import
+ * platform modules.
  */
 export interface GossipCipher {
-  /** 12 bytes that were never used before with any key: from a cryptographic source. */
+  /** Returns 12 bytes from a cryptographic source, never used before with any key. */
   nonce(): Uint8Array;
   /** The ciphertext followed by its tag. `key` has 16, 24 or 32 bytes. */
   seal(key: Uint8Array, nonce: Uint8Array, plaintext: Uint8Array, aad: Uint8Array): Uint8Array;
-  /** The plaintext, or `undefined` if the tag does not fit. */
+  /** Returns the plaintext, or `undefined` if authentication fails. */
   open(
     key: Uint8Array,
     nonce: Uint8Array,
@@ -251,26 +251,26 @@ export interface GossipCipher {
   ): Uint8Array | undefined;
 }
 
-/** What a member is made of. */
+/** The options and dependencies of a gossip core. */
 export interface GossipOptions {
   /** 1 … 128 characters, unique in the cluster. */
   readonly name: string;
-  /** Where the others reach this member, for UDP and TCP alike; an address in numbers. */
+  /** The numeric address at which other members reach this one, over both UDP and TCP. */
   readonly address: Address;
   readonly settings: GossipSettings;
   readonly random: Random;
-  /** For the filters of queries. */
+  /** Evaluates the regular expressions in query filters. */
   readonly patterns: Patterns;
-  /** The clock's reading now. */
+  /** The current time. */
   readonly nowMs: number;
   readonly tags?: ReadonlyMap<string, string>;
   /**
-   * The first incarnation is at least this. Pass the larger of what was last used (`incarnation`
-   * of the core, kept with the snapshot) + 1 and the seconds since 1970: then a restart after
-   * which everybody forgot everything still wins over what anybody remembers (memberlist #311).
+   * The minimum initial incarnation. Pass the larger of the last used incarnation + 1 (the core's
+   * `incarnation`, persisted in the snapshot) and the Unix time in seconds. A member that restarts
+   * without any state then still overrides what others remember about it (memberlist #311).
    */
   readonly incarnation?: number;
-  /** Least Lamport times, from the last run's snapshot. */
+  /** The minimum Lamport times, from the previous run's snapshot. */
   readonly lamportTimes?: LamportTimes;
   /** Encryption keys, the primary first; absent or empty: no encryption. Needs `cipher`. */
   readonly keys?: readonly Uint8Array[];
@@ -304,18 +304,18 @@ export interface GossipStatistics {
 
 /** A running member, as its driver sees it; `GossipCore` implements it. */
 export interface GossipMachine {
-  /** Takes one input at `nowMs` and returns what is to be done, in order. */
+  /** Processes one input at `nowMs` and returns the effects to perform, in order. */
   handle(input: GossipInput, nowMs: number): readonly GossipEffect[];
-  /** When `wake` is due next; `Infinity` if never. */
+  /** When the next `wake` is due, or `Infinity` if none is. */
   readonly wakeAtMs: number;
-  /** `left` after a leave, `shutdown` after that effect: both are silent for good. */
+  /** `left` follows a leave and `shutdown` follows that effect. Both states are final. */
   readonly state: 'running' | 'leaving' | 'left' | 'shutdown';
   readonly incarnation: number;
   readonly lamportTimes: LamportTimes;
-  /** All members that are known, this one too. */
+  /** Returns all known members, including this one. */
   members(): readonly Member[];
   member(name: string): Member | undefined;
-  /** This member's own coordinate, or another's as last heard. */
+  /** Returns this member's coordinate, or the last one received from the named member. */
   coordinate(name?: string): Coordinate | undefined;
   /** Installed keys, the primary first. */
   keys(): readonly Uint8Array[];

@@ -9,7 +9,7 @@ export class Awareness {
   readonly #scoreMax: number;
   #score = 0;
 
-  /** @param max the number of scores; 1 switches local health off. */
+  /** @param max The number of possible scores. 1 disables local health. */
   constructor(max: number) {
     this.#scoreMax = max - 1;
   }
@@ -18,12 +18,12 @@ export class Awareness {
     return this.#score;
   }
 
-  /** Counts evidence of being slow (positive) or well (negative). */
+  /** Raises the score on evidence that we are slow (positive delta), or lowers it (negative). */
   adjust(delta: number): void {
     this.#score = Math.min(this.#scoreMax, Math.max(0, this.#score + delta));
   }
 
-  /** How long is allowed for what a healthy member would allow `durationMs`. */
+  /** Scales the timeout of a healthy member by the current health score. */
   scaled(durationMs: number): number {
     return durationMs * (this.#score + 1);
   }

@@ -24,7 +24,7 @@ describe('a broadcast queue', () => {
     [10, 8],
     [99, 8],
     [999, 12],
-  ])('among %d sends each piece %d times', (members, sends) => {
+  ])('with %d members, sends each message %d times', (members, sends) => {
     expect(retransmitLimit(4, members)).toBe(sends);
     let finished = 0;
     const queue = new BroadcastQueue(limits);
@@ -36,7 +36,7 @@ describe('a broadcast queue', () => {
     expect([finished, queue.length, take(queue)]).toEqual([1, 0, []]);
   });
 
-  it('gives the least sent first, of these the largest that fits, of these the newest', () => {
+  it('prefers the least sent message, then the largest that fits, then the newest', () => {
     const queue = new BroadcastQueue(limits);
     queue.add({ bytes: piece(1) });
     take(queue);
@@ -47,7 +47,7 @@ describe('a broadcast queue', () => {
     expect(take(queue)).toEqual([2, 4, 3, 1]);
   });
 
-  it('keeps only the newest piece about a subject, and finishes what it replaces', () => {
+  it('keeps only the newest message per subject, and finishes the one it replaces', () => {
     const queue = new BroadcastQueue(limits);
     const finished: number[] = [];
     queue.add({ bytes: piece(1), subject: 'a', finished: () => finished.push(1) });
@@ -57,7 +57,7 @@ describe('a broadcast queue', () => {
     expect(take(queue)).toEqual([3, 2]);
   });
 
-  it('holds to its limits, whatever is put in and taken out', () => {
+  it('stays within its limits for any sequence of operations', () => {
     const action = fc.oneof(
       fc.record({
         length: fc.integer({ min: 1, max: 1_200 }),

@@ -7,14 +7,14 @@
  * larger one could never be sent; only the newest per subject; at most `perGroupMax` per group.
  */
 
-/** A piece as it is put in. */
+/** A message to broadcast. */
 export interface Broadcast {
   readonly bytes: Uint8Array;
-  /** What it is about: it replaces the waiting piece about the same. */
+  /** The message replaces any queued message with the same subject. */
   readonly subject?: string;
-  /** Its kind, of which only so many may wait. */
+  /** The number of queued messages per group is limited. */
   readonly group?: string;
-  /** Called once it was sent often enough, was replaced, or was dropped. */
+  /** Called when the message reaches its retransmit limit, is replaced or is dropped. */
   readonly finished?: () => void;
 }
 
@@ -29,21 +29,21 @@ export interface BroadcastLimits {
   readonly piecesMax: number;
   readonly pieceBytesMax: number;
   readonly perGroupMax: number;
-  /** Told of each piece that had to go because of a limit. */
+  /** Called for each message that is dropped because of a limit. */
   readonly dropped: (reason: 'queue-full' | 'group-full' | 'too-large') => void;
 }
 
-/** How often each piece is sent among `members`. */
+/** Returns how many times each message is sent in a cluster of size `members`. */
 export function retransmitLimit(retransmitMult: number, members: number): number {
   return retransmitMult * Math.ceil(Math.log10(members + 1));
 }
 
 export class BroadcastQueue {
   readonly #limits: BroadcastLimits;
-  /** By the number of sends; each tier from large to small, and from new to old. */
+  /** Indexed by transmit count. Each tier is sorted largest first, then newest first. */
   readonly #tiers: Piece[][] = [];
   readonly #bySubject = new Map<string, Piece>();
-  /** Each group from old to new. */
+  /** Each group is sorted oldest first. */
   readonly #groups = new Map<string, Piece[]>();
   #length = 0;
   #order = 0;
@@ -56,12 +56,12 @@ export class BroadcastQueue {
     return this.#length;
   }
 
-  /** Whether a piece waits that was never sent. */
+  /** Whether any queued message has not been sent yet. */
   get hasUnsent(): boolean {
     return (this.#tiers[0]?.length ?? 0) > 0;
   }
 
-  /** How many pieces of this group wait. */
+  /** Returns the number of queued messages in this group. */
   lengthOfGroup(group: string): number {
     return this.#groups.get(group)?.length ?? 0;
   }
@@ -96,8 +96,8 @@ export class BroadcastQueue {
   }
 
   /**
-   * Adds to `pieces` what is to be sent now, each counted with `overheadBytes`, within `bytesMax`.
-   * Returns how many bytes that takes.
+   * Appends the next messages to send to `pieces`, up to `bytesMax` with `overheadBytes` added per
+   * message. Returns the number of bytes used.
    */
   take(
     into: Uint8Array[],
@@ -124,7 +124,7 @@ export class BroadcastQueue {
         piecesLeft--;
       }
     }
-    // Only now: what moves up a tier must not be taken twice for one packet.
+    // Promote after selecting, so that no message is picked twice for one packet.
     for (const piece of taken) {
       piece.sends++;
       if (piece.sends >= limit) this.#forget(piece);
@@ -154,7 +154,7 @@ export class BroadcastQueue {
     tier.splice(low, 0, piece);
   }
 
-  /** The piece that was sent most often, of these the oldest. */
+  /** Returns the oldest of the most transmitted messages. */
   #leastUseful(): Piece {
     for (let sends = this.#tiers.length - 1; ; sends--) {
       const tier = this.#tiers[sends]!;

@@ -15,9 +15,9 @@ import type { SerfLayer } from './serf-layer.ts';
 import { encodeUser } from './wire/messages.ts';
 import { encodeDirect, encodeTags } from './wire/serf-messages.ts';
 
-/** Fixed by the protocol: what a member says of itself. */
+/** The protocol's fixed limit on a member's metadata. */
 const tagsBytesMax = 512;
-/** Frame, label and seal around the largest message that may travel in one packet. */
+/** Bytes reserved for framing, label and encryption around the largest message in a packet. */
 const packetFrameBytes = 64;
 
 export class Commands {
@@ -28,7 +28,7 @@ export class Commands {
   readonly #exchanges: Exchanges;
   readonly #serf: SerfLayer;
   readonly #departure: Departure;
-  /** Our queries that run, by the driver's number. */
+  /** Outgoing queries in flight, by the driver's request id. */
   readonly #asked = new Map<number, QueryKey>();
 
   constructor(parts: {
@@ -49,7 +49,9 @@ export class Commands {
     this.#departure = parts.departure;
   }
 
-  /** @throws QuorateError as {@link file://./api.ts api} says, before anything has changed. */
+  /**
+   * @throws QuorateError as documented in {@link file://./api.ts api}, before any state changes.
+   */
   run(input: GossipCommand): void {
     if (this.#departure.state !== 'running') throw stopped();
     const { settings } = this.#context;
@@ -142,7 +144,7 @@ export class Commands {
   }
 
   #ask(input: Extract<GossipCommand, { type: 'query' }>): void {
-    // A ping changes nothing, and is how `serf reachability` sees who is there.
+    // The internal ping is allowed: it has no side effects, and `serf reachability` uses it.
     if (input.name.startsWith(internalPrefix) && input.name !== `${internalPrefix}ping`) {
       throw new QuorateError(
         'malformed-message',
@@ -171,7 +173,7 @@ export class Commands {
   }
 }
 
-/** What a command after the end throws. */
+/** Returns the error that commands throw once the core has stopped. */
 export function stopped(): QuorateError {
   return new QuorateError('gossip-stopped', 'this gossip member is leaving or has stopped');
 }
@@ -187,7 +189,7 @@ function checkSize(what: string, bytes: Uint8Array, bytesMax: number): void {
   );
 }
 
-/** Tags as they travel. @throws QuorateError `gossip-too-large` */
+/** Encodes tags for the wire. @throws QuorateError `gossip-too-large` */
 export function encodedTags(tags: ReadonlyMap<string, string>): Uint8Array {
   const meta = encodeTags(tags);
   checkSize('tags', meta, tagsBytesMax);

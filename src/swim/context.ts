@@ -23,7 +23,7 @@ export class Context {
     this.#effects.push(effect);
   }
 
-  /** Hands out what was gathered, and begins anew. */
+  /** Returns and clears the accumulated effects. */
   takeEffects(): readonly GossipEffect[] {
     const effects = this.#effects;
     if (effects.length > 0) this.#effects = [];
@@ -38,18 +38,18 @@ export class Context {
     this.emit({ type: 'log', level, message });
   }
 
-  /** Has `action` done `delayMs` from now. */
+  /** Schedules `action` to run in `delayMs`. */
   after(delayMs: number, action: () => void) {
     return this.timers.at(this.nowMs + delayMs, action);
   }
 
   /**
-   * Does `action` every `intervalMs()`, first after a random part of it: members that were started
-   * together must not act together.
+   * Runs `action` every `intervalMs()`. The first delay is a random fraction of the interval, so
+   * that members started together do not run in lockstep.
    */
   every(intervalMs: () => number, action: () => void): void {
     const next = () => {
-      // Counted from when it was due would make a paused member catch up in a burst.
+      // Schedule from now, not from the due time, or a paused member would catch up in a burst.
       this.after(intervalMs(), next);
       action();
     };

@@ -1,4 +1,4 @@
-/** Coordinates take the same course as those of Serf, whose own client gave the figures below. */
+/** Coordinates evolve as Serf's do. The expected values come from Serf's own client. */
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../base/seeded-random.ts';
 import { type Coordinate, Coordinates, estimateRoundTripMs } from './coordinate.ts';
@@ -8,14 +8,14 @@ const at = (x: number, y: number, rest: Omit<Coordinate, 'vector'>): Coordinate 
   ...rest,
 });
 
-/** Three members, and the round trips that grow by half of these from one round to the next. */
+/** Three members. Each round trip grows by half of its initial value per round. */
 const others = [
   { name: 'b', roundTripMs: 35, x: 0.02, y: -0.01, error: 0.4, adjustment: 0.003, height: 0.001 },
   { name: 'c', roundTripMs: 12, x: -0.03, y: 0.015, error: 0.2, adjustment: -0.002, height: 5e-4 },
   { name: 'd', roundTripMs: 80, x: 0.001, y: 0.04, error: 1.1, adjustment: 1e-4, height: 1e-5 },
 ];
 
-test('eighteen round trips lead to where they lead Serf', () => {
+test('eighteen round trips give the same result as in Serf', () => {
   const coordinates = new Coordinates(new SeededRandom(1));
   const estimates: number[] = [];
   for (let round = 1; round <= 6; round++) {
@@ -36,7 +36,7 @@ test('eighteen round trips lead to where they lead Serf', () => {
   }
 });
 
-test('what makes no sense changes nothing', () => {
+test('invalid samples are ignored', () => {
   const coordinates = new Coordinates(new SeededRandom(1));
   const before = coordinates.own;
   const fine = at(0, 0.1, { error: 1, adjustment: 0, height: 1e-5 });

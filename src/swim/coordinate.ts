@@ -22,17 +22,17 @@ export interface Coordinate {
 
 const dimensions = 8;
 const errorMax = 1.5;
-/** How fast the error estimate, and the place, follow a new sample. */
+/** How quickly the error estimate and the position adapt to a new sample. */
 const errorGain = 0.25;
 const placeGain = 0.25;
 const adjustmentWindow = 20;
 const heightMin = 1e-5;
 const latencySamples = 3;
-/** The larger, the weaker the pull to the origin. */
+/** Larger values weaken the pull towards the origin. */
 const gravityRho = 150;
 const tiny = 1e-6;
 const roundTripMaxSeconds = 10;
-/** Other members whose coordinates and latencies are kept. */
+/** The maximum number of other members whose coordinates and latencies are tracked. */
 const othersMax = 65_536;
 
 export function originCoordinate(): Coordinate {
@@ -46,7 +46,7 @@ function rawDistance(a: Coordinate, b: Coordinate): number {
   return Math.sqrt(sum) + a.height + b.height;
 }
 
-/** The estimate in seconds: the distance with both adjustments, unless they exceed it. */
+/** Returns the distance in seconds plus both adjustments, unless they cancel it out. */
 function adjustedDistance(a: Coordinate, b: Coordinate): number {
   const distance = rawDistance(a, b);
   const adjusted = distance + a.adjustment + b.adjustment;
@@ -65,7 +65,7 @@ function isSound(coordinate: Coordinate): boolean {
   );
 }
 
-/** This member's coordinate, and those of others as they were last heard. */
+/** This member's coordinate, and the last ones received from other members. */
 export class Coordinates {
   readonly #random: Random;
   #own: Coordinate = originCoordinate();
@@ -92,8 +92,8 @@ export class Coordinates {
   }
 
   /**
-   * Takes a measured round trip to a member into account, with the coordinate that its ack
-   * carried. Returns false, and changes nothing, if either makes no sense.
+   * Updates our coordinate from a measured round trip and the coordinate in the member's ack.
+   * Returns false, and changes nothing, if either is invalid.
    */
   update(name: string, other: Coordinate, roundTripMs: number): boolean {
     const seconds = roundTripMs / 1_000;
@@ -116,7 +116,7 @@ export class Coordinates {
     return [...samples].sort((a, b) => a - b)[samples.length >> 1]!;
   }
 
-  /** Vivaldi's step: along the line between the two, weighted by who is surer of its place. */
+  /** Vivaldi's step: moves along the line between the coordinates, weighted by their errors. */
   #move(other: Coordinate, sampleSeconds: number): void {
     const seconds = Math.max(sampleSeconds, tiny);
     const own = this.#own;
@@ -129,7 +129,8 @@ export class Coordinates {
   }
 
   /**
-   * The average of how far off the bare distance was lately, halved since both ends correct for it.
+   * Sets the adjustment to the recent mean error of the raw distance, halved since both ends apply
+   * one.
    */
   #adjust(other: Coordinate, seconds: number): void {
     this.#adjustments[this.#adjustmentIndex] = seconds - rawDistance(this.#own, other);
@@ -150,7 +151,7 @@ export class Coordinates {
     let length = Math.hypot(...difference);
     const apart = length > tiny;
     if (!apart) {
-      // On one spot there is no direction: any will do.
+      // Coincident points have no direction, so pick a random one.
       difference = difference.map(() => this.#random.fraction() - 0.5);
       length = Math.max(Math.hypot(...difference), tiny);
     }

@@ -14,7 +14,7 @@ export class Departure {
   readonly #table: MemberTable;
   readonly #membership: Membership;
   readonly #members: SerfMembers;
-  /** Those who wait for something to be sent. */
+  /** Callbacks waiting for a broadcast to be sent. */
   readonly #waiting = new Set<(sent: boolean) => void>();
   #state: 'running' | 'leaving' | 'left' | 'shutdown' = 'running';
 
@@ -74,18 +74,18 @@ export class Departure {
     this.#context.emit({ type: 'shutdown', reason });
   }
 
-  /** Nothing more is sent: who waits for it is told so. */
+  /** Notifies all waiting callbacks that their broadcasts will not be sent. */
   stop(): void {
     for (const settle of [...this.#waiting]) settle(false);
   }
 
-  /** Whether anybody is there to hear us. */
+  /** Whether any other live member could receive a broadcast. */
   get #hasCompany(): boolean {
-    // Once we have left we no longer count ourselves.
+    // After leaving, this member no longer counts as living.
     return this.#table.living > (this.#membership.hasLeft ? 0 : 1);
   }
 
-  /** Says something and waits until it was sent often enough, but not for ever. */
+  /** Broadcasts a message and waits until it reaches its retransmit limit or times out. */
   #whenSent(say: (sent: () => void) => void, then: (sent: boolean) => void): void {
     let settled = false;
     const settle = (sent: boolean) => {

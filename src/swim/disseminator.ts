@@ -17,19 +17,19 @@ import { protocolOf } from './protocol-versions.ts';
 import type { Timer } from './timers.ts';
 import { compoundPartsMax, encodeCompound, type PacketCodec } from './wire/packet.ts';
 
-/** Type and count of a compound; each part adds its length. */
+/** The type and count bytes of a compound message. Each part adds a length field. */
 const compoundHeaderBytes = 2;
 const compoundPartBytes = 2;
-/** Packets to one target in one round, while there is news that was never sent. */
+/** The maximum number of packets per target and round while unsent broadcasts remain. */
 const burstPacketsMax = 4;
-/** While nobody is there to hear, we look so many times less often. */
+/** The gossip interval is multiplied by this while there is no member to gossip to. */
 const aloneFactor = 5;
 
 export class Disseminator {
   readonly #context: Context;
   readonly #table: MemberTable;
   readonly #codec: PacketCodec;
-  /** In the order in which they may fill a packet. */
+  /** In priority order for filling a packet. */
   readonly #queues: readonly BroadcastQueue[];
   readonly #self: string;
   #lastRoundMs = Number.NEGATIVE_INFINITY;
@@ -49,13 +49,13 @@ export class Disseminator {
     this.#self = parts.self;
   }
 
-  /** Sends a message as it is. */
+  /** Sends a message without piggybacked broadcasts. */
   send(to: Address, message: Uint8Array, checksum = false): void {
     this.#context.count('packets-sent');
     this.#context.emit({ type: 'send-packet', to, bytes: this.#codec.seal(message, checksum) });
   }
 
-  /** Sends a message, with as much news as fits if a member is there. */
+  /** Sends a message, piggybacking as many broadcasts as fit if the address is a known member's. */
   sendWithNews(to: Address, message: Uint8Array): void {
     if (!this.#table.knowsAddress(to)) {
       this.send(to, message);
@@ -66,7 +66,7 @@ export class Disseminator {
     this.send(to, pieces.length === 1 ? message : encodeCompound(pieces));
   }
 
-  /** To be called when an input has been handled: starts a round if there is news and it is time. */
+  /** Call after each input. Starts a gossip round if broadcasts are queued and one is due. */
   schedule(): void {
     if (this.#roundTimer !== undefined || !this.hasNews) return;
     const { nowMs, settings } = this.#context;
@@ -110,7 +110,7 @@ export class Disseminator {
     return this.#queues.some((queue) => queue.hasUnsent);
   }
 
-  /** The dead hear of their death for a while, so that they can refute; those who left do not. */
+  /** Dead members still receive gossip for a while, so they can refute. Those that left do not. */
   #hears(record: MemberRecord): boolean {
     if (record.name === this.#self || record.state === 'left') return false;
     if (record.state !== 'dead') return true;

@@ -20,19 +20,19 @@ import {
 import { type StreamFormat, type StreamMessage, StreamReader, sealStream } from './wire/stream.ts';
 import { WireError } from './wire/wire-error.ts';
 
-/** Up to so many members push/pull keeps its interval; beyond, it grows with the doublings. */
+/** Above this cluster size, the push/pull interval grows with each doubling. */
 const pushPullMembersUnscaled = 32;
-/** So many rounds of gossip after a join, its news has spread. */
+/** The number of gossip rounds that a join takes to propagate. */
 const repairRounds = 8;
 
-/** What the layer above adds to a push/pull, and makes of one. */
+/** Hooks through which the Serf layer supplies and merges its part of a push/pull. */
 export interface ExchangeHost {
   localState(join: boolean): Uint8Array;
   remoteState(state: Uint8Array, join: boolean): void;
   userMessage(payload: Uint8Array, from: Address): void;
 }
 
-/** One connection. */
+/** The state of one TCP connection. */
 interface Exchange {
   readonly stream: StreamId;
   readonly reader: StreamReader;
@@ -82,9 +82,9 @@ export class Exchanges {
   }
 
   /**
-   * To be called after a join. When many join at once, the first of them gossip among the few that
-   * they know by then, and what they say may miss some of the later; one more push/pull, when the
-   * storm is over, finds what would else be found only after pushPullIntervalMs.
+   * Call after a join. When many members join at once, the first ones gossip only to the few they
+   * know, so later ones can miss updates. An extra push/pull after the burst repairs this without
+   * waiting for `pushPullIntervalMs`.
    */
   repairSoon(): void {
     const { settings, random } = this.#context;
@@ -105,7 +105,7 @@ export class Exchanges {
     });
   }
 
-  /** Exchanges all with whoever is at `address`; `done` gets the reason if it fails. */
+  /** Exchanges full state with `address`. On failure, `done` receives the reason. */
   pushPull(address: Address, join: boolean, done: (failure: string | undefined) => void): void {
     this.#context.count('push-pulls');
     this.#open({
@@ -115,26 +115,26 @@ export class Exchanges {
       answered: (message) => {
         if (message.type === 'error') return done(`refused: ${message.error}`);
         if (message.type !== 'push-pull') return done(`unexpected response: ${message.type}`);
-        // An answer's own join flag says nothing: we know whether we joined.
+        // Ignore the response's join flag: only the initiator knows whether this is a join.
         done(this.#merge(message, join));
       },
       failed: done,
     });
   }
 
-  /** Sends a user message that may be larger than a packet; nothing is answered. */
+  /** Sends a user message that may be larger than a packet. There is no response. */
   sendUser(address: Address, payload: Uint8Array): void {
     this.#open({
       address,
       message: encodeUserStream(payload),
       timeoutMs: this.#context.settings.tcpTimeoutMs,
-      // The receiver closes without an answer, which ends the exchange as it should.
+      // The receiver closes the connection without responding, which is the normal outcome.
       answered: () => {},
       failed: () => {},
     });
   }
 
-  /** Pings over TCP; `ended` is called once, and tells whether it was answered in time. */
+  /** Pings over TCP. Calls `ended` once, with whether the ack arrived in time. */
   pingOverTcp(options: {
     address: Address;
     message: Uint8Array;
@@ -259,7 +259,7 @@ export class Exchanges {
     this.#context.emit({ type: 'close-stream', stream });
   }
 
-  /** Answers what came over a connection that somebody else opened. */
+  /** Handles a message received on an incoming connection. */
   #serve(stream: StreamId, from: Address, message: StreamMessage): void {
     if (message.type === 'ping') {
       const { name } = this.#membership.self;
@@ -276,7 +276,7 @@ export class Exchanges {
         this.#answer(stream, encodeError(`incompatible: ${fault}`));
         return;
       }
-      // What we know before theirs: merged, it would only come back to them.
+      // Reply before merging, so that the peer's own state is not echoed back to it.
       this.#answer(stream, this.#localPushPull(message.join));
       this.#merge(message, message.join);
       return;
@@ -293,7 +293,7 @@ export class Exchanges {
     return encodePushPull({ join, nodes, userState: this.#host.localState(join) });
   }
 
-  /** Learns what the other side knows; returns why not, if not. */
+  /** Merges the peer's state. Returns the reason if the state is rejected. */
   #merge(message: PushPullMessage, join: boolean): string | undefined {
     const fault = incompatibility(this.#table.all(), message.nodes);
     if (fault !== undefined) {
@@ -311,7 +311,7 @@ export class Exchanges {
   }
 }
 
-/** How often a member of so many starts a push/pull: all together, as often as 32 would. */
+/** Scales the push/pull interval with cluster size, to limit the total load above 32 members. */
 export function pushPullIntervalMs(baseMs: number, members: number): number {
   if (members <= pushPullMembersUnscaled) return baseMs;
   return baseMs * (Math.ceil(Math.log2(members) - Math.log2(pushPullMembersUnscaled)) + 1);

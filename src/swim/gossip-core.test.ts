@@ -1,4 +1,4 @@
-/** What a member does for its application, seen through the one door. */
+/** The gossip core's application features, tested through its public interface. */
 import { describe, expect, it } from 'vitest';
 import { GossipWorld, type WorldMember } from '../../bench/gossip/gossip-world.ts';
 import { nodeCipher } from '../../test/gossip/node-cipher.ts';
@@ -33,7 +33,7 @@ function outcomeOf(member: WorldMember, request: number): Outcome | undefined {
 }
 
 describe('tags', () => {
-  it('are seen by all, and their changes too', () => {
+  it('and their updates reach every member', () => {
     const world = cluster(5);
     expect(world.members[4]!.core!.member('m1')!.tags.get('number')).toBe('1');
     world.command(world.members[1]!, { type: 'set-tags', tags: new Map([['role', 'db']]) });
@@ -54,7 +54,7 @@ describe('tags', () => {
 });
 
 describe('events', () => {
-  it('reach everybody exactly once, despite loss', () => {
+  it('reach every member exactly once, despite packet loss', () => {
     const world = cluster(20);
     world.loss = 0.1;
     for (let index = 0; index < 10; index++) {
@@ -71,7 +71,7 @@ describe('events', () => {
     }
   });
 
-  it('of before are replayed to who joins, unless it wants to ignore them', () => {
+  it('are replayed to a joining member unless it ignores old events', () => {
     const world = cluster(3);
     world.command(world.members[0]!, { type: 'user-event', name: 'old', payload: bytes('') });
     world.run(2_000);
@@ -87,7 +87,7 @@ describe('events', () => {
     expect(names(forgetful)).toEqual(['new']);
   });
 
-  it('that may be coalesced are handed on as the newest of their name only', () => {
+  it('are coalesced to the newest per name when coalescing is allowed', () => {
     const settings = { ...lanSettings, coalesceMs: 3_000, coalesceQuietMs: 1_000 };
     const world = cluster(3, { settings });
     for (const version of ['1', '2', '3']) {
@@ -117,7 +117,7 @@ describe('events', () => {
   });
 });
 
-/** Has every member answer every query with its own name. */
+/** Makes every member respond to every query with its own name. */
 function answering(world: GossipWorld): void {
   world.observe = (member, effect) => {
     if (effect.type !== 'query') return;
@@ -128,7 +128,7 @@ function answering(world: GossipWorld): void {
 }
 
 describe('queries', () => {
-  it('bring acks and answers of all whom they are for', () => {
+  it('collect acks and responses from all matching members', () => {
     const world = cluster(10);
     answering(world);
     world.command(world.members[0]!, {
@@ -150,7 +150,7 @@ describe('queries', () => {
     expect(outcomeOf(asker!, 7)).toEqual({ type: 'query', acks: 3, responses: 3 });
   });
 
-  it('survive loss by relays, and count each answer once', () => {
+  it('tolerate packet loss with relays, and count each response once', () => {
     const world = cluster(10);
     answering(world);
     world.loss = 0.3;
@@ -165,7 +165,7 @@ describe('queries', () => {
     expect(outcomeOf(world.members[0]!, 7)).toEqual({ type: 'query', acks: 0, responses: 10 });
   });
 
-  it('end when they are told to', () => {
+  it('end when cancelled', () => {
     const world = cluster(2);
     const command = { type: 'query', request: 7, name: 'load', payload: bytes('') } as const;
     world.command(world.members[0]!, command);
@@ -173,7 +173,7 @@ describe('queries', () => {
     expect(outcomeOf(world.members[0]!, 7)).toEqual({ type: 'query', acks: 0, responses: 0 });
   });
 
-  it('can be answered once, in time, and within bounds', () => {
+  it('accept one response, before the deadline and within the size limit', () => {
     const world = cluster(2);
     world.command(world.members[0]!, {
       type: 'query',
@@ -194,7 +194,7 @@ describe('queries', () => {
 describe('encryption', () => {
   const encrypted = { keys: [first], cipher: nodeCipher() };
 
-  it('keeps out who has no key, or another', () => {
+  it('excludes members with a missing or wrong key', () => {
     const world = cluster(3, encrypted);
     const [plain, other] = [
       world.add('plain'),
@@ -208,7 +208,7 @@ describe('encryption', () => {
     expect(other.core!.members()).toHaveLength(1);
   });
 
-  it('rotates keys without a false death', () => {
+  it('rotates keys without declaring a live member dead', () => {
     const world = cluster(10, encrypted);
     let failed = 0;
     world.observe = (_, effect) => {
@@ -238,7 +238,7 @@ describe('encryption', () => {
     expect(seen(world.members[5]!, 'keyring').at(-1)!.keys).toEqual([second]);
   });
 
-  it('refuses to remove the key in use', () => {
+  it('rejects removing the primary key', () => {
     const world = cluster(2, encrypted);
     const operation = { kind: 'remove', key: first } as const;
     world.command(world.members[0]!, { type: 'keys', request: 1, operation });
@@ -248,7 +248,7 @@ describe('encryption', () => {
 });
 
 describe('names', () => {
-  it('that two members have are left to the one whom the majority knows', () => {
+  it('in conflict go to the member that the majority knows', () => {
     const world = cluster(5);
     const impostor = world.add('m2', { address: { host: '10.7.7.7', port: 7946 } });
     world.join(impostor, world.members[0]!);
@@ -261,7 +261,7 @@ describe('names', () => {
 });
 
 describe('direct messages and shared state', () => {
-  it('travel between members of our kind', () => {
+  it('are delivered between Quorate members', () => {
     const world = cluster(3);
     world.command(world.members[0]!, { type: 'send-direct', to: 'm1', payload: bytes('hello') });
     world.run(100);
@@ -280,7 +280,7 @@ describe('direct messages and shared state', () => {
 });
 
 describe('coordinates', () => {
-  it('come to estimate round trips that were never measured', () => {
+  it('converge to estimate round trips that were never measured', () => {
     const world = cluster(8);
     world.delayMs = [10, 10.5];
     world.run(120_000);
@@ -293,7 +293,7 @@ describe('coordinates', () => {
 });
 
 describe('a member that has left', () => {
-  it('is silent for good, and says so to who commands it', () => {
+  it('sends nothing more and rejects commands', () => {
     const world = cluster(2);
     const [member] = world.members;
     world.command(member!, { type: 'leave', request: 1 });
@@ -306,7 +306,7 @@ describe('a member that has left', () => {
     expect(member!.core!.handle(packet, world.nowMs)).toEqual([]);
   });
 
-  it('leaves no request without its outcome', () => {
+  it('settles every pending request', () => {
     const world = cluster(3);
     const [member] = world.members;
     const nowhere = { host: '10.99.99.99', port: 1 };
@@ -333,7 +333,7 @@ describe('a member that has left', () => {
     expect(settled.filter((request) => request > 1).sort()).toEqual([2, 3, 4, 5]);
   });
 
-  it('may come back', () => {
+  it('can rejoin', () => {
     const world = cluster(3);
     const [, , member] = world.members;
     world.command(member!, { type: 'leave', request: 1 });
@@ -343,7 +343,7 @@ describe('a member that has left', () => {
     expect(world.runUntil(() => world.agree(), 5_000)).toBe(true);
   });
 
-  it('is forgotten after its time', () => {
+  it('is reaped after the timeout', () => {
     const settings = { ...lanSettings, tombstoneTimeoutMs: 60_000, reconnectTimeoutMs: 90_000 };
     const world = cluster(4, { settings });
     world.command(world.members[3]!, { type: 'leave', request: 1 });
@@ -355,8 +355,8 @@ describe('a member that has left', () => {
   });
 });
 
-describe('a member that fails for long', () => {
-  it('is found again by reconnecting, though it knows nobody', () => {
+describe('a member that is down for a long time', () => {
+  it('is found again by reconnecting, although it knows no members', () => {
     const world = cluster(3);
     const [, , lost] = world.members;
     world.crash(lost!);
@@ -384,7 +384,7 @@ describe('options', () => {
     [{ address: { host: '127.0.0.1', port: 0 } }, 'port'],
     [{ keys: [first] }, 'cipher'],
     [{ keys: [new Uint8Array(5)], cipher: nodeCipher() }, '16, 24 or 32'],
-  ])('%j are refused', (change, part) => {
+  ])('%j are rejected', (change, part) => {
     expect(() => new GossipCore({ ...options, ...change })).toThrow(part);
   });
 });

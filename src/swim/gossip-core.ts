@@ -44,11 +44,11 @@ import type { PacketMessage } from './wire/messages.ts';
 import { PacketCodec } from './wire/packet.ts';
 
 const nameCharsMax = 128;
-/** A name that is fought for would else fill the log. */
+/** Throttles the log, which an ongoing name conflict would otherwise flood. */
 const conflictLogIntervalMs = 10_000;
 const nothing: readonly GossipEffect[] = Object.freeze([]);
 
-/** What most parts need of each other. */
+/** The dependencies shared by most components. */
 interface SharedParts {
   readonly context: Context;
   readonly table: MemberTable;
@@ -142,7 +142,7 @@ export class GossipCore implements GossipMachine {
       if (isCommand(input)) throw stopped();
       return nothing;
     }
-    // A clock that went back would make every timer late; we keep what we had.
+    // Ignore backward clock jumps, which would delay every timer.
     this.#context.nowMs = Math.max(this.#context.nowMs, nowMs);
     this.#dispatch(input);
     if (this.#departure.isOver) this.#stop();
@@ -295,7 +295,7 @@ export class GossipCore implements GossipMachine {
     );
   }
 
-  /** Settles every request that is open; nothing comes after. */
+  /** Settles all pending requests. The core emits nothing afterwards. */
   #stop(): void {
     this.#exchanges.stop();
     this.#serf.queries.stop();

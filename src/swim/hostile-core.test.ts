@@ -1,4 +1,4 @@
-/** A member among liars: whatever comes, it neither throws nor grows beyond its limits. */
+/** Whatever forged input a member receives, it neither throws nor exceeds its limits. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../base/seeded-random.ts';
@@ -130,8 +130,8 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.record({ kind: fc.constant('wait' as const), ms: fc.nat(20_000) }) },
 );
 
-describe('a member among liars', () => {
-  it('goes on, within its limits', () => {
+describe('a member that receives forged messages', () => {
+  it('keeps running within its limits', () => {
     const settings = {
       ...lanSettings,
       membersMax: 4,

@@ -1,6 +1,6 @@
 /**
- * What we do better than memberlist and Serf, second part: members that do not hear, and strangers
- * that mean no good.
+ * Improvements over memberlist and Serf, part two: members that lose incoming packets, and
+ * malicious senders.
  */
 import { describe, expect, it } from 'vitest';
 import { GossipWorld, type WorldMember } from '../../bench/gossip/gossip-world.ts';
@@ -31,7 +31,7 @@ function cluster(size: number, settings: GossipSettings = quiet, seed = 1): Goss
 const counter = (member: WorldMember, name: string): number =>
   member.core!.statistics().counters.get(name) ?? 0;
 
-/** Gives bytes to a member as a packet of a stranger, and returns what it does at once. */
+/** Delivers a packet from an unknown sender to a member and returns the immediate effects. */
 function effectsOf(world: GossipWorld, member: WorldMember, bytes: Uint8Array): GossipEffect[] {
   const effects: GossipEffect[] = [];
   world.observe = (_, effect) => effects.push(effect);
@@ -40,7 +40,7 @@ function effectsOf(world: GossipWorld, member: WorldMember, bytes: Uint8Array): 
   return effects;
 }
 
-describe('one who does not hear', () => {
+describe('a member that loses incoming packets', () => {
   const declaredDead = (secondOpinion: boolean): number => {
     const lifeguard = { ...lanSettings.lifeguard, secondOpinion };
     const world = cluster(10, { ...quiet, lifeguard });
@@ -58,8 +58,9 @@ describe('one who does not hear', () => {
     return declared;
   };
 
-  it('does not have everybody believe what it alone believes', () => {
-    // In SWIM all take its word at once; the accused refutes, but everybody has seen a failure.
+  it('cannot convince the cluster that healthy members are dead', () => {
+    // In plain SWIM all believe it at once. The accused refutes, but only after they report a
+    // failure.
     expect(declaredDead(false)).toBeGreaterThan(4);
     expect(declaredDead(true)).toBe(0);
   });
@@ -76,20 +77,21 @@ describe('one who does not hear', () => {
       .length;
   };
 
-  it('waits with its verdicts', () => {
+  it('delays declaring others dead', () => {
     expect(deadToTheDeaf(false)).toBeGreaterThan(0);
     expect(deadToTheDeaf(true)).toBe(0);
   });
 });
 
-describe('a refutation that gossip did not bring', () => {
+describe('a refutation that gossip failed to deliver', () => {
   const declaredDead = (lastCall: boolean): boolean => {
     const lifeguard = { ...lanSettings.lifeguard, lastCall };
     const world = cluster(10, { ...quiet, lifeguard });
     const [observer] = world.members;
     const accused = world.members[5]!;
     world.run(5_000);
-    // While the observer is cut off, the accused raises its incarnation, and gossip tells it all.
+    // While the observer is partitioned, the accused raises its incarnation and gossips it to the
+    // rest.
     world.partition([observer!]);
     for (const tag of ['1', '2']) {
       world.command(accused, { type: 'set-tags', tags: new Map([['tag', tag]]) });
@@ -105,19 +107,19 @@ describe('a refutation that gossip did not bring', () => {
     return observer!.seen.some((effect) => effect.type === 'member' && effect.change === 'failed');
   };
 
-  it('is asked for before it is too late', () => {
+  it('is requested directly before the suspicion expires', () => {
     expect(declaredDead(false)).toBe(true);
     expect(declaredDead(true)).toBe(false);
   });
 });
 
-describe('strangers', () => {
+describe('unknown senders', () => {
   const victim = { host: '192.0.2.99', port: 9 };
   const source = { address: victim, name: 'victim' };
   const packetsOf = (effects: readonly GossipEffect[]) =>
     effects.filter((effect) => effect.type === 'send-packet');
 
-  it('cannot aim our answers at others', () => {
+  it('cannot redirect our replies to a third party', () => {
     const world = cluster(3);
     const [member] = world.members;
     const ping = encodePing({ sequence: 7, node: 'm0', source });
@@ -130,11 +132,11 @@ describe('strangers', () => {
     expect(relayed!.bytes.length).toBeLessThanOrEqual(encodeIndirectPing(request).length);
   });
 
-  it('get no more bytes than they sent', () => {
+  it('receive no more bytes than they sent', () => {
     const settings = { ...lanSettings, coordinates: true };
     const world = cluster(3, settings);
     const [member] = world.members;
-    // There is news that could ride along.
+    // Queue broadcasts that could be piggybacked.
     for (let index = 0; index < 5; index++) {
       const payload = new Uint8Array(200).fill(index);
       world.command(member!, { type: 'user-event', name: 'news', payload });
@@ -146,7 +148,7 @@ describe('strangers', () => {
     expect(answer!.bytes.length).toBeLessThanOrEqual(ping.length + 8);
   });
 
-  it('cannot aim the whole cluster by a query', () => {
+  it('cannot use a query to direct the cluster’s responses at a third party', () => {
     const world = cluster(3);
     const [member] = world.members;
     const query = encodeQuery({

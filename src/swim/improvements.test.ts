@@ -1,6 +1,6 @@
 /**
- * What we do better than memberlist and Serf without changing the wire: each test names the fault
- * of the original that its users suffer from.
+ * Wire-compatible improvements over memberlist and Serf. Each test names the upstream problem that
+ * it covers.
  */
 import { describe, expect, it } from 'vitest';
 import { GossipWorld, type WorldMember } from '../../bench/gossip/gossip-world.ts';
@@ -27,7 +27,7 @@ const counter = (member: WorldMember, name: string): number =>
   member.core!.statistics().counters.get(name) ?? 0;
 const score = (member: WorldMember): number => member.core!.statistics().healthScore;
 
-/** Gives bytes to a member as a packet of a stranger, and returns what it does at once. */
+/** Delivers a packet from an unknown sender to a member and returns the immediate effects. */
 function effectsOf(world: GossipWorld, member: WorldMember, bytes: Uint8Array): GossipEffect[] {
   const effects: GossipEffect[] = [];
   world.observe = (_, effect) => effects.push(effect);
@@ -45,9 +45,9 @@ describe('early nack', () => {
     return world;
   };
 
-  it('keeps members healthy whose helpers do answer', () => {
-    // Memberlist's nack leaves when the prober's time is over: healthy members believe that they
-    // hear nobody, and wait up to eight times as long before they notice anything.
+  it('keeps a member healthy when its indirect probers respond', () => {
+    // Memberlist sends its nack after the prober's deadline. Healthy members then count it as
+    // missed, and take up to eight times as long to detect failures.
     expect(
       afterCrash(false)
         .members.slice(0, 7)
@@ -56,7 +56,7 @@ describe('early nack', () => {
     for (const member of afterCrash(true).members.slice(0, 7)) expect(score(member)).toBe(0);
   });
 
-  it('grants peers of other make, whose nack is late, the time that it needs', () => {
+  it('waits for the late nacks of other implementations', () => {
     const world = cluster(8, quiet, 3);
     for (const member of world.members.slice(1, 7)) {
       world.crash(member);
@@ -77,11 +77,11 @@ describe('two members', () => {
     const world = cluster(2);
     const before = counter(world.members[0]!, 'probes');
     world.run(20_000);
-    // Memberlist loses a tick whenever its list comes round: 10 probes, not 20.
+    // Memberlist loses a tick whenever its list wraps around: 10 probes, not 20.
     expect(counter(world.members[0]!, 'probes') - before).toBeGreaterThanOrEqual(19);
   });
 
-  it('find each other dead in the shortest time', () => {
+  it('detect each other’s failure within the minimum timeout', () => {
     const world = cluster(2);
     world.crash(world.members[1]!);
     const gone = () => world.members[0]!.statuses().get('m1') === 'failed';
@@ -90,10 +90,10 @@ describe('two members', () => {
 });
 
 describe('incarnations', () => {
-  it('of a restarted member need not be remembered by it (memberlist #311)', () => {
+  it('need not be persisted across a restart (memberlist #311)', () => {
     const world = cluster(5);
     const restarted = world.members[4]!;
-    // In its first life it refuted a lot.
+    // Raise its incarnation with many refutations before the restart.
     for (let time = 0; time < 30; time++) {
       const tags = new Map([['time', String(time)]]);
       world.command(restarted, { type: 'set-tags', tags });
@@ -103,8 +103,8 @@ describe('incarnations', () => {
     world.run(20_000);
     expect(world.members[0]!.statuses().get('m4')).toBe('failed');
     world.start(restarted);
-    // It joins nobody: only its own announcement, at incarnation 1, reaches one member. Memberlist
-    // ignores that as old news, and the member stays dead to all.
+    // It does not join: only its alive message, at incarnation 1, reaches one member. Memberlist
+    // ignores that as stale, so the cluster still considers the member dead.
     const alive = {
       incarnation: 1,
       node: 'm4',
@@ -126,7 +126,7 @@ describe('incarnations', () => {
     expect(world.runUntil(back, 3_000)).toBe(true);
   });
 
-  it('at their end are not followed into overflow', () => {
+  it('do not overflow at the maximum value', () => {
     const world = cluster(2);
     const [member] = world.members;
     const accusation = { incarnation: 0xffff_ffff, node: 'm0', from: 'm1' };
@@ -137,7 +137,7 @@ describe('incarnations', () => {
 });
 
 describe('an incompatible cluster', () => {
-  it('is refused loudly on both sides', () => {
+  it('is rejected with an error on both sides', () => {
     const world = cluster(2);
     const [member] = world.members;
     const future = Uint8Array.of(6, 9, 7, 2, 5, 5);
@@ -148,7 +148,7 @@ describe('an incompatible cluster', () => {
     world.observe = (_, effect) => effects.push(effect);
     world.input(member!, { type: 'stream-accepted', stream: 1_001, from: node.address });
     world.input(member!, { type: 'stream-data', stream: 1_001, bytes });
-    // Memberlist answers such a join as any other, drops it, and tells nobody.
+    // Memberlist responds to such a join as usual, then drops it without reporting an error.
     const written = effects.find((effect) => effect.type === 'write-stream');
     expect(written?.bytes[0]).toBe(13);
     expect(Buffer.from(written!.bytes).toString('latin1')).toContain('incompatible');
@@ -183,7 +183,7 @@ describe('an incompatible cluster', () => {
 });
 
 describe('labels', () => {
-  it('keep clusters apart that share addresses (consul #260)', () => {
+  it('separate clusters that share addresses (consul #260)', () => {
     const world = new GossipWorld({ seed: 1, settings: { ...quiet, label: 'red' } });
     const [red, blue] = [
       world.add('red'),
@@ -210,13 +210,13 @@ describe('limits on events', () => {
       }),
     );
 
-  it('keep one loud name from pushing out all others', () => {
+  it('keep one busy event name from evicting all others', () => {
     const world = cluster(3, { ...quiet, broadcastsMax: 300, userEventsPerNameMax: 100 });
     const [member] = world.members;
     world.pause(world.members[1]!);
     world.pause(world.members[2]!);
     effectsOf(world, member!, event('quiet', 1));
-    // Serf has one queue for all names; its oldest events fall out unsent.
+    // Serf has one queue for all names, and drops its oldest events unsent.
     for (let time = 2; time < 500; time++) effectsOf(world, member!, event('loud', time));
     expect(member!.core!.statistics().eventQueue).toBeLessThanOrEqual(101);
     expect(counter(member!, 'events-group-full')).toBeGreaterThan(300);
@@ -228,7 +228,7 @@ describe('limits on events', () => {
     expect(world.runUntil(heard, 10_000)).toBe(true);
   });
 
-  it('refuse a teller that is too loud, rather than lose what it said before', () => {
+  it('reject a sender that is too fast instead of dropping its earlier events', () => {
     const world = cluster(1, { ...quiet, userEventsPerNameMax: 5 });
     const tell = (index: number) =>
       world.command(world.members[0]!, {
@@ -240,7 +240,7 @@ describe('limits on events', () => {
     expect(() => tell(5)).toThrow(QuorateError);
   });
 
-  it('drop what fits into no packet, which would wait for ever (consul #7960)', () => {
+  it('drop events too large for a packet, which would stay queued forever (consul #7960)', () => {
     const world = cluster(2);
     effectsOf(world, world.members[0]!, event('huge', 1, 2_000));
     expect(counter(world.members[0]!, 'events-too-large')).toBe(1);
@@ -250,7 +250,7 @@ describe('limits on events', () => {
 });
 
 describe('settings', () => {
-  it('of the presets are sound', () => {
+  it('of the presets are valid', () => {
     for (const settings of [lanSettings, wanSettings, localSettings]) {
       expect(faultsOfSettings(settings)).toEqual([]);
       expect(settings.probeIntervalMs).toBeGreaterThan(settings.probeTimeoutMs * 1.6);
@@ -266,7 +266,7 @@ describe('settings', () => {
     [{ queryBytesMax: 1_400 }, 'queryBytesMax'],
     [{ deadRetentionMs: 1 }, 'deadRetentionMs'],
     [{ coalesceQuietMs: 5 }, 'coalesceQuietMs'],
-  ])('%j are refused (memberlist #149)', (change, part) => {
+  ])('%j are rejected (memberlist #149)', (change, part) => {
     expect(() => validateSettings({ ...lanSettings, ...change })).toThrow(part);
   });
 });
@@ -275,7 +275,7 @@ describe('intents', () => {
   const leave = (node: string, lamportTime: number, prune = false) =>
     encodeUser(encodeLeave({ lamportTime, node, prune }));
 
-  it('about the unknown are bounded, and gossiped once (consul #7960, #8179)', () => {
+  it('for unknown members are bounded, and gossiped once (consul #7960, #8179)', () => {
     const world = cluster(2, { ...quiet, recentIntentsMax: 50, broadcastsMax: 200 });
     const [member] = world.members;
     for (let index = 0; index < 1_000; index++)
@@ -287,7 +287,7 @@ describe('intents', () => {
     expect(member!.core!.statistics().intentQueue).toBe(0);
   });
 
-  it('about a member that has left are remembered, not told for ever (consul #8179)', () => {
+  it('for a member that left are recorded, not rebroadcast forever (consul #8179)', () => {
     const world = cluster(3);
     world.command(world.members[2]!, { type: 'leave', request: 1 });
     world.run(15_000);
@@ -299,10 +299,10 @@ describe('intents', () => {
     expect(member!.core!.statistics().intentQueue).toBe(0);
   });
 
-  it('forced upon a live member end, even if it cannot refute (serf #359)', () => {
+  it('that force a live member to leave expire even if it cannot refute (serf #359)', () => {
     const world = cluster(3);
     const [a, b, c] = world.members;
-    // c never hears of it: it reaches b alone, and b's gossip of it is lost.
+    // c never receives the intent: it reaches only b, and b's gossip is lost.
     world.loss = 1;
     effectsOf(world, b!, leave('m2', 50));
     expect(b!.statuses().get('m2')).toBe('leaving');
@@ -311,7 +311,7 @@ describe('intents', () => {
     for (const member of [a!, b!, c!]) expect(member.statuses().get('m2')).toBe('alive');
   });
 
-  it('forced upon a live member at the time of its own last join are refuted by it', () => {
+  it('that force a live member to leave are refuted even at the time of its last join', () => {
     const world = cluster(2);
     const [, member] = world.members;
     const lamportTime = member!.core!.lamportTimes.member - 1;
@@ -321,7 +321,7 @@ describe('intents', () => {
     expect(counter(member!, 'leave-refuted')).toBe(1);
   });
 
-  it('forced upon a live member are refuted by it', () => {
+  it('that force a live member to leave are refuted', () => {
     const world = cluster(3);
     world.command(world.members[0]!, { type: 'force-leave', request: 1, name: 'm2' });
     expect(world.members[0]!.statuses().get('m2')).toBe('leaving');
@@ -329,11 +329,11 @@ describe('intents', () => {
   });
 });
 
-describe('the dead', () => {
-  it('that were pruned do not come back by a stale push/pull (consul #9962, memberlist #312)', () => {
+describe('dead members', () => {
+  it('that were pruned stay gone after a stale push/pull (consul #9962, memberlist #312)', () => {
     const world = cluster(5);
     const [a, , , stale, dead] = world.members;
-    // One member is cut off, and remembers the dead one as alive.
+    // One member is partitioned and still considers the dead one alive.
     world.partition([stale!]);
     world.crash(dead!);
     world.run(15_000);
@@ -358,7 +358,7 @@ describe('the dead', () => {
     expect(a!.core!.member('m4')).toBeUndefined();
   });
 
-  it('give their name to a new address after a while (memberlist #157)', () => {
+  it('release their name to a new address after a delay (memberlist #157)', () => {
     const world = cluster(4);
     world.crash(world.members[3]!);
     world.run(50_000);

@@ -23,13 +23,13 @@ import {
 } from './wire/serf-messages.ts';
 import { WireError } from './wire/wire-error.ts';
 
-/** Names of queries that never reach an application. */
+/** The name prefix of internal queries, which never reach the application. */
 export const internalPrefix = '_serf_';
 const keyQueries = ['install-key', 'use-key', 'remove-key', 'list-keys'] as const;
 type KeyQuery = (typeof keyQueries)[number];
-/** Serf's number for a member that is alive. */
+/** Serf's status code for a live member. */
 const statusAlive = 1;
-/** Of an answer, what name, key and frame may take. */
+/** Bytes reserved in a response for the name, key and framing. */
 const answerFrameBytes = 128;
 const textDecoder = new TextDecoder();
 const textEncoder = new TextEncoder();
@@ -49,7 +49,7 @@ export class InternalQueries {
     membership: () => Membership;
     keyring: Keyring;
     queries: Queries;
-    /** Called when the majority says that our name is another's. */
+    /** Called when the majority assigns our name to another member. */
     mustGo: (reason: string) => void;
   }) {
     this.#context = parts.context;
@@ -60,7 +60,7 @@ export class InternalQueries {
     this.#mustGo = parts.mustGo;
   }
 
-  /** Takes a query that is internal; false if it is for the application. */
+  /** Handles an internal query. Returns false if the query is for the application. */
   take(query: QueryMessage, answer: (payload: Uint8Array) => void): boolean {
     if (!query.name.startsWith(internalPrefix)) return false;
     const name = query.name.slice(internalPrefix.length);
@@ -91,7 +91,7 @@ export class InternalQueries {
       counts.set(text, (counts.get(text) ?? 0) + 1);
     const queryName = operation.kind === 'list' ? 'list-keys' : `${operation.kind}-key`;
     let ended = false;
-    // Our own answer may come while the question is still being asked.
+    // Our own response may arrive synchronously, before `key` is assigned.
     let key: QueryKey | undefined;
     key = this.#queries.ask({
       name: internalPrefix + queryName,
@@ -104,7 +104,7 @@ export class InternalQueries {
         if (response.message !== '') messages.set(from, response.message);
         for (const text of response.keys) countOne(keys, text);
         if (response.primaryKey !== '') countOne(primaryKeys, response.primaryKey);
-        // When all have answered there is nothing to wait for.
+        // Finish early once every member has responded.
         if (responses < members) return;
         ended = true;
         if (key !== undefined) this.#queries.cancel(key);
@@ -114,7 +114,7 @@ export class InternalQueries {
     if (ended) this.#queries.cancel(key);
   }
 
-  /** Another address claims our name: whom do the others know by it? */
+  /** Resolves a name conflict by asking the other members which address they have for our name. */
   resolveConflict(claimant: Address): void {
     const { self } = this.#membership();
     if (this.#resolving || !this.#queries.hasRoom) return;
@@ -148,7 +148,7 @@ export class InternalQueries {
 
   #answerConflict(payload: Uint8Array, answer: (payload: Uint8Array) => void): void {
     const name = textDecoder.decode(payload);
-    // Whose name it is does not judge in its own cause.
+    // A member does not vote on a conflict over its own name.
     if (name === this.#membership().self.name) return;
     const record = this.#table.get(name);
     if (record === undefined) return;
@@ -185,7 +185,7 @@ export class InternalQueries {
     answer(encodeKeyResponse({ result, message: fault ?? '', keys: [], primaryKey: '' }));
   }
 
-  /** As many keys as an answer holds; the message says if some had to stay out. */
+  /** Lists as many keys as fit in a response. The message reports any truncation. */
   #listKeys(): Uint8Array {
     const keys = this.#keyring.keys.map(base64);
     const primaryKey = keys[0]!;

@@ -13,16 +13,16 @@ export class LamportClock {
     return this.#time;
   }
 
-  /** The present time, for something that we tell; the next will be later. */
+  /** Returns the time for an outgoing message and advances the clock. */
   tick(): number {
     const time = this.#time;
     this.witness(time);
     return time;
   }
 
-  /** After what we hear, our time is later than its own. */
+  /** Advances the clock past a received time. */
   witness(time: number): void {
-    // At the end of exact numbers the clock stands still rather than go wrong.
+    // Saturate at the largest safe integer rather than lose precision.
     if (time >= this.#time) this.#time = Math.min(time + 1, Number.MAX_SAFE_INTEGER);
   }
 }

@@ -21,9 +21,9 @@ function table(size: number) {
 
 const anybody = () => true;
 
-describe('the table of members', () => {
-  // SWIM, section 4.3: whoever fails is probed within 2n − 1 intervals.
-  it('gives each to be probed once in every round, in changing orders', () => {
+describe('the member table', () => {
+  // SWIM, section 4.3: a failed member is probed within 2n − 1 intervals.
+  it('yields each member for probing once per round, in varying order', () => {
     const { members, records } = table(10);
     const orders = new Set<string>();
     for (let round = 0; round < 20; round++) {
@@ -34,7 +34,7 @@ describe('the table of members', () => {
     expect(orders.size).toBeGreaterThan(15);
   });
 
-  it('comes round without losing a turn, and ends if nobody is wanted', () => {
+  it('wraps around without skipping a probe, and stops if no member matches', () => {
     const { members, records } = table(2);
     const other = (record: { name: string }) => record !== records[0];
     for (let turn = 0; turn < 5; turn++) {
@@ -43,7 +43,7 @@ describe('the table of members', () => {
     expect(members.nextToProbe(() => false, anybody)).toBeUndefined();
   });
 
-  it('counts the living, and drops the dead from the list but not from memory', () => {
+  it('counts live members, and drops dead ones from the probe list but keeps their records', () => {
     const { members, records } = table(4);
     members.setState(records[1]!, 'suspect', 1);
     members.setState(records[2]!, 'dead', 1);
@@ -58,7 +58,7 @@ describe('the table of members', () => {
     expect(members.knowsAddress(records[2]!.address)).toBe(false);
   });
 
-  it('picks different members, all that are wanted if need be', () => {
+  it('picks distinct members, up to all that match', () => {
     const { members, records } = table(50);
     for (let time = 0; time < 100; time++) {
       expect(new Set(members.pick(3, anybody)).size).toBe(3);

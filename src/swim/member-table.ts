@@ -11,15 +11,15 @@ import type { Suspicion } from './suspicion.ts';
 import type { Timer } from './timers.ts';
 import type { WireState } from './wire/messages.ts';
 
-/** What SWIM knows of a member. */
+/** SWIM's state for one member. */
 export interface MemberRecord {
   readonly name: string;
   address: Address;
   meta: Uint8Array;
   versions: Uint8Array;
-  /** Grows with everything that the member says of itself; only the member itself raises it. */
+  /** Orders the member's announcements. Only the member itself increments it. */
   incarnation: number;
-  /** Change it through the table, which counts. */
+  /** Change only through the table, which maintains the counts. */
   readonly state: WireState;
   stateChangeMs: number;
   /** Present exactly while the state is `suspect`. */
@@ -27,7 +27,7 @@ export interface MemberRecord {
   suspicionTimer: Timer | undefined;
 }
 
-/** An address as a key. */
+/** Returns a map key for an address. */
 export function addressKey(address: Address): string {
   return `${address.host} ${address.port}`;
 }
@@ -36,7 +36,7 @@ export function sameAddress(a: Address, b: Address): boolean {
   return a.port === b.port && a.host === b.host;
 }
 
-/** Whether a member is out: nobody probes or asks it. */
+/** Whether a member is dead or has left. Such members are not probed or queried. */
 export function isGone(record: MemberRecord): boolean {
   return record.state === 'dead' || record.state === 'left';
 }
@@ -45,7 +45,7 @@ export class MemberTable {
   readonly #random: Random;
   readonly #byName = new Map<string, MemberRecord>();
   readonly #list: MemberRecord[] = [];
-  /** How many records name an address: packets go only where a member is. */
+  /** The number of records per address, to check that a destination belongs to a member. */
   readonly #addresses = new Map<string, number>();
   #living = 0;
   #probeIndex = 0;
@@ -54,12 +54,12 @@ export class MemberTable {
     this.#random = random;
   }
 
-  /** Members known by name, dead ones too. */
+  /** The number of known members, including dead ones. */
   get size(): number {
     return this.#byName.size;
   }
 
-  /** Members alive or suspected, this one included. */
+  /** The number of alive or suspect members, including this one. */
   get living(): number {
     return this.#living;
   }
@@ -72,12 +72,12 @@ export class MemberTable {
     return this.#byName.values();
   }
 
-  /** Whether some member says that it is there. */
+  /** Whether any known member advertises this address. */
   knowsAddress(address: Address): boolean {
     return this.#addresses.has(addressKey(address));
   }
 
-  /** Adds a member, at a random place of the list, so that all probe it at different times. */
+  /** Inserts a member at a random list position, so that members probe it at different times. */
   add(fields: Omit<MemberRecord, 'suspicion' | 'suspicionTimer'>): MemberRecord {
     const record: MemberRecord = { ...fields, suspicion: undefined, suspicionTimer: undefined };
     this.#byName.set(record.name, record);
@@ -93,7 +93,7 @@ export class MemberTable {
     record.stateChangeMs = nowMs;
     if (wasGone === isGone(record)) return;
     this.#living += wasGone ? 1 : -1;
-    // One that was off the list already comes back to it.
+    // Put a revived member back on the probe list if it was already removed.
     if (wasGone && !this.#list.includes(record)) this.#enlist(record);
   }
 
@@ -114,9 +114,9 @@ export class MemberTable {
   }
 
   /**
-   * The next to be probed that `wanted` takes, each in turn; `undefined` if there is none. At the
-   * end of a turn the list is shuffled, and those for whom `keep` is false go from it. Coming round
-   * costs no tick of its own: memberlist's does, so that of two members each is probed only every
+   * Returns the next member, in round-robin order, that satisfies `wanted`, or `undefined`. After
+   * each pass the list is shuffled and members that fail `keep` are removed. Wrapping around does
+   * not consume a tick. In memberlist it does, so in a two-member cluster each is probed only every
    * other interval.
    */
   nextToProbe(
@@ -137,12 +137,12 @@ export class MemberTable {
     }
   }
 
-  /** Up to `count` different members that `wanted` takes, at random. */
+  /** Picks up to `count` distinct random members that satisfy `wanted`. */
   pick(count: number, wanted: (record: MemberRecord) => boolean): MemberRecord[] {
     const list = this.#list;
     const picked: MemberRecord[] = [];
     if (list.length === 0) return picked;
-    // Guessing is fast where most are wanted; what it missed in a small cluster a walk finds.
+    // Random sampling is fast when most members match. A scan finds any that it missed.
     for (let tries = 0; tries < count * 4 && picked.length < count; tries++) {
       const record = list[this.#random.below(list.length)]!;
       if (!picked.includes(record) && wanted(record)) picked.push(record);

@@ -29,26 +29,26 @@ import {
 
 /** Incarnations are 32 bits on the wire. */
 export const incarnationMax = 0xffff_ffff;
-/** One who announces what we know to be stale is told so, but not more often than this. */
+/** The minimum interval between corrections sent to a member that announces stale state. */
 const correctionIntervalMs = 1_000;
 
-/** What somebody else believes of a name that is taken. */
+/** Another member's view of a name that is already in use. */
 export interface NameClaim {
   readonly address: Address;
   readonly incarnation: number;
   readonly state: WireState;
 }
 
-/** Who is to know what happens to members. */
+/** Receives membership changes. */
 export interface MembershipListener {
   joined(record: MemberRecord): void;
   updated(record: MemberRecord): void;
   gone(record: MemberRecord): void;
-  /** A name that is taken is known at another address. */
+  /** A name that is in use was reported at a different address. */
   conflict(record: MemberRecord, claim: NameClaim): void;
-  /** Sends one message to somebody who is behind. */
+  /** Sends a correction to a member with stale state. */
   correct(to: Address, message: Uint8Array): void;
-  /** Tells somebody who is behind that we are here. */
+  /** Announces this member to a member with stale state. */
   introduce(to: Address): void;
 }
 
@@ -144,7 +144,7 @@ export class Membership {
     const record = this.#table.get(message.node);
     if (record === undefined || message.incarnation < record.incarnation) return;
     if (isGone(record)) {
-      // Whoever has left frees its name at once; so does one that failed, and then says that it left.
+      // Leaving frees the name immediately, even if the member was first declared dead.
       if (message.from === message.node && record.state === 'dead') {
         record.incarnation = message.incarnation;
         this.#table.setState(record, 'left', this.#context.nowMs);
@@ -170,7 +170,9 @@ export class Membership {
     this.#listener.gone(record);
   }
 
-  /** Learns from a push/pull. The dead of others are only suspects to us: they may refute. */
+  /**
+   * Merges a push/pull. Members that the peer lists as dead become suspects, so they can refute.
+   */
   merge(nodes: readonly PushPullNode[]): void {
     for (const node of nodes) {
       if (this.#isFormerSelf(node)) {
@@ -185,9 +187,9 @@ export class Membership {
   }
 
   /**
-   * Everything we know, as it goes into a push/pull, but those who are gone only while that is news.
-   * Current memberlist forgets them after gossipToTheDeadMs; told of it later, it would take a
-   * member that has come back since for gone again.
+   * Returns the member list for a push/pull. Dead and departed members are included only while the
+   * change is recent: current memberlist forgets them after `gossipToTheDeadMs`, and a later report
+   * would make it mark a member that has since returned as gone again.
    */
   nodes(): PushPullNode[] {
     const newsMs = this.#context.settings.gossipToTheDeadMs / 2;
@@ -204,18 +206,18 @@ export class Membership {
     }));
   }
 
-  /** Tells everybody that we are here. */
+  /** Broadcasts that this member is alive. */
   announce(): void {
     this.#queue.add({ bytes: this.announcement(), subject: this.self.name });
   }
 
-  /** What we say of ourselves. */
+  /** Returns this member's encoded alive message. */
   announcement(): Uint8Array {
     const { name, incarnation, address, meta, versions } = this.self;
     return encodeAlive({ incarnation, node: name, address, meta, versions });
   }
 
-  /** Tells everybody new meta data of ours. */
+  /** Updates and broadcasts this member's metadata. */
   updateMeta(meta: Uint8Array): void {
     this.self.meta = meta;
     this.self.incarnation = Math.min(incarnationMax, this.self.incarnation + 1);
@@ -223,14 +225,14 @@ export class Membership {
     this.#listener.updated(this.self);
   }
 
-  /** Tells everybody that we are gone; `sent` is called once that was sent often enough. */
+  /** Broadcasts this member's leave. Calls `sent` when it reaches the retransmit limit. */
   leave(sent: () => void): void {
     this.#hasLeft = true;
     const { name, incarnation } = this.self;
     this.dead({ incarnation, node: name, from: name }, sent);
   }
 
-  /** Forgets the dead whose time is over. */
+  /** Removes dead members whose retention period has expired. */
   reap(): void {
     const { deadRetentionMs } = this.#context.settings;
     for (const record of this.#table.all()) {
@@ -240,7 +242,7 @@ export class Membership {
     this.#correctedMs.clear();
   }
 
-  /** Whether this is how somebody remembers us from another address, and does not let us back. */
+  /** Whether this record has our name at an old address, which would keep us from rejoining. */
   #isFormerSelf(node: PushPullNode): boolean {
     if (node.name !== this.self.name || this.#hasLeft) return false;
     return node.state !== 'left' && !sameAddress(node.address, this.self.address);
@@ -268,7 +270,10 @@ export class Membership {
     this.#listener.joined(record);
   }
 
-  /** A known name at another address: a replaced machine if the old is gone, else a conflict. */
+  /**
+   * Handles a known name at a new address: a replacement if the old member is gone, else a
+   * conflict.
+   */
   #moved(record: MemberRecord, message: Omit<AliveMessage, 'type'>): void {
     const { deadNodeReclaimMs } = this.#context.settings;
     const deadForMs = this.#context.nowMs - record.stateChangeMs;
@@ -280,7 +285,7 @@ export class Membership {
       this.#listener.conflict(record, { ...message, state: 'alive' });
       return;
     }
-    // The newcomer's incarnation counts anew: it never heard of its predecessor's.
+    // The replacement's incarnation starts over, because it does not know its predecessor's.
     this.#table.setAddress(record, message.address);
     this.#accept(record, message);
   }
@@ -293,7 +298,7 @@ export class Membership {
       sameBytes(message.meta, self.meta) &&
       sameBytes(message.versions, self.versions);
     if (isOurs) return;
-    // Something of an earlier life of ours.
+    // The message is from a previous run of this member.
     this.#refute(message.incarnation);
   }
 
@@ -319,9 +324,9 @@ export class Membership {
   }
 
   /**
-   * Somebody says that a member is there which we know to be gone. Perhaps that is old news; perhaps
-   * it has come back, with the incarnation of its youth, and does not know that it must refute. Told
-   * at once, it need not wait for a push/pull with one who remembers (memberlist #311).
+   * Handles an alive message for a member that we know is gone. Either the message is stale, or the
+   * member restarted with a low incarnation and does not know that it must refute. Notifying it
+   * directly saves waiting for a push/pull with a member that remembers it (memberlist #311).
    */
   #tellItIsGone(record: MemberRecord): void {
     if (!this.#mayCorrect(record.name)) return;
@@ -330,7 +335,7 @@ export class Membership {
     this.#listener.correct(record.address, encodeDead({ incarnation, node: name, from }));
   }
 
-  /** An accuser of ours has not heard our refutation. */
+  /** Resends our refutation to an accuser that missed it. */
   #remind(accuser: string): void {
     const record = this.#table.get(accuser);
     if (record === undefined || this.#hasLeft) return;
@@ -358,10 +363,10 @@ export class Membership {
     this.announce();
   }
 
-  /** Whether a death that another declared is only a suspicion to us, as yet. */
+  /** Whether to treat another member's dead message as only a suspicion for now. */
   #wantsSecondOpinion(record: MemberRecord, message: Omit<DeadMessage, 'type'>): boolean {
     if (!this.#context.settings.lifeguard.secondOpinion) return false;
-    // Members speak for themselves, and we do.
+    // A member's own leave and our own verdict need no second opinion.
     if (message.from === message.node || message.from === this.self.name) return false;
     this.suspect(message);
     const { suspicion } = record;

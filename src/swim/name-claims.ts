@@ -11,14 +11,14 @@ import type { MemberTable } from './member-table.ts';
 import { incarnationMax, type Membership, type NameClaim } from './membership.ts';
 import { encodeAlive, encodeDead, encodePing } from './wire/messages.ts';
 
-/** Whoever is there answers within so many probe intervals, even after a lost packet or two. */
+/** A live member responds within this many probe intervals, even if a packet or two is lost. */
 const answerIntervals = 2;
-/** After a farewell, news of the old address is still going round for so many probe intervals. */
+/** After a takeover, gossip about the old address circulates for this many probe intervals. */
 const quietIntervals = 5;
 
-/** What this module needs of others. */
+/** The callbacks that name conflict handling depends on. */
 export interface NameClaimsHost {
-  /** Pings over TCP; `ended` tells whether it was answered. */
+  /** Pings over TCP. Calls `ended` with whether an ack arrived. */
   pingOverTcp(options: {
     address: Address;
     message: Uint8Array;
@@ -27,7 +27,7 @@ export interface NameClaimsHost {
     ended: (answered: boolean) => void;
   }): void;
   send(to: Address, message: Uint8Array): void;
-  /** Two members have our name: asks the others which of them they know by it. */
+  /** Starts a majority vote on which of two members owns our name. */
   askMajority(claimant: Address): void;
 }
 
@@ -38,7 +38,7 @@ export class NameClaims {
   readonly #host: NameClaimsHost;
   #checking = false;
   #quietUntilMs = Number.NEGATIVE_INFINITY;
-  /** For so long somebody may still know us by the address of an earlier run. */
+  /** Until this time, other members may still have our previous run's address. */
   #farewellUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: {
@@ -53,7 +53,7 @@ export class NameClaims {
     this.#host = parts.host;
   }
 
-  /** Somebody knows our name at another address. */
+  /** Handles a report of our name at a different address. */
   contested(claim: NameClaim): void {
     const { nowMs, settings } = this.#context;
     if (this.#checking || nowMs < this.#quietUntilMs || this.#membership.hasLeft) return;
@@ -75,8 +75,8 @@ export class NameClaims {
   }
 
   /**
-   * Tells somebody that we are here; after a farewell of the earlier run, if that is not long ago,
-   * since until then nobody believes it who still waits for an answer from the old address.
+   * Announces this member to `to`. Shortly after a takeover, first sends a leave for the previous
+   * run, because a member that still has the old address would reject the announcement.
    */
   introduce(to: Address): void {
     const { nowMs, settings } = this.#context;
@@ -86,13 +86,13 @@ export class NameClaims {
     }
     const { name: node, incarnation } = this.#membership.self;
     this.#host.send(to, encodeDead({ incarnation: incarnation - 1, node, from: node }));
-    // Memberlist reads what is alive before what is dead, so the two must not arrive together.
+    // Memberlist processes alive messages before dead ones, so the two must not arrive together.
     this.#context.after(settings.gossipIntervalMs, () => {
       if (!this.#membership.hasLeft) this.#host.send(to, this.#membership.announcement());
     });
   }
 
-  /** Ends the earlier run for everybody, and then introduces this one. */
+  /** Tells every member that the previous run left, then announces this one. */
   #takeOver(claim: NameClaim): void {
     const { self } = this.#membership;
     const revived = Math.max(self.incarnation, claim.incarnation) + 1;
@@ -113,7 +113,7 @@ export class NameClaims {
     const alive = encodeAlive({ incarnation: revived, node, address, meta, versions });
     for (const record of this.#table.all()) {
       if (record === self || record.state !== 'alive') continue;
-      // Who is dead already cannot leave any more, in memberlist's eyes, unless it was alive again.
+      // Memberlist ignores a leave for a dead member, so revive the old record first.
       if (claim.state === 'dead') this.#host.send(record.address, alive);
       this.introduce(record.address);
     }

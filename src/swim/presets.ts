@@ -6,16 +6,16 @@
  */
 import type { GossipSettings } from './settings.ts';
 
-/** One data centre: failures are seen in about ten seconds at 100 members. */
+/** For one data centre. Detects failures in about ten seconds with 100 members. */
 export const lanSettings: GossipSettings = {
   tcpTimeoutMs: 10_000,
-  // A single lossy path must not decide; with three helpers and 10 % loss one probe in 10^4 fails.
+  // Tolerates a lossy path: with three indirect probes and 10% loss, 1 probe in 10^4 fails.
   indirectChecks: 3,
-  // 4 · ⌈log10(n + 1)⌉ rounds of fanout 3 reach everybody with overwhelming likelihood.
+  // 4 · ⌈log10(n + 1)⌉ rounds of fanout 3 reach every member with very high probability.
   retransmitMult: 4,
   // 4 s at 10 members, 8 s at 100: several rounds of gossip in which to refute.
   suspicionMult: 4,
-  // Nobody confirms when we are the slow one: then six times as long.
+  // If we are the slow member, no confirmations arrive and the timeout is six times as long.
   suspicionMaxTimeoutMult: 6,
   pushPullIntervalMs: 30_000,
   probeTimeoutMs: 500,
@@ -24,9 +24,9 @@ export const lanSettings: GossipSettings = {
   gossipNodes: 3,
   gossipIntervalMs: 200,
   gossipToTheDeadMs: 30_000,
-  // As long as the dead are told that they are dead: after that a new address may have the name.
+  // Matches how long dead members receive gossip. After that, a new address may reuse the name.
   deadNodeReclaimMs: 30_000,
-  // Ten intervals of push/pull: by then even a member that was cut off has heard of the death.
+  // Ten push/pull intervals: enough for even a partitioned member to learn of the failure.
   deadRetentionMs: 300_000,
   awarenessMax: 8,
   lifeguard: {
@@ -42,7 +42,7 @@ export const lanSettings: GossipSettings = {
   // Fits into one Ethernet frame with the headers of IPv6 and UDP.
   packetBytesMax: 1_400,
   compression: true,
-  // Within a data centre bytes are cheaper than computing.
+  // Within a data centre, bandwidth is cheaper than CPU time.
   packetCompression: false,
   label: '',
   packetDecompressedBytesMax: 65_536,
@@ -73,17 +73,17 @@ export const lanSettings: GossipSettings = {
   sharedStateBytesMax: 2 ** 20,
 };
 
-/** Between data centres: round trips of a fraction of a second, and loss in bursts. */
+/** For links between data centres, with sub-second round trips and bursts of loss. */
 export const wanSettings: GossipSettings = {
   ...lanSettings,
   tcpTimeoutMs: 30_000,
-  // 30 s at 10 members: a path that is rerouted comes back within that.
+  // 30 s at 10 members, which is enough for a path to be rerouted.
   suspicionMult: 6,
   pushPullIntervalMs: 60_000,
   probeTimeoutMs: 3_000,
   probeIntervalMs: 5_000,
   packetCompression: true,
-  // Rounds are rarer, so each reaches one member more.
+  // Rounds are less frequent, so each reaches one more member.
   gossipNodes: 4,
   gossipIntervalMs: 500,
   gossipToTheDeadMs: 60_000,
@@ -91,7 +91,7 @@ export const wanSettings: GossipSettings = {
   deadRetentionMs: 600_000,
 };
 
-/** One machine: loopback loses nothing, so that one helper and short timeouts are enough. */
+/** For one machine. Loopback is lossless, so one indirect probe and short timeouts suffice. */
 export const localSettings: GossipSettings = {
   ...lanSettings,
   tcpTimeoutMs: 1_000,
@@ -110,5 +110,5 @@ export const localSettings: GossipSettings = {
 /** The presets by name. */
 export const gossipPresets = { lan: lanSettings, wan: wanSettings, local: localSettings } as const;
 
-/** A name of a preset. */
+/** The name of a preset. */
 export type GossipPreset = keyof typeof gossipPresets;

@@ -31,16 +31,16 @@ import { encodeCompound } from './wire/packet.ts';
 
 /** When an early nack is sent, as a share of the probe timeout. */
 const earlyNackShare = 0.8;
-/** Probes in others' stead under way at once; more are not helped. */
+/** The maximum number of concurrent probes on behalf of other members. Further ones are dropped. */
 const relaysMax = 1_024;
 
-/** What the prober needs of others. */
+/** The callbacks that the prober depends on. */
 export interface ProberHost {
-  /** What our acks carry to members. */
+  /** Returns the payload of acks sent to known members. */
   ackPayload(): Uint8Array | undefined;
-  /** A direct ack came back. */
+  /** Called when a direct ack arrives. */
   acked(record: MemberRecord, roundTripMs: number, payload: Uint8Array | undefined): void;
-  /** Pings over TCP; `ended` is called once, and tells whether it was answered in time. */
+  /** Pings over TCP. Calls `ended` once, with whether the ack arrived in time. */
   pingOverTcp(options: {
     address: Address;
     message: Uint8Array;
@@ -56,14 +56,14 @@ interface Probe {
   readonly sentMs: number;
   readonly deadlineMs: number;
   timer: Timer;
-  /** Whether only the target itself has been asked so far. */
+  /** True until indirect probing starts. */
   direct: boolean;
   nacksExpected: number;
   nacks: number;
   reachedOverTcp: boolean;
 }
 
-/** A ping that we sent for somebody else. */
+/** A ping sent on behalf of another member. */
 interface Relay {
   readonly replyTo: Address;
   readonly sequence: number;
@@ -79,9 +79,9 @@ export class Prober {
   readonly #awareness: Awareness;
   readonly #host: ProberHost;
   readonly #source: ProbeSource;
-  /** At most one probe is under way. */
+  /** At most one probe is in flight. */
   #probe: Probe | undefined;
-  /** The last that failed, while nacks for it may still come. */
+  /** The last failed probe, retained while its nacks may still arrive. */
   #late: Probe | undefined;
   readonly #relays = new Map<number, Relay>();
   #sequence = 0;
@@ -111,7 +111,7 @@ export class Prober {
     );
   }
 
-  /** Answers a ping, unless it is for somebody who was at our address before us. */
+  /** Acks a ping, unless it is for a member that previously had our address. */
   ping(message: PingMessage, from: Address): void {
     const { self } = this.#membership;
     if (message.node !== '' && message.node !== self.name) {
@@ -119,12 +119,13 @@ export class Prober {
       return;
     }
     const to = this.#answerAddress(message.source, from);
-    // To an address that is no member's, the answer is smaller than the question.
+    // Omit the payload for unknown addresses, so the ack is smaller than the ping (no
+    // amplification).
     const payload = this.#table.knowsAddress(to) ? this.#host.ackPayload() : undefined;
     this.#disseminator.sendWithNews(to, encodeAck({ sequence: message.sequence, payload }));
   }
 
-  /** Pings in somebody's stead. */
+  /** Pings a target on behalf of another member. */
   indirectPing(message: IndirectPingMessage, from: Address): void {
     if (this.#relays.size >= relaysMax) {
       this.#context.count('relays-full');
@@ -172,7 +173,7 @@ export class Prober {
   }
 
   #tick(): void {
-    // A probe that failed takes the whole interval, or several in bad health.
+    // A failing probe takes the whole interval, or several if local health is poor.
     if (this.#probe !== undefined) return;
     const { nowMs, settings } = this.#context;
     const record = this.#table.nextToProbe(
@@ -256,14 +257,14 @@ export class Prober {
     this.#context.count('probes-failed');
     this.#endProbe(probe, 0);
     this.#judgeOurselves(probe);
-    // It may have been forgotten, or have died, while we waited.
+    // The member may have been removed or declared dead in the meantime.
     if (this.#table.get(record.name) !== record || isGone(record)) return;
     this.#context.log('info', `'${record.name}' is suspected: no response to a probe`);
     const { name, incarnation } = record;
     this.#membership.suspect({ incarnation, node: name, from: this.#source.name });
   }
 
-  /** Who hears none of its helpers is itself in bad health. */
+  /** Updates local health. If indirect probers do not respond, our own network is suspect. */
   #judgeOurselves(probe: Probe): void {
     const score = () => {
       this.#late = undefined;
@@ -275,7 +276,7 @@ export class Prober {
       score();
       return;
     }
-    // Those of other make send their nacks so that they come just now.
+    // Other implementations send their nacks right at the deadline, so wait a little longer.
     this.#late = probe;
     this.#context.after(probeTimeoutMs * (1 - earlyNackShare), score);
   }
@@ -287,8 +288,8 @@ export class Prober {
   }
 
   /**
-   * Where an answer goes: the address that the sender claims, if a member is there, else where the
-   * packet came from. A claim alone must not let anyone aim our answers.
+   * Returns the reply address: the sender's claimed address if it is a known member's, otherwise
+   * the packet's source. This keeps a forged claim from redirecting our replies.
    */
   #answerAddress(source: ProbeSource | undefined, from: Address): Address {
     return source !== undefined && this.#table.knowsAddress(source.address) ? source.address : from;

@@ -7,10 +7,10 @@ import type { ProtocolVersions } from './api.ts';
 import { isGone, type MemberRecord } from './member-table.ts';
 import type { PushPullNode } from './wire/messages.ts';
 
-/** What we speak, in the order of the wire: memberlist 1 … 5 (2), Serf 2 … 5 (5). */
+/** Our versions in wire order (min, max, current): memberlist 1, 5, 2 and Serf 2, 5, 5. */
 export const ourVersions: Uint8Array = Uint8Array.of(1, 5, 2, 2, 5, 5);
 
-/** From this protocol on, members answer pings over TCP, send nacks, and check sums. */
+/** The first protocol versions that support TCP pings, nacks and checksums. */
 export const protocolOf = { tcpPing: 3, nack: 4, checksum: 5 } as const;
 
 export function readVersions(bytes: Uint8Array): ProtocolVersions {
@@ -24,15 +24,15 @@ export function readVersions(bytes: Uint8Array): ProtocolVersions {
   };
 }
 
-/** Whether an announcement's versions make sense at all. */
+/** Whether the versions in an alive message are well formed. */
 export function areVersionsSound(bytes: Uint8Array): boolean {
   const { protocolMin, protocolMax } = readVersions(bytes);
   return protocolMin > 0 && protocolMax > 0 && protocolMin <= protocolMax;
 }
 
 /**
- * Why the members of both sides could not form one cluster; `undefined` if they can. What all the
- * living can speak must contain what each listed member, dead ones too, does speak.
+ * Returns why the two sides cannot form one cluster, or `undefined` if they can. Every listed
+ * member, even a dead one, must use a version that all live members support.
  */
 export function incompatibility(
   ours: Iterable<MemberRecord>,
@@ -45,7 +45,7 @@ export function incompatibility(
   }));
   for (const node of theirs) {
     const versions = readVersions(node.versions);
-    // A member without versions is older than versions; memberlist lets it pass.
+    // A member without versions predates versioning, and memberlist accepts it.
     if (node.versions.length === 0) continue;
     listed.push({ name: node.name, alive: node.state === 'alive', versions });
   }

@@ -28,10 +28,10 @@ import {
   responseFlags,
 } from './wire/serf-messages.ts';
 
-/** More relays than this answer nothing that fewer would not. */
+/** More relays than this would not improve delivery. */
 const relayFactorMax = 5;
 
-/** A query of ours. */
+/** An outgoing query. */
 export interface Question {
   readonly name: string;
   readonly payload: Uint8Array;
@@ -51,7 +51,7 @@ interface Asked {
   readonly timer: Timer;
 }
 
-/** A query of somebody that we may answer. */
+/** An incoming query that awaits our response. */
 interface Open {
   readonly key: QueryKey;
   readonly address: Address;
@@ -61,9 +61,9 @@ interface Open {
 
 export interface QueriesHost {
   readonly patterns: Patterns;
-  /** Our own tags. */
+  /** Returns this member's tags. */
   tags(): ReadonlyMap<string, string>;
-  /** Takes a query that is internal; false if it is for the application. */
+  /** Handles an internal query. Returns false if the query is for the application. */
   internal(query: QueryMessage, answer: (payload: Uint8Array) => void): boolean;
   sendUser(to: Address, payload: Uint8Array): void;
 }
@@ -97,19 +97,19 @@ export class Queries {
     this.clock = new LamportClock(parts.time);
   }
 
-  /** How long a query runs by default. */
+  /** The default query timeout. */
   get timeoutMs(): number {
     const { gossipIntervalMs, queryTimeoutMult } = this.#context.settings;
     return gossipIntervalMs * queryTimeoutMult * Math.ceil(Math.log10(this.#table.living + 1));
   }
 
-  /** Whether one more query of ours may run. */
+  /** Whether another outgoing query can start. */
   get hasRoom(): boolean {
     return this.#asked.size < this.#context.settings.queriesMax;
   }
 
   /**
-   * Asks everybody, ourselves too.
+   * Queries all members, including this one.
    *
    * @throws QuorateError `gossip-too-large`, `gossip-overloaded`, `invalid-config`
    */
@@ -155,7 +155,7 @@ export class Queries {
     return { lamportTime: query.lamportTime, id: query.id };
   }
 
-  /** Ends a query of ours, if it still runs. */
+  /** Ends an outgoing query if it is still running. */
   cancel(key: QueryKey): void {
     const asked = this.#asked.get(keyText(key));
     if (asked === undefined) return;
@@ -164,7 +164,7 @@ export class Queries {
     asked.question.done(asked.acks.size, asked.responses.size);
   }
 
-  /** Ends all queries of ours. */
+  /** Ends all outgoing queries. */
   stop(): void {
     for (const { question, acks, responses, timer } of this.#asked.values()) {
       timer.cancel();
@@ -174,12 +174,12 @@ export class Queries {
     this.#open.clear();
   }
 
-  /** A query came by gossip; `bytes` are its own. */
+  /** Handles a gossiped query. `bytes` is its encoded form. */
   heard(query: QueryMessage, bytes: Uint8Array): void {
     this.#take({ ...query, payload: query.payload.slice() }, bytes);
   }
 
-  /** An ack or an answer came to a query of ours. */
+  /** Handles an ack or a response to an outgoing query. */
   responded(response: QueryResponseMessage): void {
     const asked = this.#asked.get(keyText(response));
     if (asked === undefined) {
@@ -188,7 +188,7 @@ export class Queries {
     }
     const isAck = (response.flags & responseFlags.acknowledge) !== 0;
     const heard = isAck ? asked.acks : asked.responses;
-    // Relays bring the same several times.
+    // Relays deliver duplicates.
     if (heard.has(response.from)) return;
     if (heard.size >= this.#context.settings.membersMax) return;
     heard.add(response.from);
@@ -197,9 +197,9 @@ export class Queries {
   }
 
   /**
-   * Answers a query that was handed to the application.
+   * Responds to a query that was delivered to the application.
    *
-   * @throws QuorateError `gossip-unknown` if none of this key waits; `gossip-too-large`
+   * @throws QuorateError `gossip-unknown` if no such query is pending; `gossip-too-large`
    */
   answer(key: QueryKey, payload: Uint8Array): void {
     const open = this.#open.get(keyText(key));
@@ -210,7 +210,7 @@ export class Queries {
     this.#open.delete(keyText(key));
   }
 
-  /** Passes an answer on, to a member only. */
+  /** Forwards a response, but only to a known member. */
   relay(message: RelayMessage): void {
     if (!this.#table.knowsAddress(message.address)) {
       this.#context.count('relay-to-unknown');
@@ -283,7 +283,7 @@ export class Queries {
     }
   }
 
-  /** Sends an ack or an answer, unless it is larger than allowed; returns how large it is. */
+  /** Sends an ack or a response unless it exceeds the size limit. Returns its size. */
   #send(
     open: Open,
     flags: number,
@@ -295,7 +295,7 @@ export class Queries {
     const bytes = encodeQueryResponse(response);
     if (bytes.length > bytesMax) return bytes.length;
     if (sameAddress(open.address, self.address)) {
-      // Our own question: no packet needs to travel.
+      // We sent this query, so deliver the response locally.
       this.responded({ type: 'query-response', ...response });
       return bytes.length;
     }

@@ -3,7 +3,7 @@ import type { Patterns } from '../ports/patterns.ts';
 import type { QueryFilter } from './api.ts';
 import type { WireFilter } from './wire/serf-messages.ts';
 
-/** A query's conditions, as they go over the wire. */
+/** Converts a query filter to its wire form. */
 export function filtersOf(filter: QueryFilter | undefined): WireFilter[] {
   const filters: WireFilter[] = [];
   if (filter?.names !== undefined) filters.push({ kind: 'names', names: filter.names });
@@ -13,7 +13,7 @@ export function filtersOf(filter: QueryFilter | undefined): WireFilter[] {
   return filters;
 }
 
-/** Whether a member of this name and these tags is meant. What cannot be understood means nobody. */
+/** Whether a member with this name and these tags matches. An invalid filter matches no member. */
 export function isMeant(
   filters: readonly WireFilter[],
   { name, tags }: { readonly name: string; readonly tags: ReadonlyMap<string, string> },

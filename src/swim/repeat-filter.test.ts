@@ -5,18 +5,18 @@ import { encodeJoin, encodeQueryResponse } from './wire/serf-messages.ts';
 
 const suspect = (incarnation: number) => encodeSuspect({ incarnation, node: 'a', from: 'b' });
 
-test('news is known again for some seconds, and other news is not', () => {
+test('detects a duplicate for a few seconds, without matching other messages', () => {
   const filter = new RepeatFilter();
   expect(filter.heard(suspect(1), 0)).toBe(false);
   expect(filter.heard(suspect(1), 1_900)).toBe(true);
   expect(filter.heard(suspect(2), 1_900)).toBe(false);
   expect(filter.heard(suspect(1), 3_900)).toBe(true);
   expect(filter.heard(suspect(2), 6_000)).toBe(false);
-  // After a silence nothing is known, however few generations have passed.
+  // After an idle period all entries expire, however few generations have passed.
   expect(filter.heard(suspect(2), 60_000)).toBe(false);
 });
 
-test('only what is idempotent is held back', () => {
+test('filters only idempotent messages', () => {
   const filter = new RepeatFilter();
   const join = encodeUser(encodeJoin({ lamportTime: 1, node: 'a' }));
   const response = encodeUser(
@@ -47,7 +47,7 @@ test('only what is idempotent is held back', () => {
   }
 });
 
-test('it stays small in a flood', () => {
+test('stays bounded under a flood', () => {
   const filter = new RepeatFilter();
   for (let incarnation = 0; incarnation < 30_000; incarnation++) {
     expect(filter.heard(suspect(incarnation), 0)).toBe(false);

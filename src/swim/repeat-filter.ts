@@ -9,23 +9,23 @@
 import { messageTypes } from './wire/messages.ts';
 import { serfTypes } from './wire/serf-messages.ts';
 
-/** What was heard is remembered for once to twice as long as this. */
+/** A message is remembered for one to two times this duration. */
 const generationMs = 2_000;
 
-/** … and is forgotten earlier where so much comes in. */
+/** A generation ends early once it has this many entries. */
 const generationMax = 8_192;
 
-/** Remembers news by hash, for some seconds. */
+/** Detects duplicate gossip messages by remembering their hashes for a few seconds. */
 export class RepeatFilter {
   #young = new Set<number>();
   #old = new Set<number>();
   #youngSinceMs = 0;
 
-  /** Whether these bytes were heard a moment ago; from now on they were. */
+  /** Records these bytes and returns whether they were seen recently. */
   heard(body: Uint8Array, nowMs: number): boolean {
     if (!isNews(body)) return false;
     if (nowMs - this.#youngSinceMs >= generationMs || this.#young.size >= generationMax) {
-      // After a long silence both are too old.
+      // After a long idle period, both generations have expired.
       this.#old = nowMs - this.#youngSinceMs < 2 * generationMs ? this.#young : new Set();
       this.#young = new Set();
       this.#youngSinceMs = nowMs;
@@ -37,7 +37,10 @@ export class RepeatFilter {
   }
 }
 
-/** Whether hearing it twice is like hearing it once. Answers of queries are not among these. */
+/**
+ * Whether the message is idempotent, so that duplicates can be dropped. Query responses are
+ * excluded.
+ */
 function isNews(body: Uint8Array): boolean {
   switch (body[0]) {
     case messageTypes.alive:
@@ -56,7 +59,7 @@ function isNews(body: Uint8Array): boolean {
   }
 }
 
-/** Two FNV-1a hashes from different bases, as one whole number of 53 bits. */
+/** Combines two FNV-1a hashes with different offset bases into a 53-bit integer. */
 function hashOf(bytes: Uint8Array): number {
   let high = 0x811c9dc5;
   let low = 0x9747b28c;

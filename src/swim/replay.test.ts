@@ -4,8 +4,8 @@ import { GossipWorld, type WorldMember } from '../../bench/gossip/gossip-world.t
 import { nodeCipher } from '../../test/gossip/node-cipher.ts';
 import type { GossipInput } from './api.ts';
 
-describe('packets that are replayed', () => {
-  it('kill nobody, revive nobody, and repeat no event', () => {
+describe('replayed packets', () => {
+  it('do not kill or revive a member, or repeat an event', () => {
     const world = new GossipWorld({ seed: 4 });
     const encrypted = { keys: [new Uint8Array(16)], cipher: nodeCipher() };
     for (let index = 0; index < 8; index++) world.add(`m${index}`, encrypted);

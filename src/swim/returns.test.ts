@@ -1,20 +1,19 @@
 /**
- * Members that come back, to a cluster in which some remember them for longer than others: current
- * memberlist forgets the dead after gossipToTheDeadMs, and a real Serf begins each life with
- * incarnation 1.
+ * Members that rejoin a cluster in which some retain dead members longer than others. Current
+ * memberlist forgets them after gossipToTheDeadMs, and Serf starts every run at incarnation 1.
  */
 import { describe, expect, it } from 'vitest';
 import { GossipWorld, type WorldMember } from '../../bench/gossip/gossip-world.ts';
 import { lanSettings } from './presets.ts';
 
-/** As current memberlist: it remembers the dead for no longer than it gossips to them. */
+/** Like current memberlist, retains dead members only while it gossips to them. */
 const forgetful = {
   ...lanSettings,
   deadRetentionMs: lanSettings.gossipToTheDeadMs,
   deadNodeReclaimMs: 0,
 };
 
-/** Two that forget, two that remember, and one that comes and goes; all have joined. */
+/** A joined cluster: two members that forget the dead early, two that do not, and a guest. */
 function mixedCluster(seed: number): { world: GossipWorld; guest: WorldMember } {
   const world = new GossipWorld({ seed });
   world.add('f0', { settings: forgetful });
@@ -27,7 +26,7 @@ function mixedCluster(seed: number): { world: GossipWorld; guest: WorldMember } 
   return { world, guest };
 }
 
-/** What the others were told of the guest since they were last asked. */
+/** Returns the guest's membership events that the others emitted since the last call. */
 function changesOfGuest(world: GossipWorld): string[] {
   return world.members.flatMap(({ name, seen }) =>
     seen.splice(0).flatMap((effect) => {
@@ -37,34 +36,37 @@ function changesOfGuest(world: GossipWorld): string[] {
   );
 }
 
-describe('a member that left, and comes back with a low incarnation', () => {
+describe('a member that left and rejoins with a low incarnation', () => {
   // While all remember it, about when the first forget it, and when only some still do.
-  it.each([2_000, 32_000, 60_000, 200_000])('after %d ms stays', (awayMs) => {
-    const { world, guest } = mixedCluster(awayMs);
-    // In its first life it had to say more than in its second.
-    for (const zone of ['a', 'b', 'c']) {
-      world.command(guest, { type: 'set-tags', tags: new Map([['zone', zone]]) });
-    }
-    world.command(guest, { type: 'leave', request: 1 });
-    world.run(8_000);
-    expect([...new Set(changesOfGuest(world))]).toEqual(expect.arrayContaining(['leave']));
-    world.crash(guest);
-    world.run(awayMs);
-    changesOfGuest(world);
-    world.start(guest, { incarnation: 1 });
-    world.join(guest, world.members[0]!);
-    expect(world.runUntil(() => world.agree(), 3_000)).toBe(true);
-    world.run(90_000);
-    expect(world.agree()).toBe(true);
-    expect(changesOfGuest(world).filter((change) => change !== 'update')).toEqual(
-      new Array(4).fill('join'),
-    );
-  });
+  it.each([2_000, 32_000, 60_000, 200_000])(
+    'stays in the cluster when it rejoins after %d ms',
+    (awayMs) => {
+      const { world, guest } = mixedCluster(awayMs);
+      // Give the first run a higher incarnation than the second will have.
+      for (const zone of ['a', 'b', 'c']) {
+        world.command(guest, { type: 'set-tags', tags: new Map([['zone', zone]]) });
+      }
+      world.command(guest, { type: 'leave', request: 1 });
+      world.run(8_000);
+      expect([...new Set(changesOfGuest(world))]).toEqual(expect.arrayContaining(['leave']));
+      world.crash(guest);
+      world.run(awayMs);
+      changesOfGuest(world);
+      world.start(guest, { incarnation: 1 });
+      world.join(guest, world.members[0]!);
+      expect(world.runUntil(() => world.agree(), 3_000)).toBe(true);
+      world.run(90_000);
+      expect(world.agree()).toBe(true);
+      expect(changesOfGuest(world).filter((change) => change !== 'update')).toEqual(
+        new Array(4).fill('join'),
+      );
+    },
+  );
 });
 
-describe('a member that crashed, and comes back at another address', () => {
-  // Before anybody has noticed, while it is suspected, when it is dead, and when some have forgotten.
-  it.each([100, 3_000, 12_000, 50_000])('after %d ms is let in within seconds', (awayMs) => {
+describe('a member that crashed and rejoins at another address', () => {
+  // Before detection, while it is suspect, once it is dead, and after some members have reaped it.
+  it.each([100, 3_000, 12_000, 50_000])('after %d ms is admitted within seconds', (awayMs) => {
     const { world, guest } = mixedCluster(awayMs);
     world.crash(guest);
     world.run(awayMs);
@@ -78,7 +80,7 @@ describe('a member that crashed, and comes back at another address', () => {
     }
   });
 
-  it('is let in though the old address is cut off rather than closed', () => {
+  it('is admitted even if the old address is unreachable rather than closed', () => {
     const { world, guest } = mixedCluster(1);
     world.partition([guest]);
     const again = world.add('guest', { address: { host: '10.9.9.9', port: 7946 } });

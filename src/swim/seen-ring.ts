@@ -5,12 +5,12 @@
  * Invariant: a slot holds entries of one Lamport time only; at most `perTimeMax` of them.
  */
 
-/** Lamport times remembered; the same on all members of a cluster. */
+/** The number of Lamport times retained. It must be the same on all members. */
 export const ringSlots = 512;
-/** Entries of one Lamport time: members that spoke at once. */
+/** The maximum number of entries per Lamport time, which concurrent senders can share. */
 const perTimeMax = 1_024;
 
-/** What became of an entry. */
+/** The result of adding an entry. */
 export type Novelty = 'new' | 'seen' | 'old' | 'full';
 
 export class SeenRing<T> {
@@ -21,7 +21,7 @@ export class SeenRing<T> {
     this.#same = same;
   }
 
-  /** Remembers an entry of `time`, given that the clock stands at `clockTime`. */
+  /** Records an entry with Lamport time `time`. `clockTime` is the local clock's current time. */
   add(time: number, clockTime: number, entry: T): Novelty {
     if (clockTime > ringSlots && time < clockTime - ringSlots) return 'old';
     const slot = this.#slots[time % ringSlots];
@@ -36,7 +36,7 @@ export class SeenRing<T> {
     return 'new';
   }
 
-  /** Everything that is remembered. */
+  /** Yields all retained entries. */
   *all(): IterableIterator<{ time: number; entry: T }> {
     for (const slot of this.#slots) {
       if (slot === undefined) continue;

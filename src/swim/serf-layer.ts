@@ -21,7 +21,7 @@ import { encodeUser } from './wire/messages.ts';
 import { encodeCoordinate, encodeSerfState, type SerfMessage } from './wire/serf-messages.ts';
 import { WireError } from './wire/wire-error.ts';
 
-/** What waits to be gossiped, in the order in which it may fill a packet. */
+/** The broadcast queues, in priority order for filling a packet. */
 export interface Queues {
   readonly members: BroadcastQueue;
   readonly intents: BroadcastQueue;
@@ -39,9 +39,9 @@ export class SerfLayer {
   readonly #queues: Queues;
   readonly #clock: LamportClock;
   tags: ReadonlyMap<string, string>;
-  /** The application's part of our push/pulls. */
+  /** The application state included in our push/pulls. */
   shared: Uint8Array | undefined;
-  /** While a join is under way that is to hide what was told before it. */
+  /** True while a join that skips earlier events is in progress. */
   ignoreOldEvents = false;
 
   constructor(parts: {
@@ -99,7 +99,7 @@ export class SerfLayer {
     return { member: this.#clock.time, event, query };
   }
 
-  /** Takes a user message of memberlist. */
+  /** Handles a memberlist user message. */
   userMessage(payload: Uint8Array, from: Address): void {
     let message: SerfMessage;
     try {
@@ -134,12 +134,12 @@ export class SerfLayer {
     }
   }
 
-  /** What our acks carry. */
+  /** Returns the payload for our acks. */
   ackPayload(): Uint8Array | undefined {
     return this.#context.settings.coordinates ? encodeCoordinate(this.coordinates.own) : undefined;
   }
 
-  /** A direct ack came: a round trip was measured. */
+  /** Handles the round-trip time measured by a direct ack. */
   acked(record: MemberRecord, roundTripMs: number, payload: Uint8Array | undefined): void {
     if (!this.#context.settings.coordinates || payload === undefined) return;
     try {
@@ -153,7 +153,7 @@ export class SerfLayer {
     }
   }
 
-  /** Our part of a push/pull. */
+  /** Returns Serf's part of our push/pull. */
   localState(): Uint8Array {
     return encodeSerfState({
       ...this.members.fillState(),
@@ -165,11 +165,11 @@ export class SerfLayer {
     });
   }
 
-  /** Learns from another's part. */
+  /** Merges Serf's part of a peer's push/pull. */
   remoteState(bytes: Uint8Array, join: boolean): void {
     try {
       const state = decodeSerfState(bytes);
-      // What they say is their next time; what they have heard of is the one before.
+      // The peer reports its next time, so the last time it has seen is one less.
       if (state.lamportTime > 0) this.#clock.witness(state.lamportTime - 1);
       if (state.eventTime > 0) this.events.clock.witness(state.eventTime - 1);
       if (state.queryTime > 0) this.queries.clock.witness(state.queryTime - 1);

@@ -17,24 +17,24 @@ import { encodeUser } from './wire/messages.ts';
 import { encodeJoin, encodeLeave, type LeaveIntent, type SerfState } from './wire/serf-messages.ts';
 import { WireError } from './wire/wire-error.ts';
 
-/** What Serf knows of a member; it outlives SWIM's record. */
+/** Serf's state for one member. It outlives the SWIM record. */
 interface SerfMember {
-  /** As last seen; its address and tags are kept here. */
+  /** The last known SWIM record, which holds the address and tags. */
   record: MemberRecord;
   status: MemberStatus;
   statusTime: number;
   /** When it left or failed. */
   goneMs: number;
   leavingSinceMs: number;
-  /** Forget it as soon as it is gone. */
+  /** Whether to remove the member as soon as it is gone. */
   prune: boolean;
-  /** It left, but has said since that it joins: SWIM will find it alive in a moment. */
+  /** The member left but has since sent a join intent. SWIM will soon report it alive. */
   returning: boolean;
-  /** What was handed out, until something changes. */
+  /** The cached public view, valid until the member changes. */
   snapshot: Member | undefined;
 }
 
-/** An intent about somebody whom we do not know yet. */
+/** An intent for a member that is not known yet. */
 interface EarlyIntent {
   readonly type: 'join' | 'leave';
   readonly lamportTime: number;
@@ -49,7 +49,7 @@ export class SerfMembers {
   readonly #forgotten: (name: string) => void;
   readonly #members = new Map<string, SerfMember>();
   readonly #earlyIntents = new Map<string, EarlyIntent>();
-  /** Set once we mean to go: then what is said of our leaving is true. */
+  /** Set when we start leaving, after which leave intents about us are not refuted. */
   leaving = false;
 
   constructor(parts: {
@@ -57,7 +57,7 @@ export class SerfMembers {
     clock: LamportClock;
     queue: BroadcastQueue;
     self: string;
-    /** Called for each member that is no longer known. */
+    /** Called for each member that is removed. */
     forgotten: (name: string) => void;
   }) {
     this.#context = parts.context;
@@ -117,11 +117,11 @@ export class SerfMembers {
     this.#tell('update', member);
   }
 
-  /** SWIM found a member dead, or it said that it left. */
+  /** Called when SWIM declares a member dead or the member announces its leave. */
   gone(record: MemberRecord): void {
     const member = this.#members.get(record.name);
     if (member === undefined || member.status === 'left' || member.status === 'failed') return;
-    // Its own word counts as much as its intent, which may have been lost.
+    // SWIM's leave message also counts, because the leave intent may have been lost.
     const left = member.status === 'leaving' || record.state === 'left';
     member.status = left ? 'left' : 'failed';
     member.goneMs = this.#context.nowMs;
@@ -129,14 +129,14 @@ export class SerfMembers {
     if (left && member.prune) this.#erase(member);
   }
 
-  /** Heeds an intent to leave; true if it is news that should be gossiped on. */
+  /** Applies a leave intent. Returns true if it is new and should be rebroadcast. */
   leaveIntent(intent: Omit<LeaveIntent, 'type'>): boolean {
     this.#clock.witness(intent.lamportTime);
     const member = this.#members.get(intent.node);
     if (member === undefined) return this.#keepEarly('leave', intent.node, intent.lamportTime);
     if (intent.node === this.#self && !this.leaving) {
-      // Somebody forces us out, or remembers an earlier life of ours: we are here. Even at the very
-      // time of our last join, for whoever heard the leave first will not heed that join.
+      // Refute a forced leave, or a leave from a previous run. Do so even if its time equals that
+      // of our last join, because members that saw the leave first will ignore that join.
       if (intent.lamportTime < member.statusTime) return false;
       this.#context.count('leave-refuted');
       this.announceJoin();
@@ -155,17 +155,17 @@ export class SerfMembers {
       this.#tell('leave', member);
     }
     if (intent.prune) {
-      // One that is still on its way out is forgotten when it is gone.
+      // A member that is still leaving is pruned once it is gone.
       if (member.status === 'left') {
         this.#erase(member);
-        // The intent itself is still going round: it is no news to us.
+        // The intent is still circulating. Record it so that we do not rebroadcast it.
         this.#keepEarly('leave', intent.node, intent.lamportTime);
       } else member.prune = true;
     }
     return true;
   }
 
-  /** Heeds an intent to join; true if it is news that should be gossiped on. */
+  /** Applies a join intent. Returns true if it is new and should be rebroadcast. */
   joinIntent(node: string, lamportTime: number): boolean {
     this.#clock.witness(lamportTime);
     const member = this.#members.get(node);
@@ -177,14 +177,14 @@ export class SerfMembers {
     return true;
   }
 
-  /** Says that we are here, later than anything that was said of us. */
+  /** Broadcasts a join intent that is newer than any known intent about this member. */
   announceJoin(): void {
     const lamportTime = this.#clock.tick();
     this.joinIntent(this.#self, lamportTime);
     this.#gossip(encodeJoin({ lamportTime, node: this.#self }));
   }
 
-  /** Says that a member leaves; `sent` is called once that was sent often enough. */
+  /** Broadcasts a leave intent. Calls `sent` when it reaches the retransmit limit. */
   announceLeave(node: string, options: { prune: boolean; sent: () => void }): void {
     const lamportTime = this.#clock.tick();
     const intent = { lamportTime, node, prune: options.prune };
@@ -192,19 +192,19 @@ export class SerfMembers {
     this.#queue.add({ bytes: encodeUser(encodeLeave(intent)), finished: options.sent });
   }
 
-  /** Our part of a push/pull. */
+  /** Returns the membership fields of our push/pull. */
   fillState(): Pick<SerfState, 'statusTimes' | 'leftMembers'> {
     const statusTimes = new Map<string, number>();
     const leftMembers: string[] = [];
     for (const [name, member] of this.#members) {
       statusTimes.set(name, member.statusTime);
-      // Whoever sees it back already would take this for another leave, later than the join.
+      // Omit returning members: a peer that saw the join would take this for a newer leave.
       if (member.status === 'left' && !member.returning) leftMembers.push(name);
     }
     return { statusTimes, leftMembers };
   }
 
-  /** Learns from a push/pull. Who has left comes first, else joins would outdate it. */
+  /** Merges a push/pull. Leaves are applied first, or the joins would supersede them. */
   mergeState(state: SerfState): void {
     const left = new Set(state.leftMembers);
     for (const node of left) {
@@ -217,7 +217,9 @@ export class SerfMembers {
     }
   }
 
-  /** A failed member, at random, that may be worth another try; more likely if many failed. */
+  /**
+   * Picks a random failed member to reconnect to, with a probability that grows with their number.
+   */
   pickFailed(): Address | undefined {
     const failed = [...this.#members.values()].filter(({ status }) => status === 'failed');
     if (failed.length === 0) return undefined;
@@ -226,7 +228,7 @@ export class SerfMembers {
     return failed[this.#context.random.below(failed.length)]!.record.address;
   }
 
-  /** Forgets those whose time is over. */
+  /** Removes members whose retention period has expired. */
   reap(): void {
     const { nowMs, settings } = this.#context;
     for (const member of this.#members.values()) {
@@ -243,9 +245,9 @@ export class SerfMembers {
   }
 
   /**
-   * A forced leave of a live member is refuted by it, but the refutation can get lost or come from
-   * an older clock; then the original shows it as leaving for ever (serf #359). Who is still alive
-   * long after every leave would have ended does not leave.
+   * Resets a member that is still alive long after any leave would have completed. A live member
+   * refutes a forced leave, but the refutation can be lost or have an older Lamport time. Serf then
+   * shows it as leaving forever (serf #359).
    */
   #unstick(member: SerfMember): void {
     if (member.record.name === this.#self || isGone(member.record)) return;
@@ -273,8 +275,8 @@ export class SerfMembers {
     const known = this.#earlyIntents.get(node);
     if (known !== undefined && lamportTime <= known.lamportTime) return false;
     if (known === undefined && this.#earlyIntents.size >= this.#context.settings.recentIntentsMax) {
-      // To forget another instead would make that one news again when it comes back, and two
-      // members would tell each other the same for ever.
+      // Do not evict another intent: it would count as new when it came back, and two members could
+      // rebroadcast it to each other forever.
       this.#context.count('intents-full');
       return false;
     }
@@ -294,7 +296,7 @@ export class SerfMembers {
 
 function snapshotOf(member: SerfMember): Member {
   const { record, status } = member;
-  // A member may raise its incarnation without any change of which this layer is told.
+  // The incarnation can increase without this layer being notified.
   if (member.snapshot?.incarnation !== record.incarnation) {
     member.snapshot = {
       name: record.name,
@@ -308,7 +310,7 @@ function snapshotOf(member: SerfMember): Member {
   return member.snapshot;
 }
 
-/** A member whose tags make no sense has none. */
+/** Decodes a member's tags. Malformed tags count as none. */
 function tagsOf(meta: Uint8Array): ReadonlyMap<string, string> {
   try {
     return decodeTags(meta);

@@ -161,7 +161,7 @@ export interface GossipSettings {
 interface Range {
   readonly min: number;
   readonly max: number;
-  /** Fractions are allowed only where nothing is counted. */
+  /** Whether the value must be an integer, as all counts must. */
   readonly whole: boolean;
 }
 
@@ -173,7 +173,7 @@ type NumberKeys = {
   [Key in keyof GossipSettings]: GossipSettings[Key] extends number ? Key : never;
 }[keyof GossipSettings];
 
-/** Range of every numeric setting; the compiler holds that none is forgotten. */
+/** The range of every numeric setting. The type ensures that none is missing. */
 const ranges: Readonly<Record<NumberKeys, Range>> = {
   tcpTimeoutMs: time(10, 600_000),
   indirectChecks: count(0, 16),
@@ -217,7 +217,7 @@ const ranges: Readonly<Record<NumberKeys, Range>> = {
 
 const labelBytesMax = 255;
 
-/** Says what is wrong with the settings, each fault in a sentence; empty if nothing is. */
+/** Returns one sentence per invalid setting, or an empty array if all are valid. */
 export function faultsOfSettings(settings: GossipSettings): string[] {
   const faults: string[] = [];
   for (const key of Object.keys(ranges) as NumberKeys[]) {
@@ -248,7 +248,7 @@ export function faultsOfSettings(settings: GossipSettings): string[] {
     new TextEncoder().encode(settings.label).length <= labelBytesMax,
     `label must be at most ${labelBytesMax} bytes`,
   );
-  // What is larger than a packet could never be sent, and would wait in the queue for ever.
+  // A message larger than a packet could never be sent and would stay queued forever.
   const packetRoom = settings.packetBytesMax - 64 - new TextEncoder().encode(settings.label).length;
   for (const key of ['userEventBytesMax', 'queryBytesMax', 'queryResponseBytesMax'] as const) {
     demand(settings[key] <= packetRoom, `${key} must leave 64 bytes of packetBytesMax`);
@@ -257,9 +257,9 @@ export function faultsOfSettings(settings: GossipSettings): string[] {
 }
 
 /**
- * Returns the settings if they can be used.
+ * Validates and returns the settings.
  *
- * @throws QuorateError `invalid-config`, with every fault in its message and `details.faults`.
+ * @throws QuorateError `invalid-config`, with every problem in its message and `details.faults`.
  */
 export function validateSettings(settings: GossipSettings): GossipSettings {
   const faults = faultsOfSettings(settings);

@@ -14,11 +14,11 @@ describe('a suspicion', () => {
     expect(timeouts.slice(2)).toEqual([8_000, 8_000]);
   });
 
-  it('in a small cluster does not shrink below the time for one member', () => {
+  it('in a small cluster lasts at least the base timeout', () => {
     expect(suspicionMinMs(4, 3, 1_000)).toBe(4_000);
   });
 
-  it('counts each accuser once, and the first not at all', () => {
+  it('counts each accuser once, excluding the first', () => {
     const suspicion = new Suspicion({
       startMs: 100,
       firstAccuser: 'a',
@@ -37,7 +37,7 @@ describe('a suspicion', () => {
     expect([suspicion.endMs, suspicion.isLonely]).toEqual([1_100, false]);
   });
 
-  it('without confirmations to expect lasts the shortest time', () => {
+  it('uses the minimum timeout if no confirmations are expected', () => {
     const options = { startMs: 0, firstAccuser: 'a', minMs: 1_000, maxMs: 6_000 };
     const suspicion = new Suspicion({ ...options, confirmationsExpected: 0 });
     expect([suspicion.endMs, suspicion.confirm('b'), suspicion.isLonely]).toEqual([
@@ -47,7 +47,7 @@ describe('a suspicion', () => {
     ]);
   });
 
-  it('that another has ended lasts no longer than the shortest time', () => {
+  it('drops to the minimum timeout once another member declares the suspect dead', () => {
     const options = { startMs: 0, firstAccuser: 'a', minMs: 1_000, maxMs: 6_000 };
     const suspicion = new Suspicion({ ...options, confirmationsExpected: 2 });
     suspicion.hasten();

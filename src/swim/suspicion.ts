@@ -8,12 +8,14 @@
  * Here c counts confirmations other than the first accuser's, and k is the number expected.
  */
 
-/** ⌈log10⌉-like growth with the cluster: news needs that many rounds to reach everybody. */
+/**
+ * Returns the minimum suspicion timeout. It grows with log10 n, as gossip's propagation time does.
+ */
 export function suspicionMinMs(mult: number, members: number, probeIntervalMs: number): number {
   return mult * Math.max(1, Math.log10(Math.max(1, members))) * probeIntervalMs;
 }
 
-/** How long after its start a suspicion with `confirmations` ends. */
+/** Returns the total timeout of a suspicion with this many `confirmations`. */
 export function suspicionTimeoutMs(limits: {
   confirmations: number;
   confirmationsExpected: number;
@@ -52,17 +54,17 @@ export class Suspicion {
     return this.#accusers.size - 1;
   }
 
-  /** Whether others could have confirmed it, and none did. */
+  /** Whether confirmations were expected but none arrived. */
   get isLonely(): boolean {
     return this.#confirmationsExpected > 0 && this.confirmations === 0 && !this.#hastened;
   }
 
-  /** Somebody has declared the suspect dead: then the shortest time is enough. */
+  /** Drops to the minimum timeout, because another member has declared the suspect dead. */
   hasten(): void {
     this.#hastened = true;
   }
 
-  /** When the suspect counts as dead, unless something happens. */
+  /** When the suspect is declared dead unless it refutes. */
   get endMs(): number {
     if (this.#hastened) return this.startMs + this.#minMs;
     const confirmationsExpected = this.#confirmationsExpected;
@@ -70,7 +72,7 @@ export class Suspicion {
     return this.startMs + suspicionTimeoutMs({ ...limits, confirmations: this.confirmations });
   }
 
-  /** Takes an accusation into account; false if it tells nothing new. */
+  /** Records a confirmation. Returns false if it changes nothing. */
   confirm(accuser: string): boolean {
     if (this.confirmations >= this.#confirmationsExpected) return false;
     if (this.#accusers.has(accuser)) return false;

@@ -39,7 +39,7 @@ export class Suspicions {
     const members = this.#table.living;
     const { suspicionMult, probeIntervalMs, suspicionMaxTimeoutMult, lifeguard } = settings;
     const minMs = suspicionMinMs(suspicionMult, members, probeIntervalMs);
-    // Too few members to confirm: then waiting for confirmations would only take longer.
+    // If the cluster is too small to confirm, expect no confirmations: they would only add delay.
     const expected = Math.max(0, suspicionMult - 2);
     const possible = lifeguard.dogpile && members - 2 >= expected;
     record.suspicion = new Suspicion({
@@ -52,12 +52,12 @@ export class Suspicions {
     this.schedule(record);
   }
 
-  /** To be called when the end of a suspicion has moved. */
+  /** Call whenever a suspicion's deadline changes. */
   schedule(record: MemberRecord): void {
     record.suspicionTimer?.cancel();
     const { nowMs, settings, timers } = this.#context;
-    // What hastens the end may be the first that we hear after a while; what follows it may be the
-    // refutation.
+    // If we are unhealthy, the message that shortened the deadline may be the first of a backlog
+    // that also holds the refutation. Allow time to receive it.
     const graceMs = settings.lifeguard.patience
       ? this.#awareness.score * settings.probeIntervalMs
       : 0;
@@ -75,7 +75,7 @@ export class Suspicions {
     record.suspicion = undefined;
   }
 
-  /** Tells a suspect of what will happen at `endMs`, unless that has changed meanwhile. */
+  /** Warns a suspect that it will be declared dead at `endMs`, unless the deadline has changed. */
   #callLast(record: MemberRecord, endMs: number): void {
     if (record.suspicionTimer?.atMs !== endMs) return;
     this.#context.count('last-calls');

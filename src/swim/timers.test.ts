@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { Timers } from './timers.ts';
 
 describe('timers', () => {
-  it('run in the order of their times, equals in the order in which they were set', () => {
+  it('run in time order, with ties in scheduling order', () => {
     const entry = fc.record({ atMs: fc.nat(20), cancelled: fc.boolean() });
     fc.assert(
       fc.property(fc.array(entry), (entries) => {
@@ -21,7 +21,7 @@ describe('timers', () => {
     );
   });
 
-  it('that set others for the same moment do not keep us for ever', () => {
+  it('that schedule others for the same time do not loop forever', () => {
     const timers = new Timers();
     let runs = 0;
     const again = () => {

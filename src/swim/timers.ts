@@ -5,7 +5,7 @@
  * Invariant: entries of the same time run in the order in which they were set.
  */
 
-/** Something to be done later. */
+/** A scheduled action. */
 export interface Timer {
   readonly atMs: number;
   cancel(): void;
@@ -35,7 +35,7 @@ export class Timers {
   readonly #heap: Entry[] = [];
   #order = 0;
 
-  /** Has `action` done at `atMs`. */
+  /** Schedules `action` to run at `atMs`. */
   at(atMs: number, action: () => void): Timer {
     const entry = new Entry(atMs, this.#order++, action);
     const heap = this.#heap;
@@ -50,17 +50,16 @@ export class Timers {
     return entry;
   }
 
-  /** When the earliest is due; `Infinity` if there is none. */
+  /** When the earliest timer is due, or `Infinity` if there is none. */
   get nextAtMs(): number {
     const heap = this.#heap;
     while (heap.length > 0 && heap[0]!.action === undefined) this.#removeFirst();
     return heap.length > 0 ? heap[0]!.atMs : Number.POSITIVE_INFINITY;
   }
 
-  /** Does everything that is due at `nowMs`; what that sets for later has to be later. */
+  /** Runs all timers that are due at `nowMs`. Timers that they schedule run in a later call. */
   run(nowMs: number): void {
-    // What an action sets for this very moment waits for the next call, else a mistake could
-    // keep us here for ever.
+    // Defer timers that an action schedules for now, so that a bug cannot cause an endless loop.
     const orderEnd = this.#order;
     while (this.nextAtMs <= nowMs) {
       const first = this.#heap[0]!;

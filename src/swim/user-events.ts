@@ -11,7 +11,7 @@ import type { Timer } from './timers.ts';
 import { encodeUser } from './wire/messages.ts';
 import { encodeUserEvent, type SerfState, type UserEventMessage } from './wire/serf-messages.ts';
 
-/** Names gathered at once; beyond, all are handed on before their time. */
+/** The maximum number of names being coalesced. Beyond it, all are delivered early. */
 const gatheredMax = 1_024;
 
 const encoder = new TextEncoder();
@@ -30,14 +30,14 @@ export class UserEvents {
   readonly #context: Context;
   readonly #queue: BroadcastQueue;
   readonly #seen = new SeenRing<Event>(sameEvent);
-  /** Events of before are hidden. */
+  /** Events before this Lamport time are ignored. */
   #timeMin = 0;
-  /** The newest events of each name, while they are gathered. */
+  /** The newest events of each name, buffered for coalescing. */
   readonly #gathered = new Map<string, Event[]>();
   #gatherEnd: Timer | undefined;
   #quietEnd: Timer | undefined;
 
-  /** @param parts.time the clock's last reading in an earlier run: what is older was heard then. */
+  /** @param parts.time The previous run's last Lamport time. Older events were already seen. */
   constructor(parts: { context: Context; queue: BroadcastQueue; time: number | undefined }) {
     this.#context = parts.context;
     this.#queue = parts.queue;
@@ -46,10 +46,10 @@ export class UserEvents {
   }
 
   /**
-   * Tells everybody, ourselves too.
+   * Broadcasts an event to all members, including this one.
    *
-   * @throws QuorateError `gossip-too-large`, or `gossip-overloaded` if so many events of this name
-   * wait to be sent already that another would only push one of them out.
+   * @throws QuorateError `gossip-too-large`, or `gossip-overloaded` if so many events with this
+   * name are queued that another would evict one.
    */
   tell(name: string, payload: Uint8Array, coalesce: boolean): void {
     const { userEventBytesMax, userEventsPerNameMax } = this.#context.settings;
@@ -71,12 +71,12 @@ export class UserEvents {
     this.#take({ lamportTime, name, payload: payload.slice(), coalesce }, true);
   }
 
-  /** An event came by gossip. */
+  /** Handles a gossiped event. */
   heard(event: UserEventMessage): void {
     this.#take({ ...event, payload: event.payload.slice() }, true);
   }
 
-  /** Events of before `time` are hidden from now on. */
+  /** Ignores events before `time` from now on. */
   ignoreBefore(time: number): void {
     this.#timeMin = Math.max(this.#timeMin, time);
   }

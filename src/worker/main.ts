@@ -1,8 +1,13 @@
 /** The entry point of the worker thread that `openStore({ thread: true })` starts. */
+
+import { serveConsoles } from '../console/console-host.ts';
+import { readConsolePage as readPage } from '../platform/http/console-page.ts';
 import { nodePorts } from '../platform/node-ports.ts';
 import { parentThread } from '../platform/process/store-thread.ts';
 import { hostMember } from '../store/thread/member-host.ts';
-import { serveConsoles } from './console-host.ts';
 
 const parent = parentThread();
-if (parent !== undefined) hostMember(parent, nodePorts, serveConsoles);
+if (parent !== undefined)
+  hostMember(parent, nodePorts, (channel, backend, instance) =>
+    serveConsoles(channel, backend, { instance, readPage }),
+  );

@@ -1,4 +1,4 @@
-/** Backups of running members, and what is restored from them. */
+/** Backing up running members and restoring from those backups. */
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -45,7 +45,7 @@ async function open(dataDir: string, name = 'a'): Promise<Member> {
 
 const key = { idempotencyKey: 'the first' };
 
-test('a member is backed up while it works, and restored as a new cluster', async () => {
+test('backs up a member under load and restores it as a new cluster', async () => {
   const trio = await cluster();
   const at = trio.members[1]!;
   const ledgers = await trio.group('ledger', ledger);
@@ -79,9 +79,9 @@ test('a member is backed up while it works, and restored as a new cluster', asyn
   await expect(member.group('ledger', other)).rejects.toMatchObject({ code: 'wrong-machine' });
   const restored = await member.group('ledger', ledger);
   expect(restored.machine.hash()).toBe(info.groups[0]!.hash);
-  // Behind the last command there may be an entry of the group's own.
+  // An internal Raft entry may follow the last command.
   expect(restored.machine.lastIndex).toBeLessThanOrEqual(info.groups[0]!.index);
-  // What took effect before the backup does not once more.
+  // A command applied before the backup is still deduplicated.
   expect(await restored.commands.add('a', key)).toBe(1n);
   expect(await restored.queries.get('a')).toBe(1n);
   const kept = await member.group('kept', keptLedger);
@@ -93,7 +93,7 @@ test('a member is backed up while it works, and restored as a new cluster', asyn
   expect(await (await back.group('ledger', ledger)).queries.get('k0')).toBe(9n);
 });
 
-test('a group is restored beside the one it is of, on all members, also as a later version', async () => {
+test('restores a group next to its source on all members, also as a later version', async () => {
   const trio = await cluster();
   const [first, second] = trio.members;
   const groups = await trio.group('ledger', ledger);
@@ -130,7 +130,7 @@ test('a group is restored beside the one it is of, on all members, also as a lat
   expect(await later.queries.doubled(undefined)).toBeGreaterThanOrEqual(100);
 });
 
-test('a restoring that was broken off is told by name, and can be begun anew', async () => {
+test('reports an interrupted restore with its error code, and allows a retry', async () => {
   const { members } = await cluster(1);
   const [member] = members;
   const group = await member!.group('ledger', ledger);
@@ -153,7 +153,7 @@ test('a restoring that was broken off is told by name, and can be begun anew', a
   expect(await restored.queries.get('x')).toBe(1n);
 });
 
-test('a directory is backed up while its member rests, with what its log holds', async () => {
+test('backs up the directory of a stopped member, including its log entries', async () => {
   const { members } = await cluster(1);
   const [member] = members;
   const inMemory = await member!.group('ledger', ledger);

@@ -78,7 +78,7 @@ test.each(['running', 'stopped', 'stopped after a flush'])(
   },
 );
 
-test('a single group takes a term bump; bumps that make no sense are rejected', async () => {
+test('a single group accepts a term bump, and invalid bumps are rejected', async () => {
   const { path, from } = await workspace();
   const member = await openMember({ name: 'a', dataDir: path('a'), logger });
   await (await member.group('kv', notes)).commands.add('x');

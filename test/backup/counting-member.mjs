@@ -1,4 +1,4 @@
-/** A member that counts, in a process of its own: `NAME PEERS DATA`, PEERS empty for a lone one. */
+/** Runs a member with a counter machine: `NAME PEERS DATA`. PEERS is empty for a single member. */
 import { machine, map, openMember } from 'quorate';
 
 const [, , name = '', list = '', dataDir = ''] = process.argv;

@@ -1,4 +1,4 @@
-/** Real cryptography, for tests of what is pure. */
+/** A real crypto implementation for tests of pure code. */
 import { NodeCrypto } from '../../src/platform/crypto/node-crypto.ts';
 
 export const crypto = new NodeCrypto();

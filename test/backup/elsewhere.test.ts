@@ -1,4 +1,6 @@
-/** Backups and exports through the command and through clients; new clusters of several members. */
+/**
+ * Backups and exports through the CLI and through clients, and restores into multi-member clusters.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -48,7 +50,7 @@ async function open(options: MemberOptions): Promise<Member> {
 
 const addressOf = ({ address }: Member): string => `${address.host}:${address.port}`;
 
-/** Runs a command; what it printed, on either output, and its exit code. */
+/** Runs a command, and returns its combined output and its exit code. */
 async function run(command: (args: readonly string[]) => Promise<number>, ...args: string[]) {
   const lines: string[] = [];
   const note = (line: unknown): boolean => {
@@ -63,7 +65,7 @@ async function run(command: (args: readonly string[]) => Promise<number>, ...arg
   return { code, lines, text: lines.join('\n') };
 }
 
-test('the command backs up, checks, exports and restores', async () => {
+test('the CLI backs up, verifies, exports and restores', async () => {
   const place = folder();
   const secretFile = path.join(place, 'secret');
   writeFileSync(secretFile, 'hush\n');
@@ -140,7 +142,7 @@ test('the command backs up, checks, exports and restores', async () => {
   }
 });
 
-test('three members restore the same backup as one new cluster; the old ones are strangers', async () => {
+test('three members restore one backup as a new cluster that is separate from the old one', async () => {
   const place = folder();
   const solo = await testCluster({ members: 1, options: { logger: silent } });
   ends.push(() => solo.close());
@@ -169,7 +171,7 @@ test('three members restore the same backup as one new cluster; the old ones are
   expect(new Set(hashes).size).toBe(1);
   expect(members[0]!.engine.clusterId).not.toBe(old!.engine.clusterId);
 
-  // Who comes later is sent the state, too.
+  // A member that joins later receives the state too.
   const late = await open({
     name: 'late',
     dataDir: path.join(place, 'late'),
@@ -179,7 +181,7 @@ test('three members restore the same backup as one new cluster; the old ones are
   expect(await fourth.queries.get('x', { timeoutMs: 20_000 })).toBe(21n);
 });
 
-test('an export waits for its index, and a client takes one without the definition', async () => {
+test('an export waits for its index, and a client can export without the machine definition', async () => {
   const trio = await testCluster({ options: { logger: silent } });
   ends.push(() => trio.close());
   const groups = await trio.group('ledger', ledger);

@@ -1,4 +1,4 @@
-/** Machines of all kinds of state, for backups. */
+/** State machines with every kind of state, for backup tests. */
 import { cell, list, machine, map, orderedMap, set } from '../../src/index.ts';
 
 const shape = {
@@ -30,7 +30,7 @@ export const ledger = machine({
   },
 });
 
-/** The same on disk. */
+/** The same ledger, stored on disk. */
 export const keptLedger = machine({
   state: { counts: map<string, bigint>({ on: 'disk' }), title: 'none' },
   commands: {
@@ -44,7 +44,7 @@ export const keptLedger = machine({
   queries: { get: ({ counts }, name: string) => counts.get(name), title: ({ title }) => title },
 });
 
-/** A later version of the first. */
+/** Version 2 of the ledger. */
 export const laterLedger = machine({
   version: 2,
   from: ledger,

@@ -1,6 +1,6 @@
 /**
- * Real processes: a client goes on when the leader is killed, each of its commands exactly once; and
- * the command line takes the cluster's backup, from which another one begins.
+ * With real processes, a client survives the loss of the leader and each command applies exactly
+ * once. The CLI then backs up the cluster and restores it as a new one.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -37,7 +37,7 @@ function start(name: string, peers: string, dataDir: string): Program {
   return program;
 }
 
-test('a client goes on when leaders are killed, exactly once; and a backup of it all is restored', async () => {
+test('commands apply exactly once while leaders are killed, and a backup restores them all', async () => {
   const ports = await freePorts(3);
   const peers = names.map((name, i) => `${name}=127.0.0.1:${ports[i]}`).join(',');
   const trio = names.map((name) => start(name, peers, path.join(folder, name)));
@@ -48,7 +48,7 @@ test('a client goes on when leaders are killed, exactly once; and a backup of it
   let active = true;
   const work = Array.from({ length: 4 }, async (_, n) => {
     for (let own = 1; active; own++) {
-      // Each worker alone writes its key, so that every answer tells whether one was lost or doubled.
+      // Each key has a single writer, so every result reveals a lost or duplicated command.
       expect(await client.counters.commands.inc(`key ${n}`)).toBe(own);
       acknowledged++;
     }
@@ -97,7 +97,7 @@ test('a client goes on when leaders are killed, exactly once; and a backup of it
   expect(lines).toHaveLength(6);
   expect(JSON.parse(lines.at(-1)!)).toMatchObject({ end: true, entries: 4 });
 
-  // The stopped member's directory has the same, and gives it to another cluster again.
+  // A backup of the stopped member's directory has the same data, and can be restored too.
   const stopped = `${file}3`;
   expect(quorate('backup', '-data', path.join(folder, 'a'), '-out', stopped).code).toBe(0);
   const third = path.join(folder, 'third');

@@ -1,11 +1,14 @@
-/** What `quorate init` writes starts what it says: the server's own way is judged by, with its probes. */
+/**
+ * The files that `quorate init` generates start a working cluster, as judged by their own probes.
+ */
 import { spawn, spawnSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import path, { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { freePorts } from '../processes/ports.ts';
+import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 
 const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
@@ -16,7 +19,7 @@ afterEach(async () => {
 
 type Environment = Readonly<Record<string, string>>;
 
-/** Of a compose file. */
+/** A service in a compose file. */
 interface Service {
   readonly command: readonly string[];
   readonly environment: Environment;
@@ -32,7 +35,7 @@ function written(...args: string[]): string {
   return stdout;
 }
 
-/** Starts these members on this machine: host names and directories are exchanged, nothing else. */
+/** Starts these members locally, replacing only host names and directories. */
 async function start(members: readonly Environment[]): Promise<readonly string[]> {
   const directory = await temporaryDirectory();
   undo.push(() => directory.remove());
@@ -72,7 +75,7 @@ async function untilReady(urls: readonly string[], page: string): Promise<void> 
   await until('all are ready', async () => (await Promise.all(urls.map(isReady))).every(Boolean));
 }
 
-test('a compose file', async () => {
+test('generates a compose file that starts a cluster', async () => {
   const { services, volumes } = parse(written('compose'), { merge: true });
   expect(Object.keys(services)).toEqual(['quorate-1', 'quorate-2', 'quorate-3']);
   const all = Object.values(services as Readonly<Record<string, Service>>);
@@ -83,14 +86,14 @@ test('a compose file', async () => {
   }
   const urls = await start(all.map(({ environment }) => environment));
   await untilReady(urls, '/readyz');
-  // The health check runs in the container: here its port is another one.
+  // The health check assumes the container's port, so substitute the local one.
   const [, node, flag, script] = all[0]!.healthcheck.test;
   const asked = script!.replace('http://127.0.0.1:2379', urls[0]!);
   expect(await exitCode(node!, [flag!, asked])).toBe(0);
   expect(await exitCode(node!, [flag!, script!.replace('2379', '9')])).toBe(1);
 });
 
-test('a StatefulSet', async () => {
+test('generates a StatefulSet that starts a cluster', async () => {
   const documents = parseAllDocuments(written('kubernetes', '--name', 'store'));
   const all = documents.map((each) => each.toJS());
   expect(all.map(({ kind }) => kind)).toEqual([
@@ -112,7 +115,7 @@ test('a StatefulSet', async () => {
   await untilReady(urls, container.startupProbe.httpGet.path);
 });
 
-test('a unit, which systemd takes as it is', async (context) => {
+test('generates a unit that systemd accepts unchanged', async (context) => {
   const directory = await temporaryDirectory();
   undo.push(() => directory.remove());
   const cluster = 'a=http://10.0.0.1:2380,b=http://10.0.0.2:2380';
@@ -132,7 +135,36 @@ test('a unit, which systemd takes as it is', async (context) => {
   expect([verified.status, verified.stderr]).toEqual([0, '']);
 });
 
-test('nothing that would not start', () => {
+test('the application in a Deployment gets ready, and exits cleanly on SIGTERM', async () => {
+  const directory = await temporaryDirectory();
+  undo.push(() => directory.remove());
+  const text = written('kubernetes', '--app', '--bucket', 's3://my-bucket/shop');
+  const code = Array.from(text.matchAll(/^# {3}(.*)$/gm), (match) => match[1]).join('\n');
+  const script = join(directory.path, 'server.mjs');
+  // A pod has a network of its own. Here, both listeners stay on loopback.
+  const local = code
+    .slice(code.indexOf('import '))
+    .replace('listen(env.PORT)', "listen(env.PORT, '127.0.0.1')")
+    .replace('advertise:', "listen: '127.0.0.1:0', advertise:");
+  writeFileSync(script, local);
+  mkdirSync(join(directory.path, 'node_modules'));
+  symlinkSync(path.resolve(program, '../../..'), join(directory.path, 'node_modules/quorate'));
+  // The second replica starts from what the first has sealed in the bucket.
+  for (const port of await freePorts(2)) {
+    const env = {
+      ...{ PORT: String(port), POD_IP: '127.0.0.1', NODE_NAME: 'node-1', ZONE: '' },
+      STORE_DATA_DIR: join(directory.path, String(port)),
+      STORE_BUCKET: join(directory.path, 'bucket'),
+      STORE_SECRET: 'a secret that only this test uses',
+    };
+    const replica = new Program('the application', script, [], '', { env });
+    undo.push(() => replica.end('SIGKILL'));
+    await untilReady([`http://127.0.0.1:${port}`], '/readyz');
+    expect(await replica.end('SIGTERM'), replica.log).toBe(0);
+  }
+});
+
+test('rejects options that would not produce a working deployment', () => {
   const run = (...args: string[]) =>
     spawnSync(process.execPath, [program, 'init', ...args], { encoding: 'utf8' }).status;
   expect(run('compose', '--members', '0')).toBe(2);

@@ -61,7 +61,7 @@ class Run {
     this.ended = new Promise((resolve) => this.#child.once('close', resolve));
   }
 
-  /** What it has said, once it has ended. */
+  /** Waits for the command to exit, and returns its exit code and output. */
   async result(): Promise<{ readonly code: number | null; readonly out: string }> {
     const code = await this.ended;
     return { code, out: this.out || this.err };
@@ -88,7 +88,7 @@ describe.each([
   };
   const quorate = (args: readonly string[], input?: string) => command(args, input).result();
 
-  test('status says who is there and leads', async () => {
+  test('status lists the members and the leader', async () => {
     const { code, out } = await quorate(['status', '--json']);
     expect(code).toBe(0);
     const { healthy, members } = JSON.parse(out);
@@ -97,7 +97,7 @@ describe.each([
     expect((await quorate(['status'])).out).toMatch(/NAME.*\nown .*leader .*online/);
   });
 
-  test('keys are put, got, watched and deleted', async () => {
+  test('puts, gets, watches and deletes keys', async () => {
     const watching = command(['watch', '--prefix', 'users/', '--after', '1', '--json']);
     expect((await quorate(['put', 'users/1', 'Ada'])).code).toBe(0);
     expect((await quorate(['put', 'users/2'], 'Grace\n')).code).toBe(0);
@@ -127,7 +127,7 @@ describe.each([
     ]);
   });
 
-  test('a lock has one holder, whose command it outlives by nothing', async () => {
+  test('a lock has one holder, and is released when its command exits', async () => {
     const holding = command(['lock', 'backup']);
     await until('it is held', () => holding.out.includes('backup is held'));
     const other = await quorate(['lock', 'backup', '--wait', '0', '--', 'true']);

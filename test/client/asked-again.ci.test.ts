@@ -1,4 +1,4 @@
-/** Who asks again at once, as often as an error says that this may help, must not keep a process from ending. */
+/** A caller that retries every retryable error immediately must not prevent shutdown. */
 import { afterEach, it } from 'vitest';
 import { connect } from '../../src/client.ts';
 import { QuorateError, testCluster } from '../../src/index.ts';
@@ -10,10 +10,10 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-/** More often than anything is answered within one turn of the event loop. */
+/** More attempts than can legitimately complete in one event loop turn. */
 const attemptsMax = 10_000;
 
-/** Asks again and again while the other side closes, and for some turns after that. */
+/** Retries in a loop while the other side closes, and for a few turns afterwards. */
 async function askWhile(
   closing: () => Promise<unknown>,
   ask: () => Promise<unknown>,
@@ -39,7 +39,7 @@ async function askWhile(
   await closed;
 }
 
-it('lets a member and a client end', async () => {
+it('immediate retries do not block closing a member or a client', async () => {
   const cluster = await testCluster();
   ends.push(() => cluster.close());
   const groups = await cluster.group('counters', counters);
@@ -51,14 +51,14 @@ it('lets a member and a client end', async () => {
     () => client.close(),
     () => client.counters.commands.inc('a'),
   );
-  // One that hands over what it leads refuses, too.
+  // A member that is transferring its leadership rejects requests too.
   for (const [at, { queries, commands }] of groups.entries()) {
     const ask = at === 0 ? () => queries.get('a') : () => commands.inc('a');
     await askWhile(() => cluster.members[at]!.close(), ask);
   }
 });
 
-it('lets a store end', async () => {
+it('immediate retries do not block closing a store', async () => {
   const store = memoryStore();
   await store.put('a', '1');
   await store.close();

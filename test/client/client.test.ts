@@ -1,4 +1,4 @@
-/** Processes that are no members: what they may ask, and that it takes effect once. */
+/** Clients outside the cluster: the calls they can make, and that each applies exactly once. */
 import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../src/client.ts';
 import { type TestCluster, type TestClusterOptions, testCluster } from '../../src/index.ts';
@@ -35,7 +35,7 @@ function clientOf(endpoints: readonly string[], secret?: string) {
   return client;
 }
 
-test('commands and queries of a typed machine, through any member', async () => {
+test('runs commands and queries of a typed machine through any member', async () => {
   const opened = await cluster();
   await opened.group('counters', counters);
   for (const endpoint of endpointsOf(opened)) {
@@ -54,7 +54,7 @@ test('commands and queries of a typed machine, through any member', async () => 
   expect(await client.counters.queries.get('b')).toBe(500);
 });
 
-test('bytes: proposals, a session of the caller, the leader', async () => {
+test('supports raw proposals, caller-managed sessions and leader lookup', async () => {
   const opened = await cluster();
   const groups = await opened.group('journal', () => new Journal());
   for (const group of groups) group.onLeaderCall((payload) => payload.map((byte) => byte + 1));
@@ -69,7 +69,7 @@ test('bytes: proposals, a session of the caller, the leader', async () => {
   await expect(group.query(command)).rejects.toMatchObject({ code: 'unknown-command' });
 });
 
-test('a leader that ends in the middle of 200 commands: each takes effect once', async () => {
+test('applies each of 200 commands once when the leader stops midway', async () => {
   const opened = await cluster();
   const groups = await opened.group('counters', counters);
   const client = clientOf(endpointsOf(opened));
@@ -82,7 +82,7 @@ test('a leader that ends in the middle of 200 commands: each takes effect once',
     return value;
   });
   await until('half of them', () => answered >= 60);
-  // An election may be under way just now, on a machine that is busy.
+  // On a busy machine, an election may be in progress.
   const leaderAt = () => groups.findIndex(({ leadership }) => leadership.isLeader);
   await until('a leader', () => leaderAt() >= 0);
   const leader = leaderAt();
@@ -93,7 +93,7 @@ test('a leader that ends in the middle of 200 commands: each takes effect once',
   expect(await client.counters.queries.get('a')).toBe(200);
 });
 
-test('who does not know the secret is refused by name', async () => {
+test('rejects a client with the wrong secret, with a specific error code', async () => {
   const opened = await cluster({ members: 1, options: { secret: 'right', logger: silentLogger } });
   await opened.group('counters', counters);
   const endpoints = endpointsOf(opened);
@@ -104,11 +104,11 @@ test('who does not know the secret is refused by name', async () => {
   }
 });
 
-test('deadlines, signals and close end what waits', async () => {
-  // Where nobody listens, nothing can have been applied.
+test('deadlines, signals and close() abort pending calls', async () => {
+  // No server is listening, so nothing can have been applied.
   const [nobody] = await freePorts(1);
   const client = clientOf([`127.0.0.1:${nobody}`]);
-  // Unless the deadline comes in the midst of an attempt, as it may on a machine that is busy.
+  // Retry, because on a busy machine the deadline can expire during an attempt.
   await until('a deadline between two attempts', async () => {
     const error = await client.counters.commands.inc('a', { timeoutMs: 200 }).catch((each) => each);
     expect(error).toMatchObject({ code: 'timeout' });

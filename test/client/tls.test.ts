@@ -1,4 +1,4 @@
-/** Clients of a cluster whose members speak TLS: certificates of both sides, or no word. */
+/** Clients of a cluster that uses mutual TLS. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -52,7 +52,7 @@ function clientOf(
   return client;
 }
 
-test('a client with a certificate of theirs works, also with one from files', async () => {
+test('a client with a trusted certificate connects, also when it is loaded from files', async () => {
   const solo = await cluster();
   const client = clientOf(solo, { tls: tlsOf(credentials('renewed')) });
   expect(await client.counters.commands.inc('a')).toBe(1);
@@ -74,7 +74,7 @@ test('a client with a certificate of theirs works, also with one from files', as
   await expect(readAccess({ caFile: `${files.caFile}x` })).rejects.toMatchObject({
     code: 'file-not-found',
   });
-  // A secret that was lost on the way is no secret, whoever asks for it.
+  // An empty secret file must not be accepted as a secret.
   const secretFile = path.join(directory.path, 'secret');
   writeFileSync(secretFile, '\ufeff\r\n');
   const access = await readAccess({ secretFile });
@@ -83,10 +83,9 @@ test('a client with a certificate of theirs works, also with one from files', as
   expect(warn).toHaveBeenCalledWith({}, expect.stringContaining('`secret` must not be empty'));
 });
 
-test('members of a wrong authority are refused by name, and those without TLS turn it away', async () => {
+test('rejects untrusted certificates on either side, and clients without TLS', async () => {
   const solo = await cluster();
-  // A client tries again until its time is over, and then tells why: each has its time beside
-  // the others.
+  // A client retries until its timeout before it reports the cause, so the cases run concurrently.
   const asks = (options: Parameters<typeof clientOf>[1]): Promise<unknown> =>
     clientOf(solo, options).counters.commands.inc('a', { timeoutMs: 5_000 });
   await Promise.all([
@@ -97,7 +96,7 @@ test('members of a wrong authority are refused by name, and those without TLS tu
     // The member's authority did not sign the client's certificate.
     expect(asks({ tls: tlsOf(credentials('foreign')) })).rejects.toThrow(),
     expect(asks({ tls: tlsOf(credentials('expired')) })).rejects.toThrow(),
-    // It did sign this one, but it is for another host than those that members are on.
+    // This certificate is trusted, but was issued for a host that is not a member.
     expect(asks({ tls: tlsOf(credentials('client')) })).rejects.toMatchObject({
       message: expect.stringContaining('does not belong to a cluster member'),
     }),
@@ -107,7 +106,7 @@ test('members of a wrong authority are refused by name, and those without TLS tu
   expect(await right.counters.queries.get('a')).toBe(0);
 });
 
-test('credentials in another form are refused, by clients and members, rather than not used', async () => {
+test('clients and members reject malformed credentials instead of ignoring them', async () => {
   const tls = credentials('server') as unknown as NonNullable<ConnectOptions['tls']>;
   const refusal = { code: 'invalid-config', message: expect.stringContaining('credentials') };
   const endpoints = ['127.0.0.1:1'];
@@ -120,7 +119,7 @@ test('credentials in another form are refused, by clients and members, rather th
   await expect(member).rejects.toMatchObject(refusal);
 });
 
-/** Whether an error, or one that it rests on, has that code. */
+/** Whether an error or one of its causes has this code. */
 function causedBy(code: string): (error: unknown) => boolean {
   return (error) => {
     for (

@@ -1,4 +1,6 @@
-/** Members of a release open whole: machines in memory and on disk, sessions, backups. */
+/**
+ * Each release's member data opens intact: machines in memory and on disk, sessions and backups.
+ */
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -9,7 +11,7 @@ import { Sum, smallFiles, stated, values } from './stated.mjs';
 
 const machines = stated(doors);
 
-/** What the commands of write-embedded.mjs come to. */
+/** The state that the commands of write-embedded.mjs produce. */
 const inventory = {
   left: 88,
   rate: 13.5,
@@ -40,14 +42,14 @@ async function open(options: doors.MemberOptions): Promise<doors.Member> {
   return member;
 }
 
-/** Everything that a release has left is there, and counts. */
+/** Asserts that all of the release's data is present and in effect. */
 async function expectWhole(
   { release, facts }: Fixture,
   { memory, disk, tickets, sum }: Opened,
 ): Promise<void> {
   for (const [name, group] of Object.entries({ memory, disk })) {
     expect(await group.queries.all()).toEqual(inventory);
-    // A repetition is answered as the first was, and nothing happens.
+    // A retry returns the original result and has no effect.
     const session = { client: 'writer', sequence: 2 };
     expect(await group.commands.put([7, 'again'], { session })).toBe(2);
     const idempotencyKey = 'drop gone';
@@ -58,7 +60,7 @@ async function expectWhole(
   expect(tickets.machine.activeVersion).toBe(2);
   expect(await tickets.queries.sold()).toBe(7);
   expect(await tickets.queries.doubled()).toBe(14);
-  // It was 0 before version 2 became active: an upgrade in the log is replayed as it was.
+  // It was reset to 0 when version 2 became active, and a logged upgrade replays unchanged.
   expect(await tickets.queries.seats()).toBe(release === '0.1' ? 100 : 0);
   expect(tickets.machine.hash()).toBe(facts.embedded.groups.tickets!.hash);
   const session = { client: 'adder', sequence: 3 };
@@ -69,7 +71,7 @@ async function expectWhole(
 describe.each(fixtures)('$release', (fixture) => {
   const { unpacked } = fixture;
 
-  test('a cluster whose members have moved, with all of its groups', async () => {
+  test('opens a cluster with all its groups at new addresses', async () => {
     const folder = unpacked('embedded');
     const names = ['a', 'b', 'c'];
     const ports = await freePorts(names.length);
@@ -84,14 +86,17 @@ describe.each(fixtures)('$release', (fixture) => {
     expect((await opened[2]!.memory.queries.all()).things.get('new')).toBe(1);
   });
 
-  test.each(['member', 'directory'])('the backup of a %s becomes a new cluster', async (kind) => {
-    const from = doors.backupFile(path.join(unpacked('backups'), `${kind}.backup`));
-    const dataDir = path.join(unpacked('gossip'), 'restored');
-    await doors.restoreMember({ from, name: 'new', dataDir });
-    await expectWhole(fixture, await openGroups(await open({ name: 'new', dataDir })));
-  });
+  test.each(['member', 'directory'])(
+    'restores the backup of a %s as a new cluster',
+    async (kind) => {
+      const from = doors.backupFile(path.join(unpacked('backups'), `${kind}.backup`));
+      const dataDir = path.join(unpacked('gossip'), 'restored');
+      await doors.restoreMember({ from, name: 'new', dataDir });
+      await expectWhole(fixture, await openGroups(await open({ name: 'new', dataDir })));
+    },
+  );
 
-  test('the backup of a group becomes a group, and lines of JSON', async () => {
+  test("restores a group's backup, and exports it as JSON lines", async () => {
     const folder = unpacked('backups');
     const from = doors.backupFile(path.join(folder, 'group.backup'));
     const member = await open({ name: 'new', dataDir: path.join(folder, 'new') });

@@ -1,8 +1,8 @@
-/** Requests that go on while members are upgraded. */
+/** A continuous load of requests during upgrades. */
 import { onTestFinished } from 'vitest';
 import { until } from '../processes/waiting.ts';
 
-/** Goes on until it is told to stop; answers how often `once` was acknowledged. */
+/** Calls `once` in a loop until stopped, and counts the acknowledged calls. */
 export class Load {
   done = 0;
   #stopped = false;
@@ -15,7 +15,7 @@ export class Load {
         this.done++;
       }
     })();
-    // It is looked at in the end.
+    // `stop()` reports the failure.
     this.#ended.catch(() => {});
     onTestFinished(() => this.stop());
   }

@@ -1,6 +1,6 @@
 /**
- * A member with the machines of stated.mjs in a process of its own, of whichever release:
- * `CHECKOUT VERSION OPTIONS`, where VERSION is that of the tickets' machine.
+ * Runs a member of any release with the machines of stated.mjs: `CHECKOUT VERSION OPTIONS`. VERSION
+ * is the version of the tickets machine.
  */
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';

@@ -1,4 +1,4 @@
-/** What `written/` holds, unpacked into a folder that goes with the test. */
+/** Unpacks the fixtures in `written/` into a folder that is removed after the test. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -6,7 +6,7 @@ import { onTestFinished } from 'vitest';
 import { unpack } from './packed.mjs';
 
 export interface Facts {
-  /** Of the embedded groups, by name, as the release left them. */
+  /** The embedded groups by name, as the release left them. */
   readonly embedded: {
     readonly groups: Readonly<Record<string, { readonly id: number; readonly hash?: number }>>;
   };
@@ -25,7 +25,7 @@ export interface Fixture {
   unpacked(name: 'embedded' | 'backups' | 'server' | 'gossip'): string;
 }
 
-export const fixtures = ['0.1', '350120c'].map((release): Fixture => {
+export const fixtures = ['0.1', '350120c', 'e5ad7aa'].map((release): Fixture => {
   const written = path.join(import.meta.dirname, 'written', release);
   return {
     release,

@@ -1,6 +1,6 @@
 /**
- * A folder in one small file: the blocks of its files that are not all zeros, compressed. Segments of
- * a log are prepared in full, and hold mostly zeros.
+ * Packs a folder into one small file by compressing its non-zero blocks. Log segments are
+ * preallocated, and contain mostly zeros.
  */
 import {
   closeSync,
@@ -25,7 +25,7 @@ export function pack(folder, file) {
   const nameOf = (/** @type {import('node:fs').Dirent} */ item) =>
     path.relative(folder, path.join(item.parentPath, item.name));
   const folders = items.filter((item) => item.isDirectory()).map(nameOf);
-  // Sockets, which lock a directory, are neither.
+  // The sockets that lock a directory are neither files nor folders, and are skipped.
   const files = items
     .filter((item) => item.isFile())
     .map((item) => packed(nameOf(item), readFileSync(path.join(folder, nameOf(item)))));

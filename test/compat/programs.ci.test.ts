@@ -9,6 +9,7 @@ import { machine, openMember } from '../../src/index.ts';
 import { type Logger, silentLogger } from '../../src/ports/logger.ts';
 import { openServer, readServerSettings } from '../../src/server.ts';
 import { freePorts } from '../processes/ports.ts';
+import { Program } from '../processes/program.ts';
 import { type Release, releasedCheckout, runNode } from './released.ts';
 
 /** The machine of counter.mjs, without its `ping` command. */
@@ -64,6 +65,22 @@ test('a 0.1 directory with an empty secret and a dropped command keeps opening',
     expect(await client.counter.commands.inc()).toBe(expected);
     await member.close();
   }
+});
+
+test('a list of secrets joins a released member that has only its second', async (context) => {
+  const checkout = await releasedCheckout(context, 'e5ad7aa');
+  const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const options = { name: 'a', dataDir: setUp().dataDir, listen, secret: 'old' };
+  const args = [checkout, '1', JSON.stringify(options)];
+  const released = new Program('a', 'test/compat/member.mjs', args);
+  onTestFinished(async () => void (await released.end('SIGKILL')));
+  await released.ready();
+  const { dataDir, logger } = setUp();
+  const secret = ['new', 'old'];
+  const member = await openMember({ name: 'b', dataDir, logger, secret, join: [listen] });
+  onTestFinished(() => member.close());
+  await member.joined;
+  expect(member.members().map(({ name }) => name)).toEqual(['a', 'b']);
 });
 
 test('a later or new directory rejects both', async (context) => {

@@ -6,7 +6,7 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 
 /** The released commits, oldest first. */
-export const releases = ['b2e5ee1', '350120c'] as const;
+export const releases = ['b2e5ee1', '350120c', 'e5ad7aa'] as const;
 export type Release = (typeof releases)[number];
 
 // Found by name, because benchmarks run this file from dist/.

@@ -1,4 +1,7 @@
-/** A server of each release opens whole: revisions, leases, users, whatever it was kept in. */
+/**
+ * Each release's server data opens with its revisions, leases and users, from a log, store or
+ * snapshot.
+ */
 import path from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { openServer, readServerSettings, restoreSnapshot } from '../../src/server.ts';
@@ -9,7 +12,7 @@ const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 type Post = (route: string, body: object) => Promise<Record<string, unknown>>;
 
-/** Settings for that directory, as an operator has them at every start. */
+/** The settings that an operator would pass for this directory on every start. */
 async function settingsFor(dataDir: string) {
   const [client, peer] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
   return readServerSettings([
@@ -20,7 +23,7 @@ async function settingsFor(dataDir: string) {
   ]);
 }
 
-/** Opens it, and asks as that user. */
+/** Opens the server, and returns a function that logs in as a user. */
 async function serve(dataDir: string): Promise<(name: string, password: string) => Promise<Post>> {
   const server = await openServer(await settingsFor(dataDir));
   onTestFinished(() => server.close());
@@ -46,7 +49,7 @@ const kv = (key: string, value: string, [create, mod, version]: readonly number[
   ...more,
 });
 
-/** Everything but the ids, which a snapshot does not have. */
+/** Checks everything except the ids, which a snapshot does not contain. */
 async function expectWhole(revision: string, as: Awaited<ReturnType<typeof serve>>): Promise<void> {
   const root = await as('root', 'top');
   expect(await root('/v3/kv/range', { key: 'AA==', range_end: 'AA==' })).toMatchObject({
@@ -79,10 +82,10 @@ async function expectWhole(revision: string, as: Awaited<ReturnType<typeof serve
   });
 }
 
-describe.each(fixtures)('what a server of $release has left', ({ facts, unpacked }) => {
+describe.each(fixtures)('the data of a $release server', ({ facts, unpacked }) => {
   const { revision, hash, clusterId, memberId } = facts.server;
 
-  test('in its log', async () => {
+  test('opens from its log', async () => {
     const as = await serve(path.join(unpacked('server'), 'data'));
     const root = await as('root', 'top');
     expect(await root('/v3/maintenance/status', {})).toMatchObject({
@@ -92,11 +95,11 @@ describe.each(fixtures)('what a server of $release has left', ({ facts, unpacked
     await expectWhole(revision, as);
   });
 
-  test('in its store', async () => {
+  test('opens from its store', async () => {
     await expectWhole(revision, await serve(path.join(unpacked('server'), 'restored')));
   });
 
-  test("in a snapshot of etcd's form", async () => {
+  test('restores from an etcd-format snapshot', async () => {
     const folder = unpacked('server');
     const settings = await settingsFor(path.join(folder, 'anew'));
     await restoreSnapshot(path.join(folder, 'etcd.snapshot'), settings);

@@ -1,6 +1,6 @@
 /**
- * What the members that left the directories in `written/` ran: machines, and the commands that they
- * were given. A release's own doors are handed in, so that both it and the present one can run them.
+ * The machines and commands that produced the directories in `written/`. A release's entry points
+ * are passed in, so that both that release and the current one can run them.
  */
 
 /** @typedef {typeof import('quorate')} Doors */
@@ -56,7 +56,7 @@ function inventory({ machine, map, orderedMap, set, list, cell }, on) {
   });
 }
 
-/** Of two versions, the second active; the first release gave `seats` its initial value then. */
+/** A machine with two versions. The first release reset `seats` when it activated the second. */
 function tickets(/** @type {Doors} */ { machine, cell }) {
   const first = machine({
     state: { seats: 100, sold: cell(0) },
@@ -97,7 +97,9 @@ function tickets(/** @type {Doors} */ { machine, cell }) {
   return { first, second };
 }
 
-/** A machine by the interface: it adds numbers up, and its snapshots are text. */
+/**
+ * A machine that implements the interface directly. It sums numbers, and its snapshots are text.
+ */
 export class Sum {
   total = 0;
 
@@ -130,7 +132,7 @@ export function stated(doors) {
   };
 }
 
-/** One of each value that a machine may keep. */
+/** One value of each type that a machine can store. */
 export const values = /** @type {const} */ ([
   ['text', 'naïve ☕'],
   [7, 4711n],
@@ -140,7 +142,7 @@ export const values = /** @type {const} */ ([
   ['gone', 'soon'],
 ]);
 
-/** Small files, and snapshots after little: what is here is to be committed. */
+/** Small files and early snapshots, because the output is committed to the repository. */
 export const smallFiles = /** @type {const} */ ({
   tickMs: 20,
   settings: {

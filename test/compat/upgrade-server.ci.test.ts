@@ -1,7 +1,7 @@
 /**
- * Servers of each release are upgraded one after the other, under load: revisions, leases, users
- * and roles are afterwards what they were before, and a watch misses nothing. From 350120c on,
- * this includes a rollback midway with 40 MB of data.
+ * Rolling upgrades of each release's servers under load. Revisions, leases, users and roles are
+ * preserved, and a watch misses nothing. From 350120c on, this includes a rollback midway with 40
+ * MB of data.
  */
 
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
@@ -21,7 +21,9 @@ const root = { name: 'root', password: 'top' };
 
 type Answer = Record<string, unknown>;
 
-/** Asks as root once there is one; a server that is away or has no leader is asked again. */
+/**
+ * Sends requests as root once that user exists, and retries if a server is down or has no leader.
+ */
 class Asking {
   readonly #urls: readonly string[];
   readonly #tokens = new Map<string, string>();
@@ -44,7 +46,7 @@ class Asking {
     return answer!;
   }
 
-  /** Once, of the next server. */
+  /** Sends one attempt to the next server. */
   async open(route: string, body: object, signal?: AbortSignal): Promise<Response> {
     const url = this.#urls[this.#at++ % this.#urls.length]!;
     const send = (to: string, what: object, headers: Record<string, string> = {}) =>
@@ -66,7 +68,7 @@ class Asking {
   }
 }
 
-/** Values of the load as a watch tells them, which goes on where it was when a server goes away. */
+/** Watches the load's values, and resumes on another server when one goes down. */
 async function watch(asking: Asking, seen: number[], signal: AbortSignal): Promise<void> {
   let next = 1;
   while (!signal.aborted) {
@@ -185,7 +187,7 @@ test.for(releases)('servers of %s are upgraded one by one', async (release, cont
   await until('the watch to tell all', () => seen.includes(load.done));
   stop.abort();
   await watching;
-  // A put whose answer was lost is made once more.
+  // A put whose response was lost is retried, so values may repeat.
   expect(new Set(seen)).toEqual(new Set(Array.from({ length: load.done }, (_, i) => i + 1)));
   for (const url of urls) {
     expect(await stateOf(new Asking([url], true))).toEqual(before);

@@ -1,6 +1,6 @@
 /**
- * Members of each release are upgraded one after the other, under load: every kind of state is
- * afterwards what it was before, and what only the new release can do begins when all have it.
+ * Rolling upgrades of each release's members under load. Every kind of state is preserved, and new
+ * features activate once all members support them.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';

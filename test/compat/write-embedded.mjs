@@ -63,7 +63,7 @@ async function fill({ commands }) {
   for (const [i, pair] of values.entries()) {
     await commands.put(pair, { session: { client: 'writer', sequence: i + 1 } });
   }
-  // Enough for a snapshot, and then something behind it.
+  // Enough commands for a snapshot, and a few more after it.
   for (let day = 1; day <= 12; day++) {
     await commands.file({ day, name: `n${day % 5}`, text: `${day}`.padEnd(500, '.') });
   }

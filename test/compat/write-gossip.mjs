@@ -1,4 +1,4 @@
-/** An agent's snapshot, with another member in it, and a keyring whose key was changed. */
+/** Writes an agent's snapshot that lists another member, and a keyring with a rotated key. */
 import { mkdirSync } from 'node:fs';
 import path from 'node:path';
 

@@ -1,6 +1,6 @@
 /**
- * A server with users, leases and several revisions, all of it in its log; a snapshot of it in etcd's
- * form; and a member's directory made of that, which has all of it in the store.
+ * Writes a server whose users, leases and revisions are all in its log, an etcd-format snapshot of
+ * it, and a directory restored from that snapshot, which has everything in its store.
  */
 import path from 'node:path';
 import { freePorts } from './write-embedded.mjs';

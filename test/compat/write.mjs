@@ -3,8 +3,8 @@
  *
  *     node test/compat/write.mjs CHECKOUT [FOLDER]
  *
- * CHECKOUT is a built checkout of the release. `written/0.1` is of commit b2e5ee1, and is never written
- * anew: later releases get a folder named after their commit.
+ * CHECKOUT is a built checkout of the release. `written/0.1` is from commit b2e5ee1, and is never
+ * rewritten: later releases get a folder named after their commit.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** Chromium, for tests of the console's page: every error on a page fails its test. */
+/** Chromium for the web console's tests. Any page error fails the test. */
 import { existsSync } from 'node:fs';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest';
@@ -7,17 +7,18 @@ import { patienceMs } from '../processes/waiting.ts';
 const executablePath = '/usr/bin/chromium';
 
 export interface Pages {
-  /** A page of its own session, without what others have chosen or typed. */
+  /** Opens a page in a fresh browser context. */
   open(url: string): Promise<Page>;
 }
 
-/** To be called where tests are described: has a browser while they run. */
+/** Call it while defining tests. It provides a browser for their duration. */
 export function browserPages(): Pages {
   let browser: Browser;
   let problems: string[] = [];
   beforeAll(async () => {
     if (!existsSync(executablePath)) return;
-    // Its own sandbox refuses to run as root, which containers mostly do; only our page is opened.
+    // Chromium's sandbox does not run as root, which is common in containers. Only our page is
+    // opened.
     browser = await chromium.launch({ executablePath, args: ['--no-sandbox'] });
   });
   beforeEach((context) => {

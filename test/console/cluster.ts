@@ -1,4 +1,4 @@
-/** A cluster whose pages are tested, and the API beside them: what a page does has to show there. */
+/** A cluster for console tests, with API access to verify the effects of UI actions. */
 import { QuorateCluster } from '../etcd/quorate-process.ts';
 
 type Answer = Readonly<Record<string, unknown>>;
@@ -13,18 +13,19 @@ export class WatchedCluster {
   }
 
   static async start(flags: readonly string[]): Promise<WatchedCluster> {
-    // Otherwise changes of members are refused until all have been connected for five seconds.
+    // Otherwise membership changes are rejected until all members have been connected for five
+    // seconds.
     return new WatchedCluster(
       await QuorateCluster.start(3, ['--strict-reconfig-check=false', ...flags]),
     );
   }
 
-  /** The page of a member. */
+  /** The URL of a member's console. */
   page(view = '', member = 0): string {
     return `${this.processes.urls[member]}/ui/#/${view}`;
   }
 
-  /** Asks etcd's API, as its JSON gateway has it. */
+  /** Calls etcd's API through the JSON gateway. */
   async ask(what: string, body: Answer = {}, token = ''): Promise<Answer> {
     const headers = token === '' ? {} : { authorization: token };
     const init = { method: 'POST', body: JSON.stringify(body), headers };
@@ -37,7 +38,7 @@ export class WatchedCluster {
     if (!('header' in answer)) throw new Error(`put: ${JSON.stringify(answer)}`);
   }
 
-  /** Undefined where there is no such key. */
+  /** Undefined if the key does not exist. */
   async get(key: string): Promise<string | undefined> {
     const { kvs } = (await this.ask('kv/range', { key: base64(key) })) as {
       kvs?: readonly { readonly value?: string }[];

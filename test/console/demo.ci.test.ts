@@ -1,5 +1,5 @@
-/** `npm run demo` in a browser: failover during an order, the rate limit, the console and shutdown. */
-import { existsSync } from 'node:fs';
+/** `npm run demo` in a browser: failover during an order, deploys, scaling, restarts, the console and shutdown. */
+import { existsSync, readdirSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
@@ -7,12 +7,16 @@ import { browserPages } from './browser.ts';
 
 const pages = browserPages();
 
-test('an order outlives its instance and is charged once', async () => {
+async function openDemo() {
   const demo = new Program('the demo', 'scripts/demo.mjs', ['--port', '0'], 'Ctrl-C');
   onTestFinished(async () => void (await demo.end('SIGTERM')));
   await demo.ready();
   const url = /Shop: +(\S+)/.exec(demo.log)![1]!;
-  const page = await pages.open(url);
+  return { demo, url, data: /Logs: +(.+)/.exec(demo.log)![1]!, page: await pages.open(url) };
+}
+
+test('an order outlives its instance and is charged once', async () => {
+  const { demo, url, data, page } = await openDemo();
 
   // Clicked from inside the page, because a slow driver could miss the step.
   const killed = page.waitForFunction(
@@ -34,7 +38,7 @@ test('an order outlives its instance and is charged once', async () => {
   await order.getByText('Charged once').waitFor();
   expect(demo.log).toContain('exited (SIGKILL)');
   const link = await order.getByRole('link').getAttribute('href');
-  await until('the restart', async () => (await page.getByText(/: up$/).count()) === 3);
+  await until('the replacement', async () => (await page.getByText(/: up$/).count()) === 3);
 
   await until('the rate limit', async () => {
     await page.getByRole('button', { name: 'Buy an espresso machine' }).click();
@@ -45,5 +49,33 @@ test('an order outlives its instance and is charged once', async () => {
   await page.getByRole('list', { name: 'Steps' }).getByText('await-courier').waitFor();
 
   expect(await demo.end('SIGINT')).toBe(0);
-  expect(existsSync(/Logs: +(.+)/.exec(demo.log)![1]!)).toBe(false);
+  expect(existsSync(data)).toBe(false);
+});
+
+test('deploying, scaling and restarting everything lose no order', async () => {
+  const { demo, data, page } = await openDemo();
+  const instances = page.getByRole('list', { name: 'Instances' });
+  const steps = [
+    ['Scale down', 'bc'],
+    ['Deploy', 'de'],
+    ['Stop and restart', 'fg'],
+    ['Scale up', 'fgh'],
+  ] as const;
+  for (const [at, [button, names]] of steps.entries()) {
+    await page.getByRole('button', { name: 'Buy coffee' }).click();
+    await page.getByRole('article').nth(at).waitFor();
+    await page.getByRole('button', { name: button }).click();
+    for (const name of names) await instances.getByText(`Instance ${name}: up`).waitFor();
+    await instances.getByRole('listitem').nth(names.length).waitFor({ state: 'detached' });
+  }
+  // The page is rebuilt from the restored store.
+  await page.reload();
+  for (const at of steps.keys()) {
+    const order = page.getByRole('article').nth(at);
+    await order.getByText('Shipped').first().waitFor();
+    await order.getByText('Charged once').waitFor();
+  }
+  const directories = readdirSync(data).filter((name) => !name.endsWith('.log'));
+  expect(directories.sort()).toEqual(['bucket', 'f', 'g', 'h']);
+  expect(demo.log).not.toMatch(/exited|did not stop|failed/);
 });

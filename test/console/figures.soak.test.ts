@@ -1,6 +1,6 @@
 /**
- * What the console costs, and how quick it stays: with a viewer on five members under load, and with a
- * million keys. The numbers are printed; they depend on the machine, so this is for quiet ones.
+ * Measures the console's overhead and latency, with a viewer on five members under load and with a
+ * million keys. Results depend on the machine, so run it on an idle one. The numbers are printed.
  */
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
@@ -12,7 +12,7 @@ const roundMs = 5_000;
 const rounds = 3;
 const clients = 16;
 const keysCount = 1_000_000;
-/** As many as a transaction may have. */
+/** The maximum number of operations in a transaction. */
 const keysAtOnce = 128;
 const fillers = 8;
 
@@ -30,7 +30,7 @@ async function post(path: string, body: unknown, signal?: AbortSignal): Promise<
   return response;
 }
 
-/** What all members together have used so far, in ms: fields 14 and 15 count hundredths of a second. */
+/** The total CPU time of all members. Fields 14 and 15 count hundredths of a second. */
 function cpuMs(): number {
   return cluster.members.reduce((sum, { pid }) => {
     const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ');
@@ -38,7 +38,7 @@ function cpuMs(): number {
   }, 0);
 }
 
-/** CPU time of all members for one put, while many clients put. */
+/** The CPU time of all members per put, with many concurrent clients. */
 async function cpuMicrosOfPut(): Promise<number> {
   const untilMs = performance.now() + roundMs;
   const before = cpuMs();
@@ -53,7 +53,7 @@ async function cpuMicrosOfPut(): Promise<number> {
   return ((cpuMs() - before) * 1000) / count;
 }
 
-/** Looks at the overview until it is told to stop; answers how many bytes came. */
+/** Streams the overview until `signal` fires, and returns the number of bytes received. */
 async function watchOverview(signal: AbortSignal): Promise<number> {
   let size = 0;
   try {
@@ -65,7 +65,7 @@ async function watchOverview(signal: AbortSignal): Promise<number> {
   return size;
 }
 
-/** Ten thousand of them lie in each folder. */
+/** Each folder holds ten thousand keys. */
 function keyOf(at: number): string {
   const digits = String(at).padStart(7, '0');
   return `many/${digits.slice(0, 3)}/${digits}`;
@@ -94,7 +94,7 @@ test('a viewer costs little while five members are under load', async () => {
   expect(withOne / without).toBeLessThan(1.15);
 });
 
-test('the tree stays quick with a million keys', async () => {
+test('the key tree stays fast with a million keys', async () => {
   cluster = await QuorateCluster.start(1);
   let next = 0;
   const fill = async (): Promise<void> => {

@@ -17,14 +17,14 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const member = (page: Page, standing: string | RegExp) =>
   page.getByRole('group', { name: 'The cluster' }).getByRole('button', { name: standing });
 
-/** Name and term of whoever leads, once somebody does. */
+/** Waits for a leader, and returns its name and term. */
 async function leaderOf(page: Page): Promise<{ readonly name: string; readonly term: number }> {
   const label = await member(page, /Leader, term/).getAttribute('aria-label');
   const [, name = '', term] = /^(.+), Leader, term (\d+)/.exec(label ?? '') ?? [];
   return { name, term: Number(term) };
 }
 
-/** Which event is shown, and how the members stand. */
+/** The event that is shown, and the state of each member. */
 async function seen(page: Page): Promise<readonly (string | null)[]> {
   const members = await member(page, /term/).all();
   return [
@@ -37,7 +37,7 @@ test('it is one file of a few hundred kilobytes', () => {
   expect(statSync(file).size).toBeLessThan(800_000);
 });
 
-test('a leader is elected, lost and regained by clicks, and a link leads back', async () => {
+test('clicks elect, stop and replace a leader, and a link restores the view', async () => {
   const page = await pages.open(pathToFileURL(file).href);
   await page.getByRole('button', { name: '10×' }).click();
   const first = await leaderOf(page);
@@ -71,7 +71,7 @@ const account = machine({
   queries: { balance: ({ balance }) => balance.value },
 });
 
-test("a failed run's file plays to its violation, with commands and states", async () => {
+test("replays a failed run's recording up to the violation, with commands and states", async () => {
   const failure = await simulate(account, {
     members: 3,
     seed: 3,
@@ -96,7 +96,7 @@ test("a failed run's file plays to its violation, with commands and states", asy
     .waitFor();
   expect(await page.getByText(/^balance: \d+$/).count()).toBe(1);
 
-  // What cannot be played is refused by name, and the one before stays.
+  // An unsupported recording is rejected with a reason, and the previous one stays loaded.
   const later = JSON.stringify({ format: 'quorate-recording', version: 99, events: [] });
   const chosen = { name: 'later.json', mimeType: 'application/json', buffer: Buffer.from(later) };
   await page.getByLabel('Open a recording').setInputFiles(chosen);

@@ -1,4 +1,4 @@
-/** How the laboratory lets time pass, and where it puts members. */
+/** The laboratory's playback speed and member layout. */
 import { expect, it } from 'vitest';
 import { fieldOf, seatsOf, wayBetween, wideFrame } from '../../web/lab/seats.ts';
 import { paceOf } from '../../web/lab/state/pace.ts';
@@ -8,16 +8,16 @@ it('slows time so that the quickest message can be followed, and cuts idle time 
     wayMs / paceOf([wayMs, ...others], 0);
   expect(flightShownMs(0.5)).toBeCloseTo(flightShownMs(20));
   expect(flightShownMs(20)).toBeGreaterThan(500);
-  // A slower one beside it takes longer in proportion.
+  // A slower concurrent message takes proportionally longer.
   expect(flightShownMs(40, [20])).toBeCloseTo(2 * flightShownMs(20));
-  // Nobody follows each of many.
+  // With many messages in flight, playback speeds up.
   expect(flightShownMs(20, Array(79).fill(20))).toBeLessThan(0.2 * flightShownMs(20));
-  // What takes no time cannot stop it.
+  // A message with zero latency does not stall playback.
   expect(paceOf([0], 100)).toBe(paceOf([], 100));
   expect(10_000 / paceOf([], 10_000)).toBeLessThan(1_000);
 });
 
-it('sets members around a ring and over a field, apart from each other and within the picture', () => {
+it('lays members out in a ring or a field, without overlap and within the frame', () => {
   const { width, height, radius } = wideFrame;
   const far = (count: number): string[] => Array.from({ length: count }, (_, at) => `m${at + 1}`);
   const pictures = [
@@ -35,7 +35,7 @@ it('sets members around a ring and over a field, apart from each other and withi
   }
 });
 
-it('leads from edge to edge, there and back beside each other', () => {
+it('draws links from edge to edge, with the two directions side by side', () => {
   const [a, b] = [
     { x: 0, y: 0 },
     { x: 100, y: 0 },

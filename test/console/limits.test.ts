@@ -1,4 +1,4 @@
-/** What the console costs: nothing while nobody looks, and little for each who does. */
+/** The console costs nothing without viewers, and little for each viewer. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Console } from '../../src/console/console.ts';
 import {
@@ -19,7 +19,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.close());
 
-/** A clock that says which timers are set. */
+/** A clock that records its timers. */
 class WatchedClock extends NodeClock {
   readonly delaysMs: number[] = [];
   set = 0;
@@ -32,7 +32,7 @@ class WatchedClock extends NodeClock {
       if (isSet) this.set--;
       isSet = false;
     };
-    // The pause between updates is over at once: what counts is that it was asked for.
+    // Skip the pause between updates: the test only checks that it was requested.
     const cancel = super.after(delayMs === updateEveryMs ? 0 : delayMs, () => {
       end();
       callback();
@@ -55,7 +55,7 @@ function consoleOn(index: number, clock: Clock): Console {
   });
 }
 
-/** A request of the page, and what it was answered so far. */
+/** A request from the web console, and its response so far. */
 class Call {
   text = '';
   ended = false;
@@ -119,7 +119,7 @@ test('updates come a second apart, and nothing runs without viewers', async () =
   }
   expect(watched.viewers).toBe(2);
   expect(updateEveryMs).toBe(1_000);
-  // Between two updates of a viewer lies one such pause.
+  // There is one such pause between any two updates of a viewer.
   const pauses = clock.delaysMs.filter((delayMs) => delayMs === updateEveryMs).length;
   const sent = viewers.reduce((sum, { updates }) => sum + updates.length, 0);
   expect(sent).toBeLessThanOrEqual(pauses + viewers.length);
@@ -131,7 +131,7 @@ test('updates come a second apart, and nothing runs without viewers', async () =
   neighbour.close();
 });
 
-/** A machine that is busy with much else may have to elect a leader anew: then it is asked again. */
+/** Retries, because a busy machine can cause an election. */
 async function levelOf(shown: Console, fields: object): Promise<TreeLevel> {
   let answer: Partial<TreeLevel> = {};
   await until('a level of the tree', async () => {
@@ -143,7 +143,7 @@ async function levelOf(shown: Console, fields: object): Promise<TreeLevel> {
   return answer as TreeLevel;
 }
 
-test('a request is answered with 200 keys at most, and the rest can be asked for', async () => {
+test('a response has at most 200 keys, and the rest can be paged', async () => {
   const names = Array.from({ length: 450 }, (_, i) => `many/${String(i).padStart(3, '0')}`);
   for (let at = 0; at < names.length; at += 100) {
     const puts = names.slice(at, at + 100).map((name) => put(name, 'x'));

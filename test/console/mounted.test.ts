@@ -1,4 +1,4 @@
-/** The console in an application's own server: mounted as its framework does it, for whom it says. */
+/** The console mounted in an application's own server, with the application's authorization. */
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import express from 'express';
@@ -47,7 +47,7 @@ async function serve(listener: http.RequestListener): Promise<Served> {
 const rightsOf = (request: http.IncomingMessage): Rights =>
   String(request.headers.cookie ?? 'none') as Rights;
 
-test('shows nothing unless the application lets somebody in, and lets them do no more', async () => {
+test('denies access by default, and grants only the rights that the application allows', async () => {
   const closed = await serve(consoleListener({ store }));
   expect((await closed.ask('/')).status).toBe(403);
   expect((await closed.ask('/api/session', {})).status).toBe(403);
@@ -71,7 +71,7 @@ test('shows nothing unless the application lets somebody in, and lets them do no
   listener.close();
 });
 
-test('is mounted in express, before or behind its parser of bodies', async () => {
+test('can be mounted in Express before or after a body parser', async () => {
   const listener = consoleListener({ store, authorize: () => 'read' });
   const application = express();
   application.use('/early', listener);
@@ -84,7 +84,7 @@ test('is mounted in express, before or behind its parser of bodies', async () =>
     expect(await page.text()).toContain('<div id="app">');
     const session = (await served.ask(`${path}/api/session`, {})).json();
     expect(await session).toMatchObject({ member: 'a', hasStore: true, rights: 'read' });
-    // The laboratory is one file, whose policy names what may run in it.
+    // The laboratory is one file, with a content security policy for its scripts.
     const laboratory = await served.ask(`${path}/lab`);
     expect(await laboratory.text()).toContain('<title>Quorate laboratory</title>');
     const policy = laboratory.headers.get('content-security-policy');
@@ -95,8 +95,39 @@ test('is mounted in express, before or behind its parser of bodies', async () =>
   listener.close();
 });
 
-test('a store that lives elsewhere has no console here', () => {
-  expect(() => consoleListener({ store: memoryStore() })).toThrow('a store from openStore()');
+test('shows and edits the keys of a store without a member, within the granted rights', async () => {
+  const memory = memoryStore();
+  let rights: Rights = 'read';
+  const listener = consoleListener({ store: memory, authorize: () => rights });
+  const served = await serve(listener);
+  const call = async (name: string, fields = {}) =>
+    (await served.ask(`/api/${name}`, fields)).json();
+  expect(await call('session')).toMatchObject({ hasMember: false, hasStore: true, rights });
+  const put = { key: btoa('k'), value: btoa('first'), modRevision: 0 };
+  expect(await call('put', put)).toMatchObject({ code: 'access-denied' });
+  expect(await call('add-member')).toMatchObject({ code: 'unknown-command' });
+
+  rights = 'write';
+  const live = await served.ask('/api/live', { watch: [{ key: btoa('k'), end: '' }] });
+  expect(await call('put', put)).toMatchObject({ done: true });
+  expect(await call('put', put)).toMatchObject({ done: false });
+  await memory.put('k', 'second');
+  expect(await call('history', { key: btoa('k') })).toMatchObject({
+    changes: [{ value: btoa('second') }, { value: btoa('first') }],
+  });
+  let updates = '';
+  for await (const text of live.body!.pipeThrough(new TextDecoderStream())) {
+    updates += text;
+    // Revoking access ends the stream, and so this loop.
+    if (updates.includes(btoa('second'))) rights = 'none';
+  }
+  expect(updates).toContain(btoa('first'));
+  served.close();
+  listener.close();
+  await memory.close();
+});
+
+test('needs a store or a member', () => {
   expect(() => consoleListener({})).toThrow('needs a store or a member');
 });
 

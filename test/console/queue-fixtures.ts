@@ -24,39 +24,38 @@ export interface Deployment {
 }
 
 /** Starts a one-member cluster for the current test. */
-export async function deploy(kind: 'embedded' | 'thread' | 'server'): Promise<Deployment> {
-  if (kind === 'server') {
+export async function deploy(
+  kind: 'embedded' | 'thread' | 'server' | 'connected',
+): Promise<Deployment> {
+  if (kind === 'server' || kind === 'connected') {
     const cluster = await QuorateCluster.start(1, ['--ui=write']);
     const endpoints = cluster.urls[0]!;
     const store = connectStore({ endpoints, logger });
     onTestFinished(() => store.close().then(() => cluster.stop()));
-    return { store, url: `${endpoints}/ui/`, flags: ['--endpoints', endpoints] };
+    const url = kind === 'server' ? `${endpoints}/ui/` : await mount(store);
+    return { store, url, flags: ['--endpoints', endpoints] };
   }
   const directory = await temporaryDirectory();
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`;
   const thread = kind === 'thread';
-  const store = await openStore({
-    name: 'a',
-    dataDir: directory.path,
-    listen,
-    thread,
-    logger,
-  });
+  const store = await openStore({ name: 'a', dataDir: directory.path, listen, thread, logger });
+  onTestFinished(() => store.close().then(() => directory.remove()));
+  return { store, url: await mount(store), flags: ['--member', listen] };
+}
+
+async function mount(store: Store): Promise<string> {
   const listener = consoleListener({
     store,
     authorize: ({ url }) => (url?.startsWith('/read-only/') ? 'read' : 'write'),
   });
   const server = createServer(listener).listen(0, '127.0.0.1');
-  onTestFinished(async () => {
+  onTestFinished(() => {
     listener.close();
     server.close();
     server.closeAllConnections();
-    await store.close();
-    await directory.remove();
   });
   await once(server, 'listening');
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
-  return { store, url, flags: ['--member', listen] };
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
 }
 
 /** A queue without a worker, whose items `id/0`, `id/1`, … failed after one step. */

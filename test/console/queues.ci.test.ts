@@ -24,8 +24,10 @@ async function call(url: string, method: string, fields = {}, authorization = ''
   return (await response.json()) as Record<string, unknown>;
 }
 
-test('lists, shows and changes items, and runs and deletes a job', async () => {
-  const { store, url } = await deploy('thread');
+const kinds = ['thread', 'connected'] as const;
+
+test.each(kinds)('%s: changes items, and runs and deletes a job', async (kind) => {
+  const { store, url } = await deploy(kind);
   const queue = await failedQueue(store, name, 23);
   const page = await pages.open(`${url}#/queues`);
   await act(page, 'Pause');

@@ -1,4 +1,4 @@
-/** Who sees and does what in the console: users by their roles, foreign pages nothing. */
+/** Console permissions: users are limited by their roles, and other origins have no access. */
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Page } from 'playwright-core';
@@ -16,13 +16,13 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.processes.stop());
 
-/** Nothing of the name has become part of the page. */
+/** Asserts that the name was rendered as text and not as markup. */
 async function expectText(page: Page): Promise<void> {
   await page.getByText(tag).first().waitFor();
   expect(await page.locator('img').count()).toBe(0);
 }
 
-test('what is named like a tag stays text everywhere', async () => {
+test('names that look like HTML tags are rendered as text everywhere', async () => {
   const { ID: lease } = await cluster.ask('lease/grant', { TTL: 600 });
   await cluster.ask('lock/lock', { name: base64(tag), lease });
   await cluster.put(tag, 'first');
@@ -52,7 +52,7 @@ test('what is named like a tag stays text everywhere', async () => {
   }
 });
 
-test('a foreign page can neither read nor act', async () => {
+test('another origin can neither read nor write', async () => {
   await cluster.put('mine', 'untouched');
   const { urls } = cluster.processes;
   const attempts = `
@@ -107,7 +107,7 @@ async function logIn(name: string, password: string): Promise<Page> {
   return page;
 }
 
-test('users and roles are made here, and bind here too', async () => {
+test('users and roles can be created in the console, and are enforced there', async () => {
   await cluster.put('team/plan', 'ship');
   await cluster.put('team/secret/code', '1234');
   await cluster.put('other', 'hidden');
@@ -158,7 +158,7 @@ test('users and roles are made here, and bind here too', async () => {
   expect(await reader.getByRole('button', { name: /Remove|Compact|snapshot/ }).count()).toBe(0);
   await reader.getByRole('link', { name: 'Locks and jobs' }).click();
   await reader.getByRole('heading', { name: 'Leases' }).waitFor();
-  // The page may offer what the roles do not allow: the store is what refuses.
+  // The UI may offer actions that the roles forbid, because the store enforces them.
   const authorization = String(await reader.evaluate("sessionStorage.getItem('quorate-token')"));
   const ask = async (name: string, fields: object): Promise<number> => {
     const headers = { 'content-type': 'application/json', authorization };

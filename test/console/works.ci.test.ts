@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.processes.stop());
 
-test('members, their way to each other, and a new leader', async () => {
+test('shows members and their connections, and transfers leadership', async () => {
   const page = await pages.open(cluster.page());
   await page.getByText('3 of 3 voters online, 2 needed').waitFor();
   for (const name of ['m1', 'm2', 'm3']) {
@@ -33,7 +33,7 @@ test('members, their way to each other, and a new leader', async () => {
     .waitFor();
 });
 
-test('keys: made, edited beside others, and given back what they were', async () => {
+test('creates keys, edits them despite concurrent writes, and restores earlier values', async () => {
   const page = await pages.open(cluster.page('keys'));
   await page.getByRole('button', { name: 'New key' }).click();
   await page.getByLabel('Key', { exact: true }).fill('config/web/colour');
@@ -70,7 +70,7 @@ test('keys: made, edited beside others, and given back what they were', async ()
   expect(await cluster.get('config/web/colour')).toBeUndefined();
 });
 
-test('the tree is walked by keyboard, and follows what is written', async () => {
+test('the key tree supports keyboard navigation and updates live', async () => {
   await cluster.put('a/b/one', '1');
   await cluster.put('a/b/two', '2');
   const page = await pages.open(cluster.page('keys'));
@@ -88,10 +88,10 @@ test('the tree is walked by keyboard, and follows what is written', async () => 
   await page.getByRole('heading', { name: 'a/b/one' }).waitFor();
 });
 
-test('locks with who waits, and leases that can be ended', async () => {
+test('shows locks with their waiters, and revokes leases', async () => {
   const grant = async () => String((await cluster.ask('lease/grant', { TTL: 600 })).ID);
   const [first, later] = [await grant(), await grant()];
-  // The API answers the second one only once it has the lock.
+  // The second call returns only once it has the lock.
   const name = base64('printer');
   await cluster.ask('lock/lock', { name, lease: first });
   const second = cluster.ask('lock/lock', { name, lease: later });
@@ -131,7 +131,7 @@ test('alarms, snapshots and compaction', async () => {
   await compacted.filter({ hasNotText: /to\s*0$/ }).waitFor();
 });
 
-test('the leader is killed: it shows, all goes on, and another takes its place', async () => {
+test('shows a killed leader, keeps working, and replaces the member', async () => {
   const page = await pages.open(cluster.page());
   await page.getByText('3 of 3 voters online').waitFor();
   if ((await row(page, 'm3').getByText('Leader').count()) === 0) {
@@ -161,7 +161,7 @@ test('the leader is killed: it shows, all goes on, and another takes its place',
     if (await again.isEnabled({ timeout: 100 }).catch(() => false)) await again.click();
     return (await row(page, 'm4').getByText('Follower').count()) > 0;
   });
-  // An answer may have come too late to tell that it is done.
+  // The dialog stays open if the response arrived too late to confirm success.
   if ((await dialog.count()) > 0) await dialog.getByRole('button', { name: 'Cancel' }).click();
   await row(page, 'm3').getByRole('button', { name: 'Remove' }).click();
   await confirm(page, 'Remove');

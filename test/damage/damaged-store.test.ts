@@ -1,4 +1,7 @@
-/** A store that is damaged while its member is away: fetched again from the others, or refused. */
+/**
+ * A store that is corrupted while its member is stopped is refetched from the other members, or
+ * rejected.
+ */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -18,7 +21,9 @@ const registers = machine({
   queries: { all: ({ values }) => [...values].map(([key, value]) => `${key}=${value}`) },
 });
 
-/** Nothing of the log is kept that a store has, so that nobody can make up a state from it. */
+/**
+ * Retain no log entries that the store has applied, so the state cannot be rebuilt from the log.
+ */
 const options: TestClusterOptions['options'] = {
   logger: silentLogger,
   settings: {
@@ -29,7 +34,7 @@ const options: TestClusterOptions['options'] = {
   },
 };
 
-/** Of each copy: which one counts is LMDB's business. */
+/** Flips a bit in every copy, because only LMDB knows which one is live. */
 function flipBitOf(file: string, text: string): void {
   const bytes = readFileSync(file);
   const copies = bytes.toString('latin1').matchAll(new RegExp(text, 'g'));
@@ -37,7 +42,7 @@ function flipBitOf(file: string, text: string): void {
   writeFileSync(file, bytes);
 }
 
-test('a damaged store is fetched again from the others', async () => {
+test('a corrupt store is refetched from the other members', async () => {
   const cluster = await testCluster({ options });
   const groups = await cluster.group('registers', registers);
   const set = (at: number): Promise<void> => groups[0]!.commands.set([`key ${at}`, `value ${at}`]);
@@ -50,12 +55,12 @@ test('a damaged store is fetched again from the others', async () => {
   const all = await groups[0]!.queries.all();
   expect(all).toHaveLength(100);
   expect(await group.queries.all()).toEqual(all);
-  // Its own log did not reach back so far; what was found is kept for a while.
+  // Its own log did not reach back far enough. The corrupt files are retained for a while.
   expect(readdirSync(dataDir)).toEqual(expect.arrayContaining(['quarantine', 'damaged']));
   await cluster.close();
 });
 
-test('a member that is alone refuses a damaged store', async () => {
+test('the only member of a cluster rejects a corrupt store', async () => {
   const cluster = await testCluster({ members: 1, options });
   const [group] = await cluster.group('registers', registers);
   for (let at = 0; at < 20; at++) await group!.commands.set([`key ${at}`, `value ${at}`]);
@@ -69,7 +74,7 @@ test('a member that is alone refuses a damaged store', async () => {
   await cluster.close();
 });
 
-test('a member that ends by a machine says whether that or its store has failed', async () => {
+test('a member stopped by a machine error reports whether the machine or its store failed', async () => {
   const unreadable = new QuorateError('disk-failed', 'reading the store: EIO');
   const bug = new TypeError('no such field');
   const ends = [unreadable, bug].map(async (error) => {

@@ -1,4 +1,7 @@
-/** A member that ends for a reason of its own says it, and has its exit code, whoever asks it just then. */
+/**
+ * A member that stops by itself reports the reason and exit code, even while it is serving
+ * requests.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QuorateCluster, type QuorateProcess } from '../etcd/quorate-process.ts';
 import { until } from '../processes/waiting.ts';
@@ -11,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-/** Long and short requests, one after the other, until the member has ended. */
+/** Sends long and short requests in turn until the member exits. */
 async function untilEnded(member: QuorateProcess): Promise<number | null> {
   const url = `http://${member.endpoint}`;
   const watch = { create_request: { key: 'AA==', range_end: 'AA==' } };
@@ -31,7 +34,7 @@ async function untilEnded(member: QuorateProcess): Promise<number | null> {
   return member.stop();
 }
 
-test('a member that is removed', async () => {
+test('a removed member reports why it exits', async () => {
   const [first, , third] = cluster.members;
   const { members } = (await ask(first!, 'cluster/member/list', {})) as {
     readonly members: readonly { readonly ID: string; readonly name: string }[];

@@ -1,13 +1,13 @@
 /**
- * Flips single bits in the store of a stopped member of a cluster, and starts its process again: it
- * serves what the others have, or ends with the reason.
+ * Flips single bits in the store of a stopped cluster member, and restarts it. It must serve the
+ * same data as the others, or exit with the reason.
  */
 import { join } from 'node:path';
 import { QuorateCluster, type QuorateProcess } from '../etcd/quorate-process.ts';
 import { fill, keysOf } from './served-keys.ts';
 import { flip, type Place, places } from './used-places.ts';
 
-/** What became of so many flips; throws where a member had anything else than the others. */
+/** Returns the outcome of each flip. Throws if the member served different data than the others. */
 export async function flipBitsServed(seed: number, flips: number): Promise<string[]> {
   const cluster = await QuorateCluster.start(3);
   try {
@@ -39,7 +39,7 @@ async function outcomeOf(
   } catch (error) {
     const code = /\(([a-z]+-damaged)\)\s*$/.exec(member.log)?.[1];
     if (code === undefined || (await member.stop()) !== 1) throw new Error(what, { cause: error });
-    // Nothing was written: with the bit turned back all is as it was.
+    // Nothing was written, so flipping the bit back restores the directory.
     flip(directory, place);
     return code;
   }

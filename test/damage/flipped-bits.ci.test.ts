@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import { flipBits } from './flipped-bits.ts';
 import { flipBitsServed } from './flipped-bits-served.ts';
 
-test('a lone member has what it had, or refuses by name', async () => {
+test('a single member keeps its data or fails with an error code', async () => {
   const outcomes = await flipBits(1, 294);
   expect([...outcomes.keys()]).toEqual(
     expect.arrayContaining(['whole', 'log-damaged', 'store-damaged']),
   );
 });
 
-test('a server of a cluster has what the others have, or ends with the reason', async () => {
+test('a cluster member serves the same data as the others, or exits with the reason', async () => {
   expect(await flipBitsServed(1, 6)).toHaveLength(6);
 });

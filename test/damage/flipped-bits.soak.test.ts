@@ -1,4 +1,4 @@
-/** As flipped-bits.ci.test.ts, ten thousand times; how often is fixed, whatever the soak was told. */
+/** Like flipped-bits.ci.test.ts, with ten thousand flips regardless of the soak's duration. */
 import { expect, test } from 'vitest';
 import { flipBits } from './flipped-bits.ts';
 import { flipBitsServed } from './flipped-bits-served.ts';
@@ -6,7 +6,7 @@ import { flipBitsServed } from './flipped-bits-served.ts';
 const aloneAtATime = 990;
 const servedAtATime = 10;
 
-test('ten thousand flipped bits give no other value', async () => {
+test('ten thousand flipped bits never produce a wrong value', async () => {
   for (let seed = 1; seed <= 10; seed++) {
     const outcomes = await flipBits(seed, aloneAtATime);
     const count = [...outcomes.values()].reduce((sum, times) => sum + times);

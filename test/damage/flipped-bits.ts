@@ -1,6 +1,6 @@
 /**
- * Flips single bits in the files of a stopped member, in bytes that are in use, and opens it again.
- * Whatever was hit, it has what it had, or refuses by name.
+ * Flips single bits in the used bytes of a stopped member's files, and reopens it. It must have all
+ * its data, or fail with an error code.
  */
 import { cpSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { silentLogger } from '../../src/ports/logger.ts';
 import { put, range, text } from '../kv/kv-cluster.ts';
 import { flip, places } from './used-places.ts';
 
-/** One state in a store, one in snapshots and the log. */
+/** One machine keeps its state in a store, and the other in snapshots and the log. */
 const registersOn = (on: 'disk' | 'memory') =>
   machine({
     state: { values: map<string, string>({ on }), writes: 0 },
@@ -35,7 +35,7 @@ const settings: MemberSettings = {
   keptEntries: 5,
 };
 
-/** Opens the member alone, lets something be done with its groups, and closes it. */
+/** Opens the single member, runs a callback on its groups, and closes it. */
 async function withMember<Result>(
   dataDir: string,
   work: (parts: Awaited<ReturnType<typeof groupsOf>>) => Promise<Result>,
@@ -57,7 +57,7 @@ async function groupsOf(member: Awaited<ReturnType<typeof openMember>>, dataDir:
   return { stored, held, kv };
 }
 
-/** Everything that the member has, as one text. */
+/** All of the member's data, serialized. */
 function contentOf(dataDir: string): Promise<string> {
   return withMember(dataDir, async ({ stored, held, kv }) => {
     const { kvs, revision } = await kv.range(range('\0', { end: '\0' }));
@@ -83,12 +83,12 @@ function fill(dataDir: string): Promise<void> {
   });
 }
 
-/** How many members are opened at a time: they wait for the disk most of the time. */
+/** How many members are opened concurrently. They mostly wait for the disk. */
 const atOnce = 4;
 
 /**
- * Flips so many bits, each in a copy of its own, and returns what became of them: how often the member
- * had everything, or with which codes it refused. Throws where it had anything else.
+ * Flips each bit in a separate copy, and counts the outcomes: intact data, or each error code.
+ * Throws if the member returned different data.
  */
 export async function flipBits(seed: number, flips: number): Promise<ReadonlyMap<string, number>> {
   const { path: directory, remove } = await temporaryDirectory();

@@ -1,4 +1,4 @@
-/** Keys of a server's, written and read through its JSON gateway. */
+/** Writes and reads a server's keys through its JSON gateway. */
 import type { QuorateProcess } from '../etcd/quorate-process.ts';
 
 export const base64 = (text: string): string => Buffer.from(text).toString('base64');
@@ -10,7 +10,7 @@ export async function ask(member: QuorateProcess, path: string, body: unknown): 
   return answer.json();
 }
 
-/** So much that most of it is in the store. */
+/** Writes enough data that most of it is flushed to the store. */
 export async function fill(member: QuorateProcess): Promise<void> {
   for (let part = 0; part < 40; part++) {
     const success = Array.from({ length: 100 }, (_, at) => {

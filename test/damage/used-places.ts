@@ -1,17 +1,17 @@
-/** Where in a stopped member's files something stands, for tests that damage it. */
+/** Finds the bytes in use in a stopped member's files, for corruption tests. */
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '../../src/base/seeded-random.ts';
 
-/** A place in a file that holds something. */
+/** A file offset that holds data. */
 export interface Place {
-  /** Below the member's directory. */
+  /** Relative to the member's directory. */
   readonly path: string;
   readonly at: number;
   readonly bit: number;
 }
 
-/** Files that hold something, without the empty stretches that were only made to be written. */
+/** The offsets in use in each file, without preallocated empty regions. */
 function usedPlaces(directory: string): ReadonlyMap<string, readonly number[]> {
   const used = new Map<string, readonly number[]>();
   for (const path of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
@@ -27,11 +27,11 @@ function usedPlaces(directory: string): ReadonlyMap<string, readonly number[]> {
   return used;
 }
 
-/** Each file in turn, so that small ones have their share. */
+/** Cycles through the files, so that small ones get their share. */
 export function* places(
   directory: string,
   seed: number,
-  /** Files whose paths do not end like this are left as they are. */
+  /** Only files whose paths have this suffix are used. */
   ending = '',
 ): Generator<Place, never> {
   const random = new SeededRandom(seed);

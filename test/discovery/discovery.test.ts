@@ -1,4 +1,4 @@
-/** Members that find each other by gossip, and what becomes of one that is gone. */
+/** Member discovery through gossip, and the handling of dead members. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -46,10 +46,10 @@ async function start(
   return both;
 }
 
-test('members find each other by gossip; a dead one goes only where a policy says so', async () => {
+test('members discover each other by gossip, and a policy decides whether a dead one is removed', async () => {
   const [peer, one, two, three] = (await freePorts(4)) as [number, number, number, number];
   const asked: string[] = [];
-  // All have it, for on a busy machine another may come to lead.
+  // Every member gets the policy, because on a busy machine leadership may move.
   const deadMembers: DeadMemberPolicy = {
     afterMs: 1000,
     decide: ({ name }) => {
@@ -63,7 +63,7 @@ test('members find each other by gossip; a dead one goes only where a policy say
   const c = await start('c', { own: three, join: one }, { deadMembers });
   const roles = () => a.member.members().map(({ name, role }) => `${name} ${role}`);
   await until('three voters', () => roles().join() === 'a voter,b voter,c voter');
-  // Who has not heard of a member cannot miss it.
+  // A member can detect a failure only after it has discovered the other member.
   const others = ({ gossip }: typeof a): number => gossipDiscovery(gossip).addresses().length;
   await until('all are known', () => others(a) === 2 && others(b) === 2);
   await c.gossip.close();

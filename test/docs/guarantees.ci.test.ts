@@ -36,23 +36,20 @@ it('times calls out after 10 seconds without a quorum, while settings keep their
   expect(setting.value).toBe(2);
 });
 
-it('does not count downtime of the whole cluster', async () => {
+it('counts downtime of the whole cluster', async () => {
   const directory = await temporaryDirectory();
   onTestFinished(() => directory.remove());
   const session = async () => {
     const store = await openStore({ name: 'a', dataDir: directory.path, logger });
     try {
-      const startMs = performance.now();
-      const { retryAfterMs } = await store.limit('k', { points: 1, perMs: 600_000 });
-      return { retryAfterMs, startMs, endMs: performance.now() };
+      return await store.limit('k', { points: 1, perMs: 600_000 });
     } finally {
       await store.close();
     }
   };
-  const { startMs } = await session();
-  await setTimeout(1_000);
-  const { retryAfterMs, endMs } = await session();
-  expect(600_000 - retryAfterMs).toBeLessThan(endMs - startMs - 900);
+  await session();
+  await setTimeout(1_500);
+  expect(600_000 - (await session()).retryAfterMs).toBeGreaterThan(1_000);
 });
 
 it('lets a transaction read a raw rate-limit or queue key only if it writes nothing', async () => {

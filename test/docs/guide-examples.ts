@@ -16,12 +16,19 @@ export const firstExamples = ['README.md', 'docs/embed.md'].map(
   (page) => guideExamples.find(({ place }) => place.startsWith(page))!,
 );
 
-/** Strips the types, and replaces each `host:port` and listening port with a free one on loopback. */
+/**
+ * Strips the types, replaces each `host:port` and listening port with a free one on loopback, and an S3
+ * bucket with a directory.
+ */
 export async function runnable(example: string): Promise<string> {
   const address = /\b[\w.-]+:\d{4}(?=')/g;
   const ports = new Map<string, number>();
   for (const each of new Set(example.match(address))) ports.set(each, await freePort());
   const local = example
+    .replace(
+      /cluster: \{ bucket: 's3:[^']*'/g,
+      "listen: '127.0.0.1:0', cluster: { bucket: './bucket'",
+    )
     .replace(address, (each) => `127.0.0.1:${ports.get(each)}`)
     .replace(/\.listen\(\d+[^)]*\)/g, ".listen(0, '127.0.0.1')");
   return (await transformWithOxc(local, 'example.ts')).code;

@@ -1,4 +1,4 @@
-/** What the parts of a member share, for tests of one part: a log on a {@link DiskModel}, no links. */
+/** The context that engine components share, with a log on a {@link DiskModel} and no links. */
 import { SeededRandom } from '../../src/base/seeded-random.ts';
 import { Context } from '../../src/engine/context.ts';
 import { Peers } from '../../src/engine/peers/peers.ts';

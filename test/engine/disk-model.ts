@@ -1,19 +1,19 @@
 /**
- * A disk in memory that carries out the engine's operations and can fail as disks do: power lost
- * with any part of what was not synced, torn writes, names that come back, errors at the Nth
- * operation. For tests of what lies on disk; the world in src/sim is for everything above.
+ * An in-memory disk that runs the engine's operations and simulates failures: power loss that keeps
+ * any part of the unsynced data, torn writes, undone directory changes, and errors at the Nth
+ * operation. It is for storage tests; higher layers use the simulator in src/sim.
  */
 import { type ErrorCode, QuorateError } from '../../src/base/errors.ts';
 import type { DiskOperation, DiskResult, DiskTask } from '../../src/engine/log/disk-operation.ts';
 import type { DiskRequests } from '../../src/engine/log/disk-requests.ts';
 import { PagedBytes } from './paged-bytes.ts';
 
-/** A file's content as programs see it, and as the disk holds it. */
+/** A file's visible and durable content. */
 interface File {
   seen: PagedBytes;
-  /** What is on the disk for certain. */
+  /** The synced content. */
   durable: PagedBytes;
-  /** What was written since, in order. */
+  /** Unsynced writes, in order. */
   unsynced: { position: number; bytes: Uint8Array }[];
 }
 
@@ -31,19 +31,19 @@ export class DiskModel {
   names = new Map<string, File>();
   #durableNames = new Map<string, File>();
   #changes: NameChange[] = [];
-  /** Writes that are on their way when the power goes. */
+  /** Operations in flight, which a power loss may tear. */
   #underWay: DiskOperation[] = [];
   operations = 0;
-  /** Asked before each operation. */
+  /** Called before each operation. Returns an error code to make it fail. */
   fault: (task: DiskTask, count: number) => ErrorCode | undefined = () => undefined;
   freeBytes = Number.POSITIVE_INFINITY;
 
-  /** Carries out everything that is asked for until nothing is, or `stop` says so. */
+  /** Runs requested operations until none remain or `stop` returns true. */
   settle(requests: DiskRequests, options: { draw?: Draw; stop?: () => boolean } = {}): void {
     for (;;) {
       this.#underWay.push(...requests.take());
       if (this.#underWay.length === 0 || options.stop?.()) return;
-      // Any order, but for what concerns the same path.
+      // Any order is allowed, except among conflicting operations on one path.
       const at = options.draw?.(this.#underWay.length) ?? 0;
       const chosen = this.#underWay[at]!;
       const first = this.#underWay.findIndex((other) => conflicts(other.task, chosen.task));
@@ -69,7 +69,7 @@ export class DiskModel {
     return this.#file(path).seen.slice();
   }
 
-  /** Changes what the disk holds, behind everybody's back; what was not synced is so now. */
+  /** Silently corrupts a file. Its unsynced writes become durable. */
   damage(path: string, change: (content: Uint8Array) => Uint8Array | undefined): void {
     const file = this.#file(path);
     file.unsynced = [];
@@ -78,7 +78,7 @@ export class DiskModel {
     file.durable = file.seen;
   }
 
-  /** The same disk, to do something else to. What is not synced counts as synced. */
+  /** An independent copy of the disk, in which unsynced data counts as synced. */
   copy(): DiskModel {
     const copy = new DiskModel();
     for (const [path, { seen }] of this.names) {
@@ -91,13 +91,13 @@ export class DiskModel {
   }
 
   /**
-   * The power goes: of what is not synced, any sectors stay, and any changes of names; a write on
-   * its way may have got anywhere.
+   * A power failure: any subset of unsynced sectors and directory changes survives, and writes in
+   * flight are torn anywhere.
    */
   loosePower(draw: Draw): void {
     for (const { task } of this.#underWay) {
       if (task.type === 'write' && this.names.has(task.path)) {
-        // A torn write ends anywhere, and of what is there any sectors may still be lost.
+        // A torn write can end anywhere, and any of its sectors may still be lost.
         let budget = draw(3) === 0 ? Number.POSITIVE_INFINITY : draw(2048);
         let { position } = task;
         const file = this.#file(task.path);
@@ -122,7 +122,7 @@ export class DiskModel {
     }
   }
 
-  /** The process dies, the system lives: what was written is there, what was on its way may be. */
+  /** A process crash without an OS crash: completed writes survive, and pending ones may. */
   killProcess(requests: DiskRequests, draw: Draw): void {
     for (const { task } of [...this.#underWay, ...requests.take()]) {
       if (task.type === 'write' && draw(2) === 0) this.perform(task);

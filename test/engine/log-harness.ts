@@ -1,4 +1,4 @@
-/** Opens logs on a {@link DiskModel}, and says what must hold. */
+/** Opens logs on a {@link DiskModel}, with helpers for assertions. */
 import { assert } from '../../src/base/assert.ts';
 import { QuorateError } from '../../src/base/errors.ts';
 import { DiskRequests } from '../../src/engine/log/disk-requests.ts';
@@ -22,7 +22,7 @@ export interface Opened extends OpenedLog {
   readonly disk: DiskRequests;
 }
 
-/** Opens what is on the disk, or founds it where nothing is. */
+/** Opens the log on the disk, or creates one if the disk is empty. */
 export function open(
   model: DiskModel,
   options: LogOptions = small,
@@ -46,7 +46,7 @@ export function opened(model: DiskModel, options: LogOptions = small, draw?: Dra
   return result;
 }
 
-/** An entry whose content tells where it belongs. */
+/** An entry whose data is derived from its group, index and term. */
 export function entry(group: number, index: number, term: number, bytes = 20): Entry {
   const data = new Uint8Array(bytes);
   for (let i = 0; i < bytes; i++) data[i] = (group * 31 + index * 7 + term * 3 + i) % 251;
@@ -84,7 +84,7 @@ export function allEntries({ log, disk }: Opened, model: DiskModel, id: number):
   return all;
 }
 
-/** Much faster than the test framework's way to compare. */
+/** Much faster than the test framework's deep equality. */
 export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && a.every((byte, at) => byte === b[at]);
 }

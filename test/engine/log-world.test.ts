@@ -1,6 +1,6 @@
 /**
- * The log and its driver on simulated disks: crashes at any call, with and without the loss of
- * power, under the rules of both platforms, while the disk fails as disks do.
+ * The log and its driver on simulated, faulty disks: crashes at any call, with and without power
+ * loss, under POSIX and Windows semantics.
  */
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../src/base/errors.ts';
@@ -23,7 +23,7 @@ const options = {
   cacheBytesMax: 3000,
 };
 
-/** What an operation that fails now and then fails with: the next attempt may succeed. */
+/** Error codes of transient failures, after which a retry may succeed. */
 const transient = ['disk-failed', 'disk-sync-failed', 'short-write'];
 
 /** One process's log. */
@@ -63,20 +63,20 @@ class Process {
   }
 }
 
-/** What was acknowledged: it must come back. */
+/** The acknowledged state, which must survive a crash. */
 interface Promised {
   index: number;
   term: number;
   vote: number;
 }
 
-/** A node that writes to its log, and is crashed again and again. */
+/** A node that writes to its log and is crashed repeatedly. */
 class Story {
   readonly world: World;
   readonly node: SimNode;
   readonly random: SeededRandom;
   promised: Promised = { index: 0, term: 0, vote: 0 };
-  /** What was promised before that: all that must be vouched for at any moment. */
+  /** The previous acknowledged state, which a later write has proved durable. */
   vouched: Promised = { index: 0, term: 0, vote: 0 };
   readonly #must: 'promised' | 'vouched';
   process: Process | undefined;
@@ -94,7 +94,7 @@ class Story {
     this.node = this.world.node('a', { profile, faults: { ...healthyDisk, ...faults } });
   }
 
-  /** Lives until a crash; false when the log was refused. */
+  /** Runs one process until it crashes. Returns false if the log was rejected. */
   live(): boolean {
     const random = this.random;
     this.node.process!.crashAtCall(1 + random.below(150), () => this.#crash());
@@ -105,7 +105,7 @@ class Story {
     if (!gone() && process.result instanceof QuorateError) {
       if (!transient.includes(process.result.code)) this.refused = process.result;
       if (this.refused !== undefined) return false;
-      // An error of the disk on opening: tried again.
+      // A transient disk error while opening: restart and retry.
       this.#crash();
     }
     if (!gone()) this.#check(process);
@@ -131,7 +131,7 @@ class Story {
     if (state.term === term && term > 0) expect(state.vote).toBe(vote);
   }
 
-  /** Writes until the crash comes, or an error; compacts, reads back and checks on the way. */
+  /** Writes until a crash or an error, compacting and verifying the log along the way. */
   #write(process: Process, gone: () => boolean): void {
     const { log } = process;
     const group = log.openGroup(1);
@@ -193,7 +193,7 @@ class Story {
   }
 }
 
-/** An entry whose content does not depend on its term, which the recovered ones tell. */
+/** An entry whose data does not depend on its term, which varies after recovery. */
 function at(index: number): ReturnType<typeof entry> {
   return entry(1, index, 1, 20 + (index % 5) * 100);
 }
@@ -205,7 +205,7 @@ function ageless<T extends { term: number }>(one: T): T {
 const runs = Number(process.env.RUNS ?? 40);
 
 describe('a log on a simulated disk', () => {
-  it('keeps its word through crashes at any call, on either platform', () => {
+  it('keeps acknowledged data through crashes at any call, on either platform', () => {
     let promised = 0;
     for (let seed = 1; seed <= runs; seed++) {
       const story = new Story(seed, {});
@@ -217,7 +217,7 @@ describe('a log on a simulated disk', () => {
     expect(promised).toBeGreaterThan(runs * 20);
   });
 
-  it('keeps its word while operations fail', () => {
+  it('keeps acknowledged data while operations fail', () => {
     for (let seed = 1; seed <= runs; seed++) {
       const chance = 0.005;
       const story = new Story(seed, {
@@ -232,7 +232,7 @@ describe('a log on a simulated disk', () => {
     }
   });
 
-  it('keeps its word or is refused by name while bits rot and writes go astray', () => {
+  it('keeps its data or reports corruption under bit rot and misdirected writes', () => {
     let refusals = 0;
     for (let seed = 1; seed <= runs; seed++) {
       const story = new Story(seed, { rotChance: 0.003, misdirectedWriteChance: 0.002 }, 'vouched');

@@ -1,4 +1,4 @@
-/** Bytes in pages that are never changed but replaced, so that copies cost next to nothing. */
+/** Bytes in immutable pages, which makes copies cheap. */
 const pageBytes = 4096;
 
 export class PagedBytes {
@@ -28,7 +28,7 @@ export class PagedBytes {
     return bytes;
   }
 
-  /** These bytes with others written over them, longer where that is needed. */
+  /** A copy with `bytes` written at `position`, extended if necessary. */
   with(position: number, bytes: Uint8Array): PagedBytes {
     const pages = [...this.#pages];
     for (let at = 0; at < bytes.length; ) {
@@ -43,7 +43,7 @@ export class PagedBytes {
     return new PagedBytes(Math.max(this.length, position + bytes.length), pages);
   }
 
-  /** Cut, or continued with zeros. */
+  /** A copy that is truncated or padded with zeros. */
   resized(length: number): PagedBytes {
     if (length >= this.length) return new PagedBytes(length, this.#pages);
     return PagedBytes.from(this.slice(0, length));

@@ -1,6 +1,6 @@
 /**
- * Access control through gRPC: every method, called by nobody, with a bad token, by a user without
- * permissions, and by root. The list of methods is the server's own, so that none can be forgotten.
+ * Access control over gRPC: every method is called anonymously, with a bad token, by a user without
+ * permissions, and by root. The method list comes from the server, so none can be missed.
  */
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { type OwnServer, startServer } from './own-server.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** Requests that would do something, for methods whose empty request is refused as such. */
+/** Valid requests for the methods that would reject an empty one before checking access. */
 const requests: Readonly<Record<string, Record<string, unknown>>> = {
   Range: { key: bytes('k') },
   RangeStream: { key: bytes('k') },
@@ -39,12 +39,12 @@ const requests: Readonly<Record<string, Record<string, unknown>>> = {
   Observe: { name: bytes('k') },
 };
 
-/** What anybody may ask: who asks is what is to be found out, or nothing of the data is told. */
+/** Methods open to anyone, because they authenticate the caller or reveal no data. */
 const open = new Set([
   'Authenticate',
   'Check',
   'ServerReflectionInfo',
-  // As in etcd, whose clients ask these before they have a token.
+  // As in etcd, whose clients call these before they have a token.
   'Status',
   'MemberList',
   'AuthStatus',
@@ -90,7 +90,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** How a call of a method ends, or what its first answer is. */
+/** The outcome of a call, or of the first response of a stream. */
 function outcome(description: DescMethod, token?: string): Promise<string> {
   const method = methodOf(description as DescMethod & { input: DescMessage; output: DescMessage });
   const request = create(description.input, requests[description.name] ?? {});
@@ -114,20 +114,20 @@ function outcome(description: DescMethod, token?: string): Promise<string> {
 
 const methods = [...Object.values(pb.KV.method), ...Object.values(pb.Auth.method)].length;
 
-test('the tokens are JWTs by the algorithm that was pinned', () => {
+test('tokens are JWTs signed with the configured algorithm', () => {
   const [head = ''] = tokens.root!.split('.');
   expect(JSON.parse(Buffer.from(head, 'base64url').toString())).toMatchObject({ alg: 'RS256' });
 });
 
 describe('every method', () => {
-  /** Watches and keep-alives carry their refusals in answers, and are tried on their own. */
+  /** Watches and keep-alives report rejections in their responses, and are tested separately. */
   const streaming = new Set(['Watch', 'LeaseKeepAlive']);
   const all = (): DescMethod[] =>
     [...own.server.front.services.methods.values()]
       .map(({ description }) => description)
       .filter(({ name }) => !open.has(name) && !streaming.has(name));
 
-  test('refuses nobody', async () => {
+  test('rejects anonymous callers', async () => {
     expect(all().length).toBeGreaterThan(methods);
     const let_: string[] = [];
     for (const description of all()) {
@@ -147,7 +147,7 @@ describe('every method', () => {
         return `${none}.${tokens.root!.split('.')[1]}.`;
       },
     ],
-  ])('refuses %s', async (_what, token) => {
+  ])('rejects %s', async (_what, token) => {
     for (const description of all()) {
       expect([description.name, await outcome(description, token())]).toEqual([
         description.name,
@@ -156,17 +156,17 @@ describe('every method', () => {
     }
   });
 
-  test('refuses a user without rights what changes, or tells of, the data', async () => {
+  test('rejects a user without permissions if it reads or changes data', async () => {
     const allowed: string[] = [];
     for (const description of all()) {
       if ((await outcome(description, tokens.ann)) === 'answered') allowed.push(description.name);
     }
-    // A lease without keys hurts nobody, and etcd lets every user have one.
+    // A lease without keys is harmless, and etcd lets every user create one.
     const harmless = ['LeaseGrant', 'LeaseLeases', 'LeaseTimeToLive'];
     expect(allowed.filter((name) => !harmless.includes(name))).toEqual([]);
   });
 
-  test('answers root', async () => {
+  test('accepts root', async () => {
     const { Range, Put } = Object.fromEntries(all().map((each) => [each.name, each]));
     expect(await outcome(Put!, tokens.root)).toBe('answered');
     expect(await outcome(Range!, tokens.root)).toBe('answered');

@@ -1,4 +1,4 @@
-/** Alarms of a server with little room: one that it raises ends by itself, one raised by hand does not. */
+/** Alarms on a server with a small quota. Automatic alarms clear themselves; manual ones do not. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { deleteRequest, type Kv, putRequest, rangeRequest } from '../../src/server.ts';
 import { until } from '../processes/waiting.ts';
@@ -14,7 +14,7 @@ afterAll(() => own?.stop());
 
 const all = { action: 'get', memberId: 0n, alarm: 'no-space' } as const;
 
-test('nothing is put once the room is used up, until there is some again', async () => {
+test('rejects puts once the quota is exceeded, until space is freed', async () => {
   const value = 'v'.repeat(100_000);
   const fill = async (): Promise<void> => {
     for (;;) await kv.put(putRequest('full', value));
@@ -28,13 +28,13 @@ test('nothing is put once the room is used up, until there is some again', async
   await kv.compact({ type: 'compact', revision, physical: true });
   expect((await kv.status()).dbSizeBytes).toBeGreaterThan(2 ** 20);
   await kv.defragment();
-  // An alert on the size against the quota ends.
+  // An alert that compares the size with the quota would now clear.
   expect((await kv.status()).dbSizeBytes).toBeLessThan(2 ** 17);
-  // An operator who ends the alarm at once is told which it was.
+  // Disarming the alarm right away returns the alarm that was active.
   const ended = await kv.alarm({ action: 'deactivate', memberId: 0n, alarm: 'no-space' });
   expect(ended).toHaveLength(1);
   await kv.put(putRequest('full', 'again'));
-  // The same, but nobody ends the alarm by hand.
+  // The same again, without disarming the alarm manually.
   await expect(fill()).rejects.toMatchObject({ code: 'no-space' });
   const { revision: last } = await kv.deleteRange(deleteRequest('full'));
   await kv.compact({ type: 'compact', revision: last, physical: true });
@@ -42,7 +42,7 @@ test('nothing is put once the room is used up, until there is some again', async
   await kv.put(putRequest('full', 'again'));
 });
 
-test('what an operator raises, for a member or for none, stays until an operator ends it', async () => {
+test('a manual alarm, with or without a member id, stays until it is disarmed', async () => {
   const lease = await kv.leaseGrant({ id: 0n, ttlSeconds: 2 });
   await kv.put(putRequest('short', 'x', { lease: lease.id }));
   for (const memberId of [0n, kv.memberId]) {
@@ -50,7 +50,7 @@ test('what an operator raises, for a member or for none, stays until an operator
     expect(await kv.alarm({ action: 'activate', ...raised })).toEqual([raised]);
   }
   await expect(kv.put(putRequest('k', 'x'))).rejects.toMatchObject({ code: 'no-space' });
-  // In so long a time it looks at what is used many times.
+  // The server checks its space usage many times during this wait.
   await until('the lease to end', async () => {
     return (await kv.range(rangeRequest('short'))).count === 0;
   });
@@ -60,7 +60,7 @@ test('what an operator raises, for a member or for none, stays until an operator
   await kv.put(putRequest('k', 'x'));
 });
 
-test('under CORRUPT reads are answered but by the damaged member, and no exclusion of another hides it', async () => {
+test('a CORRUPT alarm blocks reads only on the corrupt member, and excluding another alarm does not hide it', async () => {
   const health = async (query = ''): Promise<string> =>
     (await fetch(`http://${own.endpoint}/health${query}`)).text();
   const read = () => kv.range(rangeRequest('k'));

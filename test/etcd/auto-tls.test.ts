@@ -1,4 +1,4 @@
-/** Servers that make their certificates themselves, and one that goes on without the others. */
+/** Servers that generate their own certificates, and `--force-new-cluster`. */
 import { readFileSync, rmSync } from 'node:fs';
 import https from 'node:https';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ function listening(lines: string[]): Logger {
   return logger;
 }
 
-/** Flags of so many members of one cluster. */
+/** The flags for each member of a cluster with these names. */
 async function flagsOf(names: readonly string[]): Promise<string[][]> {
   const directory = newDirectory();
   ends.push(() => rmSync(directory, { recursive: true, force: true }));
@@ -64,7 +64,7 @@ const written = (key: string) => ({
   ignoreLease: false,
 });
 
-test('certificates for clients and between members, and one member that goes on alone', async () => {
+test('generates client and peer certificates, and one member can continue as a new cluster', async () => {
   const [a, b] = (await flagsOf(['a', 'b'])) as [string[], string[]];
   const lines: string[] = [];
   const servers = await Promise.all([open(a, lines), open(b)]);
@@ -80,7 +80,7 @@ test('certificates for clients and between members, and one member that goes on 
   await servers[1]!.kv.put({ type: 'put', ...written('k') });
   for (const server of servers) await server.close();
 
-  // Alone it could not even be read, with the other gone.
+  // Without the flag it would have no quorum, even for reads.
   const alone = await open([...a, '--force-new-cluster'], lines);
   expect(lines.join()).toContain('continuing as a single-member cluster');
   expect(await health(alone, certificate)).toEqual({ health: 'true', reason: '' });

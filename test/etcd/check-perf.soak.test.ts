@@ -1,7 +1,7 @@
 /**
- * etcdctl's own judgement of a cluster, `check perf`: a load for a minute, and whether throughput, the
- * slowest request and the spread of their times are good enough for it. What it measures depends on
- * the machine, so it is for quiet ones; the numbers are printed.
+ * Runs `etcdctl check perf`, which applies load for a minute and checks throughput, the slowest
+ * request and the latency's standard deviation. Results depend on the machine, so run it on an idle
+ * one. The numbers are printed.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { hasEtcd } from './etcd-process.ts';
@@ -18,7 +18,7 @@ test.for(['s', 'm'])('check perf, load %s', { timeout: 180_000 }, async (load, c
   context.skip(cluster === undefined, 'needs the Debian packages etcd-server and etcd-client');
   const ctl = new Etcdctl(cluster!.endpoints);
   const { code, out, err } = await ctl.try(['check', 'perf', `--load=${load}`]);
-  // A bar of progress comes before, on the same line.
+  // A progress bar precedes the result on the same line.
   const found = `${out}${err}`.match(/(?:PASS|FAIL): [^\r\n]*/g);
   console.log(`check perf --load=${load}\n${found?.join('\n') ?? `${out}${err}`.slice(-500)}`);
   expect({ code, failed: found?.filter((line) => line.startsWith('FAIL')) }).toEqual({

@@ -1,4 +1,4 @@
-/** The same thousands of generated requests to a real etcd and to ours, and the same answers. */
+/** Sends thousands of generated requests to etcd and to Quorate, and expects the same responses. */
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,7 +21,7 @@ describe('requests to etcd and to Quorate', () => {
     await own?.stop();
   });
 
-  test('4,000 requests are answered alike', async (context) => {
+  test('4,000 requests get identical responses', async (context) => {
     context.skip(!hasEtcd(), 'needs the Debian packages etcd-server and etcd-client');
     const theirs = await Peer.connect(etcd.port);
     const ours = await Peer.connect(own.port);
@@ -39,7 +39,7 @@ describe('requests to etcd and to Quorate', () => {
   });
 
   test.each(known.map(({ name, example }) => [name, example] as const))(
-    'the difference that is known: %s',
+    'known difference: %s',
     async (name, { request, theirs, ours }) => {
       const table = readFileSync(
         join(import.meta.dirname, '../../docs/etcd-differences.md'),

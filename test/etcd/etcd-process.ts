@@ -1,4 +1,4 @@
-/** A real etcd (Debian's 3.4) in a process and a directory of its own, on free ports. */
+/** Runs Debian's etcd 3.4 in its own process and directory, on free ports. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -43,7 +43,7 @@ export class EtcdProcess {
     }
   }
 
-  /** @param directory with a `data` to start from, such as a snapshot was restored to */
+  /** @param directory may contain a `data` directory to start from, such as a restored snapshot */
   static async start(directory = newDirectory(), args: string[] = []): Promise<EtcdProcess> {
     const ports = (await freePorts(2)) as [number, number];
     const started = new EtcdProcess(ports, directory, args);
@@ -54,7 +54,7 @@ export class EtcdProcess {
     return started;
   }
 
-  /** Ends it, and removes its directory. */
+  /** Stops the process and removes its directory. */
   async stop(): Promise<void> {
     const ended = new Promise((resolve) => this.#process.once('exit', resolve));
     if (this.#process.exitCode === null) {

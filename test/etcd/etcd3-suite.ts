@@ -1,9 +1,9 @@
-/** What users do with npm's etcd3, against any server of etcd's protocol. */
+/** Typical uses of the npm package etcd3, runnable against any etcd-compatible server. */
 import { Etcd3, type IOptions, isRecoverableError } from 'etcd3';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { until } from '../processes/waiting.ts';
 
-/** Describes the suite; `options` names where the server is, once it runs. */
+/** Defines the suite. `options` is called once the server is running, and returns its address. */
 export function etcd3Suite(name: string, options: () => IOptions): void {
   describe(name, () => {
     let client: Etcd3;
@@ -93,7 +93,7 @@ export function etcd3Suite(name: string, options: () => IOptions): void {
       await other.cancel();
     });
 
-    test('leases: keys that go with them, keep-alive, time to live, revocation', async () => {
+    test('leases: attached keys, keep-alive, TTL and revocation', async () => {
       const lease = client.lease(60);
       await lease.put('leased').value('x');
       expect(await client.get('leased').string()).toBe('x');
@@ -136,7 +136,7 @@ export function etcd3Suite(name: string, options: () => IOptions): void {
       await second.resign();
     });
 
-    test('errors keep their kinds', async () => {
+    test("errors map to the client's error classes", async () => {
       const error = await client
         .lease(60)
         .put('')
@@ -148,7 +148,7 @@ export function etcd3Suite(name: string, options: () => IOptions): void {
       await expect(client.get('a').revision(1_000_000).string()).rejects.toThrow(/future revision/);
     });
 
-    test('a namespace prefixes what it does', async () => {
+    test('a namespace prefixes its keys', async () => {
       const inner = client.namespace('space/');
       await inner.put('k').value('v');
       expect(await client.get('space/k').string()).toBe('v');
@@ -164,7 +164,7 @@ export function etcd3Suite(name: string, options: () => IOptions): void {
   });
 }
 
-/** Users and roles: it turns access control on and off, so nothing else may use the server. */
+/** Tests users and roles. It toggles authentication, so it needs exclusive use of the server. */
 export function etcd3AccessSuite(name: string, options: () => IOptions): void {
   test(name, async () => {
     const plain = new Etcd3(options());

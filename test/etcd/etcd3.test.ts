@@ -19,7 +19,7 @@ describe('without TLS', () => {
   etcd3AccessSuite('roles', options);
 });
 
-describe('with TLS and certificates of both sides', () => {
+describe('with mutual TLS', () => {
   let own: OwnServer;
   beforeAll(async () => {
     own = await startServer([
@@ -30,7 +30,8 @@ describe('with TLS and certificates of both sides', () => {
   afterAll(() => own.stop());
   etcd3Suite('everything', () => ({
     hosts: `https://${own.endpoint}`,
-    // The client names the host by its address otherwise, which newer versions of Node refuse.
+    // Otherwise the client sends an IP address as the server name, which newer Node versions
+    // reject.
     grpcOptions: { 'grpc.ssl_target_name_override': 'localhost' },
     credentials: {
       rootCertificate: readFileSync(certificate('authority')),

@@ -1,8 +1,8 @@
-/** What operators do with etcdctl 3.4, against any server of etcd's protocol. */
+/** Typical uses of etcdctl 3.4, runnable against any etcd-compatible server. */
 import { describe, expect, test } from 'vitest';
 import type { Etcdctl } from './etcdctl.ts';
 
-/** Describes the suite: everything that needs one endpoint and leaves the members alone. */
+/** Defines the tests that need only one endpoint and do not change the membership. */
 export function etcdctlSuite(name: string, given: () => Etcdctl): void {
   describe(name, () => {
     const ctl = new Proxy({} as Etcdctl, {
@@ -141,7 +141,7 @@ export function etcdctlSuite(name: string, given: () => Etcdctl): void {
       expect(await ctl.fail('put', 'l', 'x', '--lease=77')).toContain('requested lease not found');
     });
 
-    test('a lease that nobody keeps alive ends, and its keys with it', async () => {
+    test('a lease without keep-alives expires and its keys are deleted', async () => {
       const [, id] = /^lease ([0-9a-f]+)/.exec(await ctl.run('lease', 'grant', '2'))!;
       const watch = ctl.follow('watch', 'short');
       await ctl.run('put', 'short', 'x', `--lease=${id}`);
@@ -149,7 +149,7 @@ export function etcdctlSuite(name: string, given: () => Etcdctl): void {
       await watch.stop();
     });
 
-    test('lock: one holds it, the next waits', async () => {
+    test('lock: a second caller waits for the holder', async () => {
       const first = ctl.follow('lock', 'mutex');
       await first.says(/^mutex\/[0-9a-f]+\n/);
       const second = ctl.follow('lock', 'mutex', 'echo', 'mine');
@@ -158,7 +158,7 @@ export function etcdctlSuite(name: string, given: () => Etcdctl): void {
       await second.stop();
     });
 
-    test('elect: one leads, observers see it, the next follows', async () => {
+    test('elect: observers see the leader, and the next candidate takes over', async () => {
       const first = ctl.follow('elect', 'post', 'one');
       await first.says(/^post\/[0-9a-f]+\none\n/);
       const observer = ctl.follow('elect', '--listen', 'post');
@@ -186,7 +186,7 @@ export function etcdctlSuite(name: string, given: () => Etcdctl): void {
   });
 }
 
-/** Users and roles; nothing else may use the server meanwhile. */
+/** Tests users and roles. It needs exclusive use of the server. */
 export function etcdctlAccessSuite(name: string, given: () => Etcdctl): void {
   test(name, async () => {
     const ctl = given();

@@ -22,7 +22,7 @@ const suite = (): void => {
   });
   afterAll(() => cluster?.stop());
 
-  /** Where the leader is, among the members. */
+  /** The leader's index in the member list. */
   async function leader(): Promise<number> {
     const all = JSON.parse(await ctl.run('endpoint', 'status', '-w', 'json'));
     type Found = { Status: { leader: number; header: { member_id: number } } };
@@ -32,7 +32,7 @@ const suite = (): void => {
   etcdctlSuite('with one endpoint', () => new Etcdctl([cluster.endpoints[1]!]));
   etcdctlAccessSuite('access, with all endpoints', () => ctl);
 
-  test('all members answer alike: status, health, hashes', async () => {
+  test('all members agree on status, health and hashes', async () => {
     await ctl.run('put', 'same', 'everywhere');
     expect(await ctl.run('endpoint', 'health')).not.toContain('unhealthy');
     const hashes = async () => {
@@ -84,7 +84,7 @@ const suite = (): void => {
     const line = `${id}, started, m4, ${peerUrl}, http://127.0.0.1:${client}`;
     await until('it in the list', async () => (await ctl.run('member', 'list')).includes(line));
 
-    // It follows, and serves what may be behind; nothing but a promotion changes that.
+    // The learner replicates and serves stale reads. It stays a learner until it is promoted.
     await until('the learner to follow', async () => {
       return (await fourth.run('get', 'same', '--consistency=s')) === 'same\neverywhere\n';
     });
@@ -113,12 +113,12 @@ const suite = (): void => {
     });
     expect(await ctl.run('member', 'list')).toContain(`${line}, false`);
     expect(await ctl.fail('member', 'promote', id!)).toContain('can only promote a learner member');
-    // At once, though some members may not have heard of the promotion yet.
+    // This works immediately, even if some members have not applied the promotion yet.
     const from = new Etcdctl([cluster.endpoints[await leader()]!]);
     expect(await from.run('move-leader', id!)).toContain('Leadership transferred');
     expect(await fourth.run('get', 'same', '--print-value-only')).toBe('everywhere\n');
     const updated = await ctl.run('member', 'update', id!, `--peer-urls=${peerUrl}`);
-    // Its ids are padded with spaces where they begin with zeros.
+    // etcdctl pads ids with spaces instead of leading zeros.
     expect(updated).toMatch(new RegExp(`Member +${id} updated`));
     expect(await ctl.run('member', 'remove', id!)).toMatch(new RegExp(`Member +${id} removed`));
     await until('the member to end', () => !cluster.members[3]!.running);
@@ -127,7 +127,7 @@ const suite = (): void => {
     cluster.members.pop();
   });
 
-  test('member add as voter, start: it votes by itself', async () => {
+  test('a member added as a voter becomes one without a promotion', async () => {
     const [client, peer] = (await freePorts(2)) as [number, number];
     const peerUrl = `http://127.0.0.1:${peer}`;
     const added = await ctl.run('member', 'add', 'm5', `--peer-urls=${peerUrl}`);
@@ -211,7 +211,7 @@ const suite = (): void => {
     }
   });
 
-  test('a member that is killed comes back, and the others go on meanwhile', async () => {
+  test('the cluster stays available while a killed member restarts', async () => {
     const killed = await leader();
     await cluster.members[killed]!.stop('SIGKILL');
     const rest = new Etcdctl(cluster.endpoints.filter((_, i) => i !== killed));
@@ -223,7 +223,7 @@ const suite = (): void => {
     await cluster.members[killed]!.restart();
   });
 
-  test('without a majority writes time out, and what a member has can be read', async () => {
+  test('without a quorum, writes time out and local reads still work', async () => {
     const [first, ...others] = cluster.members;
     await ctl.run('put', 'here', 'still');
     const alone = new Etcdctl([first!.endpoint], ['--command-timeout=30s']);
@@ -237,7 +237,7 @@ const suite = (): void => {
     expect(await ctl.run('put', 'here', 'again')).toBe('OK\n');
   });
 
-  test('a socket in the file system', async () => {
+  test('serves on a Unix socket', async () => {
     const folder = newDirectory();
     const url = `unix://${join(folder, 'client')}`;
     const flags = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`];
@@ -247,7 +247,7 @@ const suite = (): void => {
       expect(await near.run('put', 'near', 'x')).toBe('OK\n');
       expect(await near.run('member', 'list')).toContain(`, ${url}, `);
       expect(await near.run('endpoint', 'status', '--cluster')).toContain(url);
-      // What a killed server leaves is not in its way.
+      // A stale socket file from a killed server does not block the restart.
       await local.members[0]!.stop('SIGKILL');
       await local.members[0]!.restart();
       expect(await near.run('get', 'near')).toBe('near\nx\n');
@@ -257,7 +257,7 @@ const suite = (): void => {
     }
   });
 
-  test('TLS with certificates of both sides', async () => {
+  test('serves with mutual TLS', async () => {
     const secure = await QuorateCluster.start(1, [
       ...['--cert-file', certificate('server'), '--key-file', certificate('server-key')],
       ...['--trusted-ca-file', certificate('authority'), '--client-cert-auth'],

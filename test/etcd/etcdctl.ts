@@ -8,7 +8,7 @@ export interface Ran {
   readonly err: string;
 }
 
-/** etcdctl for some endpoints. */
+/** Runs etcdctl against the given endpoints. */
 export class Etcdctl {
   readonly flags: readonly string[];
 
@@ -17,7 +17,7 @@ export class Etcdctl {
     this.flags = endpoints.length === 0 ? flags : [`--endpoints=${endpoints.join()}`, ...common];
   }
 
-  /** With more flags, such as `--user`. */
+  /** Returns a copy with extra flags, such as `--user`. */
   with(...flags: readonly string[]): Etcdctl {
     return new Etcdctl([], [...this.flags, ...flags]);
   }
@@ -28,7 +28,7 @@ export class Etcdctl {
     });
   }
 
-  /** Runs a command to its end; `input` is what it reads. */
+  /** Runs a command to completion, with `input` as its stdin. */
   try(args: readonly string[], input = ''): Promise<Ran> {
     const child = this.start(args);
     let [out, err] = ['', ''];
@@ -38,33 +38,33 @@ export class Etcdctl {
     child.stderr!.on('data', (bytes: Buffer) => {
       err += bytes.toString('latin1');
     });
-    // It may have ended before it read anything.
+    // The process may exit before reading its input.
     child.stdin!.on('error', () => {});
     child.stdin!.end(input);
     return new Promise((resolve) => child.once('close', (code) => resolve({ code, out, err })));
   }
 
-  /** The same for one that must succeed; answers what it printed. */
+  /** Runs a command that must succeed, and returns its output. */
   async run(...args: readonly string[]): Promise<string> {
     const { code, out, err } = await this.try(args);
     if (code !== 0) throw new Error(`etcdctl ${args.join(' ')}: ${err}${out}`);
     return out;
   }
 
-  /** And for one that must fail; answers why it did. */
+  /** Runs a command that must fail, and returns its error output. */
   async fail(...args: readonly string[]): Promise<string> {
     const { code, out, err } = await this.try(args);
     if (code === 0) throw new Error(`etcdctl ${args.join(' ')} has succeeded: ${out}`);
     return err;
   }
 
-  /** One that goes on until it is stopped. */
+  /** Starts a command that runs until it is stopped. */
   follow(...args: readonly string[]): Following {
     return new Following(this.start(args));
   }
 }
 
-/** A command that goes on. */
+/** A long-running command. */
 export class Following {
   out = '';
   readonly #child: ChildProcess;

@@ -1,4 +1,4 @@
-/** The first start decides what cluster a member is of: one that fails must not decide anything. */
+/** The first start fixes a member's cluster, so a failed first start must not persist anything. */
 import { readdirSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';

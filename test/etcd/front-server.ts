@@ -1,4 +1,4 @@
-/** A front of a server with a small key-value service behind it, on a free port. */
+/** Runs the server's front end over a stub key-value service, on a free port. */
 
 import { NodeHttp } from '../../src/platform/http/node-http.ts';
 import { NodeClock } from '../../src/platform/node-clock.ts';

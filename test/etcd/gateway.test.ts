@@ -1,4 +1,4 @@
-/** The JSON gateway, the pages, and the rules against foreign pages. */
+/** The JSON gateway, the HTTP status endpoints, and cross-origin protection. */
 import http from 'node:http';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { until } from '../processes/waiting.ts';
@@ -26,7 +26,7 @@ async function post(path: string, body: unknown, headers: Record<string, string>
 }
 
 describe('the JSON gateway', () => {
-  test("etcd's names, 64-bit numbers as strings, bytes as base64, zero values left out", async () => {
+  test("uses etcd's field names, strings for 64-bit numbers and base64 for bytes, and omits zero values", async () => {
     const put = await post('/v3/kv/put', { key: base64('a'), value: base64('1'), lease: 7 });
     expect(put).toMatchObject({ status: 200 });
     const revision = put.body.header!.revision;
@@ -50,7 +50,7 @@ describe('the JSON gateway', () => {
     });
   });
 
-  test('camelCase, unknown fields, numbers beyond 2^53, other prefixes, an empty body', async () => {
+  test('accepts camelCase, unknown fields, numbers beyond 2^53, other prefixes and an empty body', async () => {
     const range = { key: base64('a'), rangeEnd: '', sortOrder: 'ASCEND', nonsense: [{}] };
     expect((await post('/v3/kv/range', range)).status).toBe(200);
     const big = `{"key":"${base64('big')}","lease":9007199254740993}`;
@@ -61,7 +61,7 @@ describe('the JSON gateway', () => {
     expect(body.leases).toEqual([{ ID: '9007199254740993' }, { ID: '-1' }]);
   });
 
-  test('refusals have a status, a code and the text', async () => {
+  test('errors have an HTTP status, a gRPC code and a message', async () => {
     expect(await post('/v3/kv/range', {})).toMatchObject({
       status: 400,
       body: {
@@ -81,13 +81,13 @@ describe('the JSON gateway', () => {
   });
 
   test.each(['{', '[]', '{"key":5}', '{"key":"a$"}', '{"limit":"x"}', `${'['.repeat(100_000)}`])(
-    'a body that is no such message: %.20s',
+    'rejects a malformed body: %.20s',
     async (body) => {
       expect(await post('/v3/kv/range', body)).toMatchObject({ status: 400, body: { code: 3 } });
     },
   );
 
-  test('a body that is too large, another method, another path', async () => {
+  test('rejects an oversized body, a wrong method and an unknown path', async () => {
     const large = `{"value":"${'A'.repeat(5_000_000)}"}`;
     expect(await post('/v3/kv/put', large)).toMatchObject({ status: 429, body: { code: 8 } });
     expect((await fetch(`${server.url}/v3/kv/range`)).status).toBe(405);
@@ -97,14 +97,14 @@ describe('the JSON gateway', () => {
     expect((await fetch(`${server.url}/__proto__`)).status).toBe(404);
   });
 
-  test('a stream is lines of results, and ends when the client goes', async () => {
+  test('a stream sends one result per line, and ends when the client disconnects', async () => {
     const controller = new AbortController();
     const answer = await fetch(`${server.url}/v3/watch`, {
       method: 'POST',
       body: JSON.stringify({ create_request: { key: base64('w') } }),
       signal: controller.signal,
     });
-    // Behind nginx it would stay silent otherwise.
+    // Without this header, nginx would buffer the stream.
     expect(answer.headers.get('x-accel-buffering')).toBe('no');
     const reader = answer.body!.getReader();
     const line = async () => JSON.parse(Buffer.from((await reader.read()).value!).toString());
@@ -116,14 +116,14 @@ describe('the JSON gateway', () => {
     await until('the watch to end', () => server.kv.sinks.size === 0);
   });
 
-  test('a lease that is kept is known to live at the revision before that', async () => {
+  test('a keep-alive response carries the revision from before the renewal', async () => {
     const { revision } = server.kv;
     const { body } = await post('/v3/lease/keepalive', { ID: 7 });
     expect(body.result).toMatchObject({ header: { revision: String(revision) }, TTL: '5' });
     expect(server.kv.revision).toBe(revision + 1);
   });
 
-  test('a watch that requires a leader is refused where there is none', async () => {
+  test('rejects a watch that requires a leader when there is none', async () => {
     const { leaderId } = server.kv;
     server.kv.leaderId = 0n;
     const create = { create_request: { key: base64('w') } };
@@ -135,7 +135,7 @@ describe('the JSON gateway', () => {
     server.kv.leaderId = leaderId;
   });
 
-  test('a snapshot comes in parts that say how much is left', async () => {
+  test('streams a snapshot in chunks that report the remaining bytes', async () => {
     const answer = await fetch(`${server.url}/v3/maintenance/snapshot`, { method: 'POST' });
     const lines = (await answer.text()).trim().split('\n');
     expect(lines.map((line) => JSON.parse(line).result)).toMatchObject([
@@ -145,7 +145,7 @@ describe('the JSON gateway', () => {
   });
 });
 
-describe('pages', () => {
+describe('status endpoints', () => {
   const get = async (path: string) => {
     const answer = await fetch(server.url + path);
     return { status: answer.status, text: await answer.text() };
@@ -193,7 +193,7 @@ describe('pages', () => {
   });
 });
 
-describe('against pages in a browser', () => {
+describe('cross-origin protection', () => {
   const ask = (headers: Record<string, string>, path = '/version'): Promise<number> =>
     new Promise((resolve, reject) => {
       const { port } = server;
@@ -213,14 +213,14 @@ describe('against pages in a browser', () => {
     ['etcd.example:2379', 200],
     ['evil.example', 403],
     ['localhost.evil.example:2379', 403],
-  ])('a page of host "%s": %d', async (host, status) => {
+  ])('a browser request with host "%s" gets status %d', async (host, status) => {
     expect(await ask({ host, origin: `http://${host}` })).toBe(status);
     expect(await ask({ host, origin: 'http://known.example' })).toBe(status);
     expect(await ask({ host }, '/ui/')).toBe(status === 200 ? 404 : 403);
   });
 
   test.each(['etcd:2379', 'evil.example', 'a.b.svc.cluster.local', 'my_host:2379', '10.1.2.3'])(
-    'programs may call this server "%s"',
+    'a non-browser client may use the host "%s"',
     async (host) => expect(await ask({ host })).toBe(200),
   );
 
@@ -232,13 +232,13 @@ describe('against pages in a browser', () => {
     [{ origin: 'http://localhost:2379' }, 200],
     [{ 'sec-fetch-site': 'cross-site' }, 403],
     [{ 'sec-fetch-site': 'same-origin' }, 200],
-  ])('%j: %d', async (headers, status) => {
+  ])('a request with headers %j gets status %d', async (headers, status) => {
     expect(await ask({ host: 'localhost:2379', ...(headers as Record<string, string>) })).toBe(
       status,
     );
   });
 
-  test('no answer allows other origins, and none sets a cookie', async () => {
+  test('responses allow no other origins and set no cookies', async () => {
     const { headers } = await fetch(`${server.url}/version`);
     expect(headers.get('access-control-allow-origin')).toBeNull();
     expect(headers.get('set-cookie')).toBeNull();

@@ -1,4 +1,4 @@
-/** The committed code of src/etcd/proto/gen is what the generator makes of the .proto files. */
+/** The committed code in src/etcd/proto/gen matches what is generated from the .proto files. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ function filesBelow(root: string): Record<string, string> {
   );
 }
 
-test('what is committed is what `npm run generate` makes', () => {
+test('the committed code matches the output of `npm run generate`', () => {
   generate(folder);
   expect(filesBelow(committed)).toEqual(filesBelow(folder));
 });

@@ -1,7 +1,6 @@
 /**
- * Ten thousand watches on one member, a server in a process of its own: everybody hears of what it
- * watches and of nothing else, those who begin long ago are told from history, and one who does not
- * read costs no memory.
+ * Ten thousand watches on one server process. Each receives only its own events, watches from old
+ * revisions are served from history, and a client that stops reading uses no extra memory.
  */
 import { readFileSync } from 'node:fs';
 import { create } from '@bufbuild/protobuf';
@@ -33,13 +32,13 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-/** MiB of the server's own memory, without what it has mapped. */
+/** The server's memory in MiB, excluding mapped files. */
 function memoryMiB(): number {
   const status = readFileSync(`/proc/${cluster.members[0]!.pid}/status`, 'utf8');
   return Number(/RssAnon:\s+(\d+)/.exec(status)![1]) / 1024;
 }
 
-/** Puts a value under each of these prefixes, a hundred at a time; answers the last revision. */
+/** Puts a value under each prefix, a hundred at a time, and returns the last revision. */
 async function putAll(watches: readonly number[], value: Uint8Array): Promise<number> {
   let revision = 0n;
   for (let from = 0; from < watches.length; from += 100) {
@@ -54,7 +53,7 @@ async function putAll(watches: readonly number[], value: Uint8Array): Promise<nu
   return Number(revision);
 }
 
-/** A stream with watches, and what each of them has heard: keys, by the watch's number. */
+/** A watch stream that records the keys each watch has received, by watch number. */
 class Watcher {
   readonly stream: ClientStream<pb.WatchRequest>;
   readonly heard = new Map<number, string[]>();
@@ -93,7 +92,7 @@ class Watcher {
   }
 }
 
-/** Each of the watches has heard of its own key so many times, and of no other. */
+/** Asserts that each watch received its own key `times` times, and no other key. */
 function expectOwn(watchers: readonly Watcher[], times: number): void {
   for (const [at, { heard }] of watchers.entries()) {
     for (let watch = at * watchesEach; watch < (at + 1) * watchesEach; watch++) {
@@ -105,7 +104,7 @@ function expectOwn(watchers: readonly Watcher[], times: number): void {
 
 const all = Array.from({ length: watchCount }, (_, watch) => watch);
 
-test('ten thousand watches each hear of their own prefix, now and from history', async () => {
+test('ten thousand watches each receive only their own prefix, live and from history', async () => {
   const before = memoryMiB();
   const watchers = Array.from({ length: streamCount }, (_, at) => {
     return new Watcher(peer, at * watchesEach, watchesEach);
@@ -116,7 +115,7 @@ test('ten thousand watches each hear of their own prefix, now and from history',
   await putAll(all, bytes('once'));
   await until('all to have heard', () => sum('events') === watchCount);
   expectOwn(watchers, 1);
-  // All of them at once, from the beginning: what has happened is read for many at a time.
+  // Start them all at once from the first revision, so that they share history reads.
   const late = Array.from({ length: streamCount }, (_, at) => {
     return new Watcher(peer, at * watchesEach, watchesEach, 1);
   });
@@ -128,7 +127,7 @@ test('ten thousand watches each hear of their own prefix, now and from history',
   );
   await until('some to have heard again', () => sum('events') === 1.1 * watchCount);
   await until('the late too', () => sum('events', late) === 1.1 * watchCount);
-  // Twenty thousand watches, at some hundred bytes each.
+  // Twenty thousand watches, at a few hundred bytes each.
   expect(memoryMiB() - before).toBeLessThan(200);
   for (const { stream } of [...watchers, ...late]) stream.cancel();
 });
@@ -146,7 +145,7 @@ test('a client that does not read costs no memory, and misses nothing', async ()
       value,
     );
   }
-  // 100 MiB of events; what a stream may have on its way is a small part of that.
+  // Of 100 MiB of events, only a small part may be in flight on the stream.
   expect(watcher.events).toBeLessThan(rounds * 50);
   expect(memoryMiB()).toBeLessThan(400);
   watcher.stream.resume();

@@ -1,4 +1,4 @@
-/** Figures that bear etcd's names mean what they mean in etcd. */
+/** Metrics with etcd's names have the same meaning as in etcd. */
 
 import { create } from '@bufbuild/protobuf';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -34,7 +34,7 @@ const [committed, applied, failed] = ['committed', 'applied', 'failed'].map(
   (each) => `etcd_server_proposals_${each}_total`,
 ) as [string, string, string];
 
-test('what is committed and what is applied are places in the log, and meet', async () => {
+test('the committed and applied metrics are log indexes, and converge', async () => {
   const [before] = await figures(committed);
   for (const each of ['a', 'b', 'c']) await kv.put(putRequest(each, 'x'));
   await expect(kv.put(putRequest('a', 'x', { lease: 7n }))).rejects.toThrow();
@@ -48,7 +48,7 @@ test('what is committed and what is applied are places in the log, and meet', as
   });
 });
 
-test('a proposal fails when it may not have been committed, not when it is refused', async () => {
+test('a proposal counts as failed if it may not have committed, but not if it was rejected', async () => {
   const [before] = await figures(failed);
   for (let time = 0; time < 5; time++) {
     const refused = kv.put(putRequest('a', 'x', { lease: 7n }));
@@ -60,7 +60,7 @@ test('a proposal fails when it may not have been committed, not when it is refus
   expect(await figures(failed)).toEqual([before! + 1]);
 });
 
-test('puts and deletions are counted by operation, keys of leases one by one', async () => {
+test("counts puts and deletions per operation, and a revoked lease's keys individually", async () => {
   const counts = () => figures('etcd_mvcc_put_total', 'etcd_mvcc_delete_total');
   const [puts, deletions] = (await counts()) as [number, number];
   const { id } = await kv.leaseGrant({ id: 0n, ttlSeconds: 100 });
@@ -77,7 +77,7 @@ test('puts and deletions are counted by operation, keys of leases one by one', a
   expect(await counts()).toEqual([puts + 2, deletions + 4]);
 });
 
-test('what was compacted is in use no more, though nobody writes', async () => {
+test('compaction reduces the size in use without further writes', async () => {
   const inUse = async () => (await figures('etcd_mvcc_db_total_size_in_use_in_bytes'))[0]!;
   const value = 'x'.repeat(100_000);
   for (let time = 0; time < 20; time++) await kv.put(putRequest('large', value));
@@ -87,7 +87,7 @@ test('what was compacted is in use no more, though nobody writes', async () => {
   await until('it to be free', async () => (await inUse()) < 100_000);
 });
 
-test('no quota is told as -1', async () => {
+test('reports an unlimited quota as -1', async () => {
   expect(await figures('etcd_server_quota_backend_bytes')).toEqual([-1]);
   const peer = await Peer.connect(own.port);
   const status = await peer.client.unary(

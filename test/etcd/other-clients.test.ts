@@ -1,4 +1,4 @@
-/** What clients in other languages do that the ones in our other tests never do. */
+/** Behavior of clients in other languages that the clients in our other tests never show. */
 import { create, type MessageInitShape } from '@bufbuild/protobuf';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { methodOf } from '../../src/etcd/methods.ts';
@@ -21,7 +21,7 @@ afterAll(async () => {
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** A stream of watches that is closed on the client's side once these are created. */
+/** Opens a watch stream, creates these watches, and half-closes the stream. */
 function watch(requests: readonly MessageInitShape<typeof pb.WatchCreateRequestSchema>[]) {
   const answers: pb.WatchResponse[] = [];
   const ended: string[] = [];
@@ -47,7 +47,7 @@ const put = (key: string, value: string) =>
     create(pb.PutRequestSchema, { key: bytes(key), value: bytes(value) }),
   );
 
-test('who has created all its watches and closes its side is told on', async () => {
+test('a client that half-closes its watch stream keeps receiving events', async () => {
   const { answers, ended, cancel } = watch([{ key: bytes('told') }]);
   await until('the watch to be there', async () => answers[0]?.created === true);
   for (const value of ['1', '2']) await put('told', value);
@@ -59,7 +59,7 @@ test('who has created all its watches and closes its side is told on', async () 
   cancel();
 });
 
-test('a watch from a negative revision is refused as one that was compacted', async () => {
+test('rejects a watch from a negative revision as compacted', async () => {
   const { answers, cancel } = watch([{ key: bytes('k'), startRevision: -1n }]);
   await until('an answer', async () => answers.length === 1);
   expect(answers[0]).toMatchObject({
@@ -72,7 +72,7 @@ test('a watch from a negative revision is refused as one that was compacted', as
   cancel();
 });
 
-test('who has won an election is told the revision at which it stood', async () => {
+test("an election's winner receives the revision of its campaign", async () => {
   const campaign = (value: string) =>
     peer.client.unary(
       methodOf(election.Election.method.campaign),
@@ -85,6 +85,6 @@ test('who has won an election is told the revision at which it stood', async () 
   const { header } = await put('between', '1');
   const again = await campaign('b');
   expect(again.leader!.rev).toBe(first.leader!.rev);
-  // Another value is announced by a write of its own, behind the revision that is told.
+  // The new value is proclaimed by a separate write, after the reported revision.
   expect(again.header!.revision).toBe(header!.revision);
 });

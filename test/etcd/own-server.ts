@@ -1,4 +1,4 @@
-/** A server of one member in this process, in a temporary directory and on free ports. */
+/** A single-member server in this process, with a temporary directory and free ports. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { openServer, readServerSettings, type Server } from '../../src/server.ts';
@@ -12,7 +12,7 @@ export interface OwnServer {
   stop(): Promise<void>;
 }
 
-/** @param flags beside those for names, directories and addresses */
+/** @param flags in addition to those for names, directories and addresses */
 export async function startServer(
   flags: readonly string[] = [],
   options: Parameters<typeof openServer>[1] = {},

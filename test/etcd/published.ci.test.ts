@@ -1,6 +1,6 @@
 /**
- * What people publish to start an etcd starts this server unchanged, or is refused with the cause.
- * Only places are exchanged, once all is read: directories, addresses and certificates.
+ * Published etcd configurations start this server unchanged, or are rejected with a reason. Only
+ * directories, addresses and certificates are replaced, after parsing.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ function read({ args, env, files, isThere }: Published): Promise<ServerSettings>
   return readSettings({ args, env, readFile, holdsMember: async () => isThere });
 }
 
-/** The same server on free ports of this machine; the other members are not there. */
+/** The same settings on free local ports. The other members are not started. */
 async function movedHere(settings: ServerSettings, dataDir: string): Promise<ServerSettings> {
   const [peerPort] = await freePorts(1);
   type Place = ServerSettings['listenPeer'][number];
@@ -54,7 +54,7 @@ async function movedHere(settings: ServerSettings, dataDir: string): Promise<Ser
 
 const samples = published();
 test.each(samples.filter(({ refusal }) => refusal !== undefined))(
-  '$name is refused: $refusal',
+  '$name is rejected: $refusal',
   async (sample) => {
     await expect(read(sample)).rejects.toThrow(sample.refusal);
   },
@@ -73,7 +73,7 @@ test.each(samples.filter(({ refusal }) => refusal === undefined))(
         opened.catch(reject);
       });
     } finally {
-      // Where the others of its cluster are missing it is still being opened.
+      // If the other members are missing, the server is still opening.
       stopping.abort();
       await opened?.then((server) => server.close()).catch(() => {});
       rmSync(directory, { recursive: true, force: true });

@@ -1,7 +1,6 @@
 /**
- * Ways to start an etcd as people publish them: compose files, pods, units of systemd, each with the
- * files that belong to it. What is read here is what such a file makes of it: words of a command line
- * and an environment.
+ * Published etcd configurations: compose files, pods and systemd units, each with its supporting
+ * files. This module extracts the command-line arguments and environment from them.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,9 +10,9 @@ type Environment = Readonly<Record<string, string>>;
 
 export interface Published {
   readonly name: string;
-  /** With what words it is refused; undefined if it starts. */
+  /** The expected error text; undefined if the server starts. */
   readonly refusal: string | undefined;
-  /** Whether the directory holds its member already. */
+  /** Whether the data directory already contains the member. */
   readonly isThere: boolean;
   readonly args: readonly string[];
   readonly env: Environment;
@@ -50,7 +49,7 @@ interface Container {
   readonly env?: readonly { readonly name: string; readonly value: string }[];
 }
 
-/** Of a compose file the service `etcd…`, of a pod or what makes pods its container. */
+/** Extracts the `etcd…` service of a compose file, or the container of a pod or pod template. */
 function containerOf(text: string): Start {
   const { services, spec } = parse(text);
   const pod = spec?.template?.spec ?? spec;
@@ -84,7 +83,7 @@ function pairsOf(lines: readonly string[]): [string, string][] {
   return lines.map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1)]);
 }
 
-/** What etcd is given: without its own name, and without a shell that starts it. */
+/** etcd's arguments, without the program name or a wrapping shell. */
 function argumentsOf(command: readonly string[], env: Environment): readonly string[] {
   const isShell = /\/(ba)?sh$/.test(command[0] ?? '');
   const words = isShell ? wordsOf(command[2]!, env) : command;
@@ -92,7 +91,7 @@ function argumentsOf(command: readonly string[], env: Environment): readonly str
   return words.slice(at + 1);
 }
 
-/** As a shell splits a line, with its variables; a variable alone that is empty is no word. */
+/** Expands variables and splits a line as a shell does. A lone empty variable yields no word. */
 function wordsOf(line: string, env: Environment): string[] {
   const expanded = line
     .replace(/\\\n/g, ' ')

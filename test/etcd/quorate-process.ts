@@ -1,4 +1,4 @@
-/** Members of `quorate serve` in processes of their own, from what was built. */
+/** Runs members of the built `quorate serve` in separate processes. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import path, { join } from 'node:path';
@@ -22,7 +22,7 @@ export class QuorateProcess {
     this.#child = this.#spawn();
   }
 
-  /** The last that it has written. */
+  /** The tail of the process's output. */
   get log(): string {
     return this.#log;
   }
@@ -47,7 +47,7 @@ export class QuorateProcess {
     return this;
   }
 
-  /** The same command line once more. */
+  /** Restarts the process with the same command line. */
   restart(): Promise<this> {
     this.#log = '';
     this.#child = this.#spawn();
@@ -75,7 +75,7 @@ export class QuorateProcess {
   }
 }
 
-/** A cluster of so many members, in one directory. */
+/** A cluster whose members share one parent directory. */
 export class QuorateCluster {
   readonly members: QuorateProcess[] = [];
   readonly directory = newDirectory();
@@ -111,7 +111,7 @@ export class QuorateCluster {
     return this.endpoints.map((endpoint) => `http://${endpoint}`);
   }
 
-  /** Starts one more, that was announced with `member add` for this peer URL. */
+  /** Starts a member that was added with `member add` for this peer URL. */
   join(name: string, ports: { readonly client: number; readonly peer: number }): QuorateProcess {
     this.#peers.push(`${name}=http://127.0.0.1:${ports.peer}`);
     const member = this.#member(name, { ...ports, scheme: 'http', state: 'existing', flags: [] });

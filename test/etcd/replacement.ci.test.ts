@@ -1,4 +1,4 @@
-/** How a cluster changes in the hands of its operators, who alone say who belongs to it. */
+/** Membership changes, which only operators can make. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
@@ -6,7 +6,7 @@ import { QuorateCluster, QuorateProcess } from './quorate-process.ts';
 
 let cluster: QuorateCluster;
 beforeAll(async () => {
-  // Otherwise changes are refused until all have been connected for five seconds.
+  // Otherwise changes are rejected until all members have been connected for five seconds.
   cluster = await QuorateCluster.start(3, ['--strict-reconfig-check=false']);
 });
 afterAll(() => cluster?.stop());
@@ -27,7 +27,7 @@ async function members(): Promise<readonly Listed[]> {
   return (await ask('cluster/member/list', {})).members as Listed[];
 }
 
-test('flags that began a cluster count for nothing afterwards', async () => {
+test('ignores bootstrap flags after the first start', async () => {
   const before = await members();
   const third = cluster.members[2]!;
   await third.stop();
@@ -40,7 +40,7 @@ test('flags that began a cluster count for nothing afterwards', async () => {
   expect(await members()).toEqual(before);
 });
 
-test('only who was announced is let in', async () => {
+test('admits only members that were added first', async () => {
   const [client, peer] = (await freePorts(2)) as [number, number];
   const stranger = cluster.join('m0', { client, peer });
   const refusal = `no member with the address 127.0.0.1:${peer} has been added: add it to the cluster before starting it`;
@@ -61,7 +61,7 @@ test('only who was announced is let in', async () => {
   try {
     await until('it to end again', () => !again.running);
     expect(again.log).toMatch(/member \d+ was removed from the cluster/);
-    // Who restarts what fails shall leave it alone.
+    // Exit code 0 keeps a supervisor from restarting them.
     expect([await stranger.stop(), await again.stop()]).toEqual([0, 0]);
   } finally {
     await again.stop();

@@ -1,4 +1,4 @@
-/** `saveSnapshot` of a running server: whole, checked, and there at once or not at all. */
+/** `saveSnapshot` from a running server writes a complete, verified file atomically. */
 import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -24,9 +24,9 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-test('what a server holds is saved, and can be looked into and restored', async () => {
+test('saves a snapshot that can be inspected and restored', async () => {
   const { kv } = own.server;
-  // More than a client may have sent to it before it says that it has taken something.
+  // More data than the client's flow-control window.
   const value = 'v'.repeat(1_000_000);
   for (let i = 0; i < 6; i++) await kv.put(putRequest(`k${i}`, value));
   const file = join(directory, 'saved.db');
@@ -43,7 +43,7 @@ test('what a server holds is saved, and can be looked into and restored', async 
   expect(await restoreSnapshot(file, settings)).toMatchObject({ keys: 6, revision: 8 });
 });
 
-test('a user is needed where access control is on, and the right one', async () => {
+test('requires an authorized user when authentication is enabled', async () => {
   const { kv } = own.server;
   const file = join(directory, 'guarded.db');
   const url = `http://${own.endpoint}`;
@@ -59,7 +59,7 @@ test('a user is needed where access control is on, and the right one', async () 
   expect(readSnapshotStatus(file).totalKeys).toBeGreaterThan(6);
 });
 
-test('nobody there: it fails by name, and leaves nothing', async () => {
+test('fails with an error code and leaves no file if the server is unreachable', async () => {
   const [port] = await freePorts(1);
   const file = join(directory, 'nothing.db');
   await expect(saveSnapshot(file, { url: `http://127.0.0.1:${port}` })).rejects.toMatchObject({

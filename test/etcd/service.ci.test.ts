@@ -1,4 +1,4 @@
-/** `quorate serve` in the hands of service managers, shells and containers. */
+/** `quorate serve` under service managers, shells and containers. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { openSync, rmSync } from 'node:fs';
@@ -21,7 +21,7 @@ interface Started {
   ask(page: string): Promise<Response | undefined>;
 }
 
-/** @param others names of members that never come */
+/** @param others names of members that never start */
 async function start(options: {
   readonly others?: readonly string[];
   readonly stderr?: 'ignore' | number;
@@ -55,7 +55,7 @@ async function start(options: {
   return { child, ask };
 }
 
-test('a unit of Type=notify hears that it is ready, and that it stops', async () => {
+test('notifies a Type=notify unit when it is ready and when it stops', async () => {
   const socket = new NotifySocket(`@quorate-test-${process.pid}`);
   undo.push(() => socket.close());
   const { child, ask } = await start({ env: { NOTIFY_SOCKET: socket.name } });
@@ -66,33 +66,33 @@ test('a unit of Type=notify hears that it is ready, and that it stops', async ()
   expect(socket.told).toEqual(['READY=1', 'STOPPING=1']);
 });
 
-test('who waits for others answers, says how it is, and ends when it is told to', async () => {
+test('a member waiting for its peers reports its health and exits on SIGTERM', async () => {
   const { child, ask } = await start({ others: ['b', 'c'] });
   await until('an answer', async () => (await ask('/health')) !== undefined);
   expect(await (await ask('/health'))?.json()).toEqual({
     health: 'false',
     reason: 'RAFT NO LEADER',
   });
-  // What restarts processes that hang asks this, and must not restart this one.
+  // Liveness probes use these endpoints, and must not restart this process.
   expect((await ask('/health?serializable=true'))?.status).toBe(200);
   expect((await ask('/livez'))?.status).toBe(200);
   expect((await ask('/readyz'))?.status).toBe(503);
   expect(await (await ask('/metrics'))?.text()).toContain('etcd_server_has_leader 0');
-  // As process 1 of a container it would not end by itself.
+  // As PID 1 in a container, it would ignore the signal without a handler.
   child.kill('SIGTERM');
   expect(await once(child, 'exit')).toEqual([0, null]);
 });
 
-test('a log that cannot be written, and a terminal that has gone, end nothing', async () => {
+test('keeps running when its log is unwritable or its terminal hangs up', async () => {
   const { child, ask } = await start({ stderr: openSync('/dev/full', 'w') });
   await until('it serves', async () => (await ask('/health'))?.status === 200);
-  // `nohup` has turned the streams away from the terminal.
+  // `nohup` has redirected the streams away from the terminal.
   child.kill('SIGHUP');
   expect((await ask('/health'))?.status).toBe(200);
   expect([child.exitCode, child.signalCode]).toEqual([null, null]);
 });
 
-test('after a power cut the first member that is back serves what it has', async () => {
+test('after a power loss, the first member to restart serves its local data', async () => {
   const cluster = await QuorateCluster.start(3, ['--wait-cluster-ready-timeout', '1s']);
   undo.push(() => void cluster.stop());
   const [first, ...others] = cluster.members;
@@ -104,7 +104,7 @@ test('after a power cut the first member that is back serves what it has', async
       })
     ).json();
   await ask('kv/put', { key: 'YQ==', value: 'Yg==' });
-  // That an entry is committed is written down with a later one.
+  // The commit index is persisted only with a later entry.
   for (let i = 0; i < 3; i++) await ask('kv/put', { key: 'Yw==', value: 'ZA==' });
   await Promise.all([first!, ...others].map((member) => member.stop('SIGKILL')));
   await first!.restart();

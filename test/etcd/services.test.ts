@@ -1,4 +1,7 @@
-/** What no etcd client of ours asks: health, reflection, large ranges in parts, exposure. */
+/**
+ * Features that our etcd test clients do not use: health, reflection, streamed ranges and exposure
+ * checks.
+ */
 import { create, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -32,14 +35,14 @@ describe('health', () => {
       create(health.HealthCheckRequestSchema, { service }),
     );
 
-  test('of the server, of a service, of one that is not there', async () => {
+  test('checks the server, a service and an unknown service', async () => {
     const { SERVING } = health.HealthCheckResponse_ServingStatus;
     await until('it to know its leader', async () => (await check('')).status === SERVING);
     expect((await check('etcdserverpb.KV')).status).toBe(SERVING);
     await expect(check('nobody')).rejects.toMatchObject({ details: { status: { code: 5 } } });
   });
 
-  test('watched, it is told at once', async () => {
+  test('a watch receives the current status immediately', async () => {
     const status = await new Promise<number>((resolve) => {
       const stream = peer.client.stream(
         methodOf(health.Health.method.watch),
@@ -59,7 +62,7 @@ describe('health', () => {
   });
 });
 
-test('calls are counted by how they ended', async () => {
+test('counts calls by status code', async () => {
   const request = create(pb.RangeRequestSchema, { key: Uint8Array.of(1) });
   await peer.client.unary(methodOf(pb.KV.method.range), request);
   const refused = peer.client.unary(methodOf(pb.KV.method.range), create(pb.RangeRequestSchema));
@@ -86,10 +89,10 @@ test('calls are counted by how they ended', async () => {
   });
 });
 
-test("what etcd's dashboard and alerts ask for is told", async () => {
+test("exports the metrics that etcd's dashboard and alerts use", async () => {
   await own.server.kv.put(putRequest('metrics', 'x'));
   const text = await (await fetch(`http://${own.endpoint}/metrics`)).text();
-  // By the names in contrib/mixin; those of other members are tested where there are some.
+  // The names come from etcd's contrib/mixin. Peer metrics are covered by multi-member tests.
   const watch = 'grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"';
   const series = [
     `grpc_server_started_total{${watch}}`,
@@ -112,7 +115,7 @@ test("what etcd's dashboard and alerts ask for is told", async () => {
   expect(series.filter((name) => !values.has(name))).toEqual([]);
   const synced = /etcd_disk_wal_fsync_duration_seconds_count (\d+)/.exec(text);
   expect(Number(synced?.[1])).toBeGreaterThan(0);
-  // Prometheus takes no metric that is described twice.
+  // Prometheus rejects a metric that is described twice.
   const described = [...text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name);
   expect(new Set(described).size).toBe(described.length);
 });
@@ -135,7 +138,7 @@ describe('reflection', () => {
       stream.send(create(v1.ServerReflectionRequestSchema, { messageRequest: asked }));
     });
 
-  test('names the services', async () => {
+  test('lists the services', async () => {
     const answer = await ask({ case: 'listServices', value: '' });
     if (answer.case !== 'listServicesResponse') throw new Error(answer.case);
     const names = answer.value.service.map(({ name }) => name);
@@ -148,7 +151,7 @@ describe('reflection', () => {
     { case: 'fileContainingSymbol', value: 'etcdserverpb.KV.Range' },
     { case: 'fileContainingSymbol', value: 'etcdserverpb.RangeRequest.SortOrder' },
     { case: 'fileByFilename', value: 'etcdserverpb/rpc.proto' },
-  ] as const)('gives the file of $value, with what it imports', async (asked) => {
+  ] as const)('returns the file for $value with its imports', async (asked) => {
     const answer = await ask(asked);
     if (answer.case !== 'fileDescriptorResponse') throw new Error(answer.case);
     const files = answer.value.fileDescriptorProto.map(
@@ -157,12 +160,12 @@ describe('reflection', () => {
     expect(files).toEqual(['etcdserverpb/rpc.proto', 'authpb/auth.proto', 'mvccpb/kv.proto']);
   });
 
-  test('knows what it does not know', async () => {
+  test('returns NOT_FOUND for an unknown symbol', async () => {
     const answer = await ask({ case: 'fileContainingSymbol', value: 'no.such.Thing' });
     expect(answer).toMatchObject({ case: 'errorResponse', value: { errorCode: 5 } });
   });
 
-  test('answers by its older name too', async () => {
+  test('also serves the v1alpha API', async () => {
     const answer = await new Promise<v1alpha.ServerReflectionResponse>((resolve) => {
       const stream = peer.client.stream(
         methodOf(v1alpha.ServerReflection.method.serverReflectionInfo),
@@ -177,7 +180,7 @@ describe('reflection', () => {
   });
 });
 
-test('a range in parts, put together, is the range', async () => {
+test('the chunks of a streamed range add up to the unary range', async () => {
   const { kv } = own.server;
   const put = { type: 'put', lease: 0n, prevKv: false, ignoreValue: false } as const;
   const value = bytes('x');
@@ -199,7 +202,7 @@ test('a range in parts, put together, is the range', async () => {
   expect(last).toEqual(whole.kvs.at(-1));
 });
 
-test('a range in parts that names a target without an order is sorted by that, as a whole one is', async () => {
+test('a streamed range with a sort target but no order is sorted like a unary range', async () => {
   const { kv } = own.server;
   for (const [key, value] of ['second', 'third', 'first'].entries()) {
     await kv.put(putRequest(`sorted/${key}`, value));
@@ -242,7 +245,7 @@ test.each<[string, Partial<pb.RangeRequest>, string]>([
   ],
   ['filtered', { minModRevision: 1n }, '12 RangeStream does not support revision filters'],
   ['without key', { key: new Uint8Array(0) }, '3 etcdserver: key is not provided'],
-])('a range in parts, %s', async (_what, more, expected) => {
+])('rejects a streamed range: %s', async (_what, more, expected) => {
   const request = { ...create(pb.RangeRequestSchema, { key: Uint8Array.of(1) }), ...more };
   const outcome = await new Promise<string>((resolve) => {
     const stream = peer.client.stream(
@@ -259,7 +262,7 @@ test.each<[string, Partial<pb.RangeRequest>, string]>([
   expect(outcome).toBe(expected);
 });
 
-test('the hash of a revision stays what it was told to be once that revision is compacted', async () => {
+test('the hash of a revision does not change when that revision is compacted', async () => {
   const { kv } = own.server;
   for (const value of ['1', '2', '3']) await kv.put(putRequest('hashed', value));
   const { revision } = await kv.put(putRequest('hashed', '4'));
@@ -270,7 +273,7 @@ test('the hash of a revision stays what it was told to be once that revision is 
   expect((await kv.hashKv(0)).compactRevision).toBe(revision);
 });
 
-test('an address beyond this machine without TLS is refused by strict security', async () => {
+test('strict security rejects a non-loopback address without TLS', async () => {
   const settings = await readServerSettings([
     ...['--listen-client-urls', 'http://0.0.0.0:0', '--strict-security'],
   ]);

@@ -1,6 +1,6 @@
 /**
- * A key-value service that is just large enough to test what stands in front of it: single keys,
- * watches from now on, one token. What it leaves out fails as `not-capable`.
+ * A stub key-value service for testing the server's front end. It supports single keys, watches
+ * from the current revision, and one token. Other calls throw with code `not-capable`.
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { Kv, KvFigures, WatchSink } from '../../src/kv/api.ts';
@@ -21,7 +21,7 @@ export class SmallKv {
   resumed = 0;
   readonly seenCallers: unknown[] = [];
 
-  /** As the interface that the server wants; whatever is not here fails. */
+  /** Casts the stub to the server's interface. Missing methods throw. */
   asKv(): Kv {
     return new Proxy(this as unknown as Kv, {
       get: (target, name) => {
@@ -75,7 +75,7 @@ export class SmallKv {
     return { type: 'put', revision: modRevision, prevKv };
   };
 
-  /** Somebody else writes while a lease is kept. */
+  /** Simulates a concurrent write during a keep-alive. */
   leaseKeepAlive: Kv['leaseKeepAlive'] = async (id) => {
     this.revision++;
     return { id, ttlSeconds: 5 };

@@ -76,13 +76,13 @@ async function open(
   return listening.addresses[0]!.port;
 }
 
-/** Puts a key by gRPC; answers the code, 0 if it worked. */
+/** Puts a key over gRPC and returns the status code, which is 0 on success. */
 function put(port: number, identity?: string): Promise<number> {
   const credentials =
     identity === undefined
       ? grpc.credentials.createSsl(pem('authority'))
       : grpc.credentials.createSsl(pem('authority'), pem(`${identity}-key`), pem(identity));
-  // This client would name the host by its address, which newer versions of Node refuse.
+  // This client would send an IP address as the server name, which newer Node versions reject.
   const options = { 'grpc.ssl_target_name_override': 'localhost' };
   const client = new grpc.Client(`127.0.0.1:${port}`, credentials, options);
   return new Promise((resolve) => {
@@ -119,14 +119,14 @@ function get(port: number, path: string, identity?: string): Promise<string> {
   });
 }
 
-test('gRPC and JSON share a port by what the handshake agrees on', async () => {
+test('gRPC and JSON share a port through ALPN', async () => {
   const port = await open();
   expect(await put(port)).toBe(0);
   expect(JSON.parse(await get(port, '/v3/kv/range')).count).toBe('1');
   expect(await get(port, '/livez')).toBe('ok\n');
 });
 
-test('a certificate is required where authorities are named; its name counts for gRPC alone', async () => {
+test('requires a client certificate if a CA is set, and uses its name as the user only for gRPC', async () => {
   const required = { authorityPath: at('authority.pem'), clientCertificateRequired: true };
   const port = await open(required);
   expect(await put(port)).toBe(14);
@@ -140,14 +140,14 @@ test('a certificate is required where authorities are named; its name counts for
   expect(kv.seenCallers).toEqual(['client', undefined]);
 });
 
-test('a certificate may be required and yet name nobody', async () => {
+test('can require a certificate without using its name as the user', async () => {
   const required = { authorityPath: at('authority.pem'), clientCertificateRequired: true };
   const port = await open(required, undefined, { certificateNamesUser: false });
   expect(await put(port, 'client')).toBe(0);
   expect(kv.seenCallers).toEqual([undefined]);
 });
 
-test('a revoked certificate is refused', async () => {
+test('rejects a revoked certificate', async () => {
   const port = await open({
     authorityPath: at('authority.pem'),
     revocationListPath: at('list.pem'),
@@ -174,7 +174,7 @@ test('a revocation list may be bare DER', async () => {
 test.each([
   { hostNames: ['elsewhere.example', 'client.example'] },
   { commonNames: ['nobody', 'client'] },
-])('only certificates with a name that is allowed are taken: %j', async (allowed) => {
+])('accepts only certificates with an allowed name: %j', async (allowed) => {
   const port = await open({
     authorityPath: at('authority.pem'),
     clientCertificateRequired: true,
@@ -185,7 +185,7 @@ test.each([
   expect(log.join('')).toContain('client certificate authentication failed');
 });
 
-test('https and http of one address share it, by the first byte', async () => {
+test('https and http share one address, distinguished by the first byte', async () => {
   const [port] = await freePorts(1);
   await open({}, [`http://127.0.0.1:${port}`, `https://127.0.0.1:${port}`]);
   expect(await put(port!)).toBe(0);
@@ -194,7 +194,7 @@ test('https and http of one address share it, by the first byte', async () => {
   expect(await plain.text()).toBe('ok\n');
 });
 
-test('versions and suites can be fewer', async () => {
+test('TLS versions and cipher suites can be restricted', async () => {
   const protocol = {
     versionMax: '1.2',
     cipherSuites: ['TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256'],
@@ -215,7 +215,7 @@ test('versions and suites can be fewer', async () => {
   );
 });
 
-test('new certificates are used without a restart, and bad ones are not', async () => {
+test('reloads valid certificates without a restart, and ignores invalid ones', async () => {
   const port = await open();
   const shown = (): Promise<string> =>
     new Promise((resolve, reject) => {
@@ -239,12 +239,12 @@ test('new certificates are used without a restart, and bad ones are not', async 
   await until('the new one', async () => (await shown()) === 'renewed');
 });
 
-test('files that are not there are an error with their name', async () => {
+test('a missing file fails with file-not-found', async () => {
   await expect(open({ keyPath: at('none.pem') })).rejects.toMatchObject({ code: 'file-not-found' });
   listening = undefined;
 });
 
-test('a file that cannot be used is an error with its name and its flag', async () => {
+test('the error for an invalid file names the file and its flag', async () => {
   writeFileSync(at('broken.pem'), 'nonsense');
   const broken = at('broken.pem');
   await expect(open({ certificatePath: broken })).rejects.toThrow(

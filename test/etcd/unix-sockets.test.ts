@@ -1,4 +1,4 @@
-/** A server whose clients come by sockets in the file system, and by nothing else. */
+/** A server that listens for clients only on Unix sockets. */
 import { existsSync, rmSync } from 'node:fs';
 import http from 'node:http';
 import { join } from 'node:path';
@@ -50,7 +50,7 @@ function ask(socketPath: string, path: string, { body, headers = {} }: Asked = {
   });
 }
 
-test('all that clients are served comes by a socket, and it goes with the server', async (context) => {
+test('serves every client API on a Unix socket, and removes the socket on close', async (context) => {
   skipOnWindows(context, 'Unix sockets');
   const folder = socketFolder();
   const [path, pages] = [join(folder, 'client'), join(folder, 'pages')];
@@ -81,19 +81,19 @@ test('all that clients are served comes by a socket, and it goes with the server
   await expect(saveSnapshot(file, { url })).rejects.toMatchObject({ code: 'connection-refused' });
 });
 
-test('programs may name any host, and pages need one that is known', async (context) => {
+test('non-browser clients may send any host, but browsers need a known one', async (context) => {
   skipOnWindows(context, 'Unix sockets');
   const path = join(socketFolder(), 'client');
   await start(`unix://${path}`);
   const named = (host: string) => ({ headers: { host } });
   for (const host of ['docker', '%2Frun%2Fclient']) {
     expect(await ask(path, '/health', named(host))).toMatchObject({ status: 200 });
-    // A proxy may lead browsers here, by a name that a foreign page was given.
+    // A proxy may forward browser requests here with a host name that another site controls.
     expect(await ask(path, '/ui/', named(host))).toMatchObject({ status: 403 });
   }
 });
 
-test('with TLS, under the name of the file', async (context) => {
+test("serves TLS with the socket's file name as the host name", async (context) => {
   skipOnWindows(context, 'Unix sockets');
   const url = `unixs://${join(socketFolder(), 'localhost')}`;
   const files = ['--cert-file', certificate('server'), '--key-file', certificate('server-key')];

@@ -1,4 +1,4 @@
-/** The JSON gateway by WebSockets, which pages and proxies use where requests must go on. */
+/** The JSON gateway over WebSockets, which browsers and proxies use for streaming requests. */
 
 import { once } from 'node:events';
 import net from 'node:net';
@@ -15,7 +15,7 @@ afterAll(() => server.close());
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
-/** A socket with what has come on it, as objects. */
+/** Opens a socket and collects its parsed messages. */
 async function open(path: string, options: { origin?: string; protocols?: string[] } = {}) {
   const { protocols = [], ...rest } = options;
   const socket = new WebSocket(`ws://127.0.0.1:${server.port}${path}`, protocols, rest);
@@ -25,7 +25,7 @@ async function open(path: string, options: { origin?: string; protocols?: string
   return { socket, messages, say: (what: unknown) => socket.send(JSON.stringify(what)) };
 }
 
-test('one stream takes watch after watch, and tells of each', async () => {
+test('one stream carries several watches and delivers the events of each', async () => {
   const { socket, messages, say } = await open('/v3/watch');
   say({ create_request: { key: base64('a') } });
   await until('the first watch', () => messages.length === 1);
@@ -55,14 +55,14 @@ test('messages may come in fragments, with pings between them', async () => {
   expect(messages).toMatchObject([{ count: '1' }]);
 });
 
-test('what is no request is refused in words', async () => {
+test('responds to a malformed request with an error message', async () => {
   const { socket, messages } = await open('/v3/watch');
   socket.send('{');
   await once(socket, 'close');
   expect(messages).toMatchObject([{ code: 3, error: expect.any(String) as string }]);
 });
 
-test('a token comes as a protocol; foreign pages and unknown paths get no socket', async () => {
+test('accepts a token as a subprotocol, and rejects other origins and unknown paths', async () => {
   const { socket, say } = await open('/v3/kv/range', { protocols: ['Bearer', 'token.1'] });
   expect(socket.protocol).toBe('Bearer');
   say({ key: base64('a') });
@@ -74,7 +74,7 @@ test('a token comes as a protocol; foreign pages and unknown paths get no socket
   known.socket.terminate();
 });
 
-test('whoever breaks the rules of frames is told so, and sent away', async () => {
+test('reports a framing violation and closes the connection', async () => {
   const { socket } = await open('/v3/watch');
   const raw = (socket as unknown as { _socket: net.Socket })._socket;
   raw.write(Uint8Array.of(0x81, 0x01, 0x20));
@@ -82,7 +82,7 @@ test('whoever breaks the rules of frames is told so, and sent away', async () =>
   expect(code).toBe(1002);
 });
 
-test('who would rather speak HTTP/2 is answered as it asked', async () => {
+test('answers a request for an HTTP/2 upgrade over HTTP/1.1', async () => {
   const socket = net.connect(server.port, '127.0.0.1');
   const body = JSON.stringify({ key: base64('b') });
   socket.end(

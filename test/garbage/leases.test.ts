@@ -1,4 +1,4 @@
-/** A leader keeps nothing of a lease that was revoked, however long it was granted for. */
+/** A leader retains no memory for a revoked lease, however long its TTL was. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
@@ -12,7 +12,7 @@ function heldBytes(): number {
   return process.memoryUsage().heapUsed;
 }
 
-test('leases that are revoked long before their end take no memory', () => {
+test('leases revoked long before they expire use no memory', () => {
   const count = 200_000;
   const clock = new LeaseClock();
   const beforeBytes = heldBytes();

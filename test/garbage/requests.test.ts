@@ -1,7 +1,6 @@
 /**
- * Requests come by the hundred thousand, and V8 gets rid of them cheaply as long as nothing that has
- * grown old refers to them. So what is left of them after collections of young objects alone is
- * measured here: it has to be next to nothing.
+ * V8 frees requests cheaply as long as no old-generation object refers to them. These tests run
+ * only minor collections, and check that almost nothing survives them.
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -21,11 +20,11 @@ const collect = runInNewContext('gc') as (options: { type: 'minor' | 'major' }) 
 const path = '/test.Echo/Once';
 const bytes: Codec<Uint8Array> = { encode: (message) => message, decode: (message) => message };
 
-/** Requests under way at a time, and how many there are between two collections. */
+/** The number of concurrent requests, and of rounds between two collections. */
 const together = 64;
 const rounds = 16;
 
-/** A server whose answers wait until `answer` is called. */
+/** A server that holds its responses until `answer` is called. */
 class Server {
   readonly #grpc = new GrpcServer({
     clock: new NodeClock(),
@@ -74,7 +73,7 @@ class Server {
     this.answered++;
   }
 
-  /** Takes what has been sent, as a socket would. */
+  /** Drains the output, as a socket would. */
   take(): number {
     return this.#connection.take().reduce((sum, { length }) => sum + length, 0);
   }
@@ -91,14 +90,14 @@ const literal = (text: string): readonly number[] => [
   text.length,
   ...new TextEncoder().encode(text),
 ];
-/** POST, http, the path, and that it is gRPC. */
+/** The headers: POST, http, the path and the gRPC content type. */
 const fields = Uint8Array.of(
   ...[0x83, 0x86, 0x04, ...literal(path)],
   ...[0, ...literal('content-type'), ...literal('application/grpc')],
 );
 const message = Uint8Array.of(0, 0, 0, 0, 3, 1, 2, 3);
 
-test('requests that were answered leave nothing to the collector of old objects', async () => {
+test('completed requests leave no garbage in the old generation', async () => {
   const server = new Server();
   const serve = async (): Promise<void> => {
     for (let round = 0; round < rounds; round++) {

@@ -1,6 +1,6 @@
 /**
- * Whole agents in the simulated world: the shipping code of `openGossip`, on simulated sockets, disks
- * and clocks, with a fault at every turn. A run is repeated from its seed.
+ * Complete agents in the simulated world: the production `openGossip` on simulated sockets, disks
+ * and clocks, with frequent faults. A run is reproducible from its seed.
  */
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
 import type { Gossip, GossipConfig } from '../../src/gossip/api.ts';
@@ -25,7 +25,7 @@ export class AgentWorld {
   readonly random: SeededRandom;
   /** The agents that are open, by name. */
   readonly agents = new Map<string, Gossip>();
-  /** Agents that could not be opened, or ended by themselves: none should. */
+  /** Agents that failed to open or stopped unexpectedly. It should stay empty. */
   readonly troubles: string[] = [];
   readonly #config: GossipConfig;
 
@@ -41,20 +41,20 @@ export class AgentWorld {
     }
   }
 
-  /** Agents whose process runs and whose opening is done. */
+  /** The agents that are running and have finished opening. */
   get running(): Gossip[] {
     return [...this.agents.values()];
   }
 
-  /** Lets a time pass. */
+  /** Advances virtual time. */
   async passTime(durationMs: number): Promise<void> {
     const untilMs = this.world.nowMs + durationMs;
-    // Something must happen then, for time to get there.
+    // Virtual time only advances to scheduled events.
     this.world.after(durationMs, 'time has passed', () => {});
     await this.world.settleUntil(() => this.world.nowMs >= untilMs, { limitMs: durationMs + 1 });
   }
 
-  /** Lets time pass until `condition` holds, which is dear and so is asked now and then only. */
+  /** Advances time until `condition` holds. It is expensive, so it is checked only periodically. */
   async passTimeUntil(what: string, condition: () => boolean, limitMs: number): Promise<void> {
     const endMs = this.world.nowMs + limitMs;
     while (!condition()) {
@@ -99,7 +99,7 @@ export class AgentWorld {
       (gossip) => {
         if (this.world.node(name).starts !== starts) return;
         this.agents.set(name, gossip);
-        // A value is used from the first moment on, as an application would.
+        // Use a shared value from the start, as an application would.
         gossip.map<number>('shared');
         void gossip.closed.then(({ reason, error }) => {
           this.troubles.push(`${name} has ended: ${reason} ${error?.message ?? ''}`);

@@ -1,4 +1,4 @@
-/** `quorate gossip` as a process: joins, leaves on a signal, and says by exit code what happened. */
+/** `quorate gossip` as a process: joining, leaving on a signal, and exit codes. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -40,7 +40,7 @@ class Child {
     this.#ended = new Promise((resolve) => this.#process.once('exit', resolve));
   }
 
-  /** As a terminal does that closes; this process has none. */
+  /** Simulates a closing terminal. The process has no real one. */
   hangUp(): void {
     this.#process.kill('SIGHUP');
   }
@@ -52,7 +52,7 @@ class Child {
   }
 }
 
-test('an agent joins, comes back after SIGTERM with what it missed, and leaves at an interrupt', async (context) => {
+test('an agent joins, catches up after a SIGTERM and restart, and leaves on SIGINT', async (context) => {
   skipOnWindows(context, 'signals');
   const folder = await mkdtemp(path.join(tmpdir(), 'quorate-gossip-'));
   const seed = await openGossip({ name: 'seed', bind: '127.0.0.1:0', logger: silentLogger });
@@ -96,7 +96,7 @@ test('an agent joins, comes back after SIGTERM with what it missed, and leaves a
   }
 });
 
-test('a port that is taken, nobody to join, and flags that are wrong', async () => {
+test('reports a port in use, an unreachable join address and invalid flags', async () => {
   const bind = `-bind=127.0.0.1:${await freePort()}`;
   const nobody = `-join=127.0.0.1:${await freePort()}`;
   const refused = await run('gossip', bind, '-rpc-addr=none', nobody);

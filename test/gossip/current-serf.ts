@@ -1,6 +1,6 @@
 /**
- * HashiCorp's agent in a version of today, which differs from Debian's 0.9.4 in what it remembers.
- * It is built from source by the Go module beside this file, whose checksums pin it.
+ * A current version of HashiCorp's agent, which retains different member state than Debian's 0.9.4.
+ * It is built from source by the Go module next to this file, whose checksums pin it.
  */
 import { execFile, spawnSync } from 'node:child_process';
 import path from 'node:path';
@@ -14,7 +14,7 @@ export function goMissing(): string {
   return spawnSync('go', ['version']).status === 0 ? '' : 'needs Go, to build a current serf';
 }
 
-/** Builds the agent, which takes a moment where Go has it in its cache, and returns its path. */
+/** Builds the agent and returns its path. This is quick if Go has it cached. */
 export async function buildCurrentSerf(): Promise<string> {
   const args = ['build', '-o', programPath, 'github.com/hashicorp/serf/cmd/serf'];
   await promisify(execFile)('go', args, { cwd: modulePath });

@@ -1,4 +1,4 @@
-/** What a whole cluster does, in the world in memory. */
+/** Cluster-wide gossip behavior in the in-memory world. */
 import { describe, expect, it } from 'vitest';
 import { GossipWorld, type WorldMember } from '../../bench/gossip/gossip-world.ts';
 
@@ -31,7 +31,7 @@ describe('a cluster', () => {
     }
   });
 
-  it('is the same again from the same seed', () => {
+  it('is deterministic for a given seed', () => {
     const history = (seed: number) => {
       const world = cluster(12, seed, 0.1);
       const lines: string[] = [];
@@ -61,7 +61,7 @@ function torment(world: GossipWorld, durationMs: number): void {
         break;
       case 2:
         if (member.core === undefined) {
-          // Some remember their incarnation's clock, some start from 1 again.
+          // Some restart with a clock-based incarnation number, and others from 1.
           const incarnation = random.below(2) === 0 ? 1 : Math.floor(world.nowMs) + 1_000;
           world.start(member, { incarnation });
           world.join(member, anyone(), anyone());
@@ -83,7 +83,7 @@ function torment(world: GossipWorld, durationMs: number): void {
 }
 
 describe('50 members under loss, partitions, pauses and restarts', () => {
-  it.each([1, 2])('end with nobody who is there counted dead (seed %d)', (seed) => {
+  it.each([1, 2])('end with no live member considered dead (seed %d)', (seed) => {
     const world = cluster(50, seed, 0.05);
     world.keepSeen = false;
     world.run(5_000);

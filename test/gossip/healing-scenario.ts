@@ -1,13 +1,12 @@
 /**
- * Complete agents through loss, delay, duplication, partitions, pauses and crashes. Afterwards nobody
- * may still consider a member dead that is alive and reachable, and shared values must be the same
- * everywhere.
+ * Runs complete agents through loss, delay, duplication, partitions, pauses and crashes. Afterwards
+ * no agent may consider a reachable member dead, and shared values must have converged.
  */
 import type { GossipConfig } from '../../src/gossip/api.ts';
 import type { LinkFaults } from '../../src/sim/network.ts';
 import { AgentWorld } from './agent-world.ts';
 
-/** What is run. */
+/** The parameters of a run. */
 export interface HealingOptions {
   readonly seed: number;
   readonly members: number;
@@ -16,7 +15,7 @@ export interface HealingOptions {
   readonly network: Partial<LinkFaults>;
 }
 
-/** What came of it; the run itself throws if the cluster does not heal. */
+/** The result of a run. The run throws if the cluster does not heal. */
 export interface Healing {
   /** From the end of the faults until all agreed, in virtual milliseconds. */
   readonly healedMs: number;
@@ -24,11 +23,11 @@ export interface Healing {
   readonly writes: number;
   /** The shared values in the end. */
   readonly values: readonly (readonly [string, number])[];
-  /** Agents that ended by themselves or could not be opened. */
+  /** Agents that stopped unexpectedly or failed to open. */
   readonly troubles: readonly string[];
 }
 
-/** Runs faults from a seed, heals, and waits until all is well. */
+/** Injects faults from a seed, ends them, and waits for the cluster to converge. */
 export async function runHealing(options: HealingOptions): Promise<Healing> {
   const network = {
     lossChance: 0.05,
@@ -63,7 +62,7 @@ export async function runHealing(options: HealingOptions): Promise<Healing> {
   };
 }
 
-/** Does one thing at random to the cluster; returns how many values were written. */
+/** Performs one random action on the cluster, and returns how many values were written. */
 function oneFault(cluster: AgentWorld, paused: Set<string>, before: number): number {
   const { world, random, names } = cluster;
   const name = names[random.below(names.length)]!;
@@ -108,7 +107,7 @@ function writeValues(cluster: AgentWorld, paused: ReadonlySet<string>, before: n
   return written;
 }
 
-/** What every agent holds in the shared map, as a text each. */
+/** Each agent's shared map, serialized. */
 function valuesOf(cluster: AgentWorld): string[] {
   return cluster.running.map((agent) => {
     return JSON.stringify([...agent.map<number>('shared')].sort());

@@ -1,4 +1,4 @@
-/** As many clusters as there is time for, each from a seed of its own, which a failure names. */
+/** Runs as many clusters as time allows, each from its own seed. A failure prints the seed. */
 import { expect, test } from 'vitest';
 import { soakDurationMs } from '../soak/duration.ts';
 import { runHealing } from './healing-scenario.ts';

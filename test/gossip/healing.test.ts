@@ -1,4 +1,4 @@
-/** Fifty whole agents heal from what is thrown at them; see healing-scenario.ts. */
+/** Fifty complete agents recover from random faults; see healing-scenario.ts. */
 import { expect, test } from 'vitest';
 import { runHealing } from './healing-scenario.ts';
 
@@ -11,7 +11,7 @@ test('fifty agents heal', async () => {
   expect(healing.values).not.toEqual([]);
 });
 
-// Only a cipher finds bits that flip: the checksums of UDP and TCP are weak, and simulated as such.
+// Only encryption detects flipped bits: UDP and TCP checksums are weak, and are simulated that way.
 test('ten agents heal while bits flip, encrypted', async () => {
   const network = { flipChance: 0.01 };
   const healing = await runHealing({ seed: 2, members: 10, steps: 30, config: { key }, network });
@@ -20,9 +20,9 @@ test('ten agents heal while bits flip, encrypted', async () => {
 });
 
 test.each([
-  // A member that was given its own address joined itself, and looked no further.
+  // A member that was given its own address joined itself and tried no other address.
   { seed: 677_594_985_998, members: 2 },
-])('%j heals, as it once did not', async ({ seed, members }) => {
+])('%j heals (regression)', async ({ seed, members }) => {
   const healing = await runHealing({ seed, members, steps: 40, config: {}, network: {} });
   expect(healing.troubles).toEqual([]);
 });

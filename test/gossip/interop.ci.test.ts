@@ -1,7 +1,7 @@
 /**
- * One cluster of HashiCorp's agents and ours, plain and encrypted: both sides agree on names,
- * addresses, tags and states; events, queries and keys pass both ways; and the real agents find
- * nothing to complain about in their debug logs.
+ * A mixed cluster of HashiCorp's agents and ours, with and without encryption. Both sides agree on
+ * names, addresses, tags and states. Events, queries and keys pass both ways, and the Serf agents
+ * log no protocol errors.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
@@ -62,7 +62,7 @@ describe.each([
     return gossip;
   }
 
-  /** Waits until every member sees all of them alive, alike in name, address and tags. */
+  /** Waits until every member sees all members alive, with the same names, addresses and tags. */
   async function agree(count: number): Promise<void> {
     const expected = new Map<string, unknown>();
     for (const gossip of ours) {
@@ -113,7 +113,7 @@ describe.each([
     await until('the tag of r2', () => gossip.members.get('r2')?.tags.get('zone') === 'b');
   });
 
-  test('two real agents join ours; a leave is left, a kill is failed, both ways', async (context) => {
+  test('two real agents join ours, and both sides see a leave as left and a kill as failed', async (context) => {
     context.skip(serfMissing() !== '', serfMissing());
     const gossip = await our('q1');
     const seed = `127.0.0.1:${gossip.address.port}`;
@@ -176,7 +176,7 @@ describe.each([
     expect(relayed.output).toContain('still q1');
   });
 
-  test('shared values pass real agents by', async (context) => {
+  test('shared values replicate in a cluster with real agents', async (context) => {
     context.skip(serfMissing() !== '', serfMissing());
     const first = await real('r1');
     const [a, b] = [await our('q1', [first]), await our('q2', [first])];
@@ -191,7 +191,7 @@ describe.each([
     expect(first.log).not.toMatch(/unknown type|unknown message/i);
   });
 
-  test('a key is rotated across both kinds, where there is one', async (context) => {
+  test('an encryption key is rotated across both kinds of agent', async (context) => {
     context.skip(serfMissing() !== '', serfMissing());
     if (key === undefined) {
       const gossip = await our('q1');

@@ -1,4 +1,6 @@
-/** Members of both kinds go in every way, and come back after the others have forgotten them. */
+/**
+ * Serf agents and ours leave, crash and restart, and rejoin after the others have forgotten them.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { buildCurrentSerf, goMissing } from './current-serf.ts';
@@ -7,7 +9,7 @@ import { MixedCluster } from './mixed-cluster.ts';
 /** A real agent on a local network forgets the dead after 15 s, once it has probed all others. */
 const forgottenMs = 22_000;
 
-test('a current serf and ours agree on who is there, whoever went and came back', async (context) => {
+test('a current serf and ours agree on membership after departures and returns', async (context) => {
   context.skip(goMissing() !== '', goMissing());
   const program = await buildCurrentSerf();
   const cluster = await MixedCluster.start({ program, reals: 4, ours: 4 });
@@ -17,14 +19,14 @@ test('a current serf and ours agree on who is there, whoever went and came back'
     await cluster.player('q1').go('leave');
     await cluster.player('q2').go('crash');
     await cluster.agree();
-    // Meanwhile others are restarted, and are back before anybody misses them for long.
+    // Meanwhile other members restart and return quickly.
     await cluster.player('r3').go('restart');
     await cluster.bring('r3');
     await cluster.player('q3').go('restart');
     await cluster.bring('q3', { elsewhere: true });
     await cluster.agree();
     await sleep(forgottenMs);
-    // From now on nobody goes, and so nobody may be missed.
+    // No member leaves from now on, so none may be reported as failed.
     cluster.losses();
     for (const name of ['r1', 'r2', 'q1', 'q2']) await cluster.bring(name);
     await cluster.agree();

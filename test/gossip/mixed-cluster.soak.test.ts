@@ -1,4 +1,4 @@
-/** Members of both kinds come and go at random; a failure names its seed. */
+/** Serf agents and ours leave and return at random. A failure prints its seed. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../src/base/seeded-random.ts';
@@ -7,10 +7,10 @@ import { buildCurrentSerf, goMissing } from './current-serf.ts';
 import { type Going, MixedCluster } from './mixed-cluster.ts';
 
 const ways: readonly Going[] = ['leave', 'crash', 'restart'];
-/** From a moment to longer than real agents remember who is gone. */
+/** Longer than Serf agents remember a departed member. */
 const awayMsMax = 30_000;
 
-test('a current serf and ours agree on who is there for as long as they run', async (context) => {
+test('a current serf and ours agree on membership throughout the soak', async (context) => {
   context.skip(goMissing() !== '', goMissing());
   const program = await buildCurrentSerf();
   const endMs = performance.now() + soakDurationMs;
@@ -22,7 +22,7 @@ test('a current serf and ours agree on who is there for as long as they run', as
     while (performance.now() < endMs) {
       const gone = new Set<string>();
       for (const { name } of cluster.players) {
-        // The first of each kind stays, so that there is somebody to come back to.
+        // The first agent of each kind stays up, so that the others have a member to rejoin.
         if (name.endsWith('0') || random.below(3) > 0) continue;
         const how = ways[random.below(ways.length)]!;
         steps.push(`${name}: ${how}`);
@@ -33,7 +33,7 @@ test('a current serf and ours agree on who is there for as long as they run', as
       steps.push(`${awayMs} ms`);
       await sleep(awayMs);
       for (const name of gone) {
-        // A real agent has no way to say that it has moved, and gives up its name for a while.
+        // A Serf agent cannot announce a new address, and would lose its name for a while.
         await cluster.bring(name, { elsewhere: name.startsWith('q') && random.below(2) === 0 });
       }
       await cluster.agree();

@@ -1,7 +1,7 @@
 /**
- * A cluster of real Serf agents and ours whose members leave, crash, are restarted and come back, at
- * their address or elsewhere. Both sides must agree on who is there, and nobody who is there may be
- * taken for gone by anybody, not even for a moment.
+ * A cluster of Serf agents and ours whose members leave, crash, restart and return, at the same or
+ * a new address. Both sides must agree on the membership, and no live member may be reported as
+ * gone, even briefly.
  */
 import { createGossipKey, type Gossip, openGossip } from '../../src/gossip.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
@@ -9,21 +9,21 @@ import { freePort } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
 import { SerfAgent } from './serf-process.ts';
 
-/** How a member goes. `restart`: as a service manager ends it, to start it again. */
+/** How a member stops. `restart` stops it as a service manager would before a restart. */
 export type Going = 'leave' | 'crash' | 'restart';
 
-/** A member of either kind, that may be away. */
+/** A member of either kind, which may be down. */
 interface Player {
   readonly name: string;
   port: number;
   readonly isHere: boolean;
   start(join: readonly string[]): Promise<void>;
   go(how: Going): Promise<void>;
-  /** Exchanges everything with another member, as happens from time to time anyway. */
+  /** Forces the full state sync that otherwise happens periodically. */
   exchangeWith(address: string): Promise<void>;
   /** Name and address of each member that it sees alive. */
   alive(): Promise<string[]>;
-  /** Whom it saw fail or leave, since it was last asked. */
+  /** The members that it saw fail or leave since the last call. */
   losses(): string[];
 }
 
@@ -147,7 +147,7 @@ export class MixedCluster {
     this.players = players;
   }
 
-  /** Starts real agents `r0`, `r1` … and ours, `q0`, `q1` …; all have met when it resolves. */
+  /** Starts Serf agents `r0`, `r1` … and ours, `q0`, `q1` …, and resolves once all have joined. */
   static async start(options: {
     readonly program: string;
     readonly reals: number;
@@ -174,14 +174,14 @@ export class MixedCluster {
     return this.players.filter(({ isHere }) => isHere);
   }
 
-  /** Starts a member that is away, at its address or at another one. */
+  /** Starts a member that is down, at the same or a new address. */
   async bring(name: string, options: { readonly elsewhere?: boolean } = {}): Promise<void> {
     const player = this.player(name);
     if (options.elsewhere === true) player.port = await freePort();
     await player.start(this.here.slice(0, 1).map(addressOf));
   }
 
-  /** Waits until all who are there see each other, and nobody else, alive. */
+  /** Waits until every running member sees exactly the running members as alive. */
   async agree(): Promise<void> {
     const expected = this.here.map((player) => `${player.name} ${addressOf(player)}`).sort();
     let views: string[] = [];
@@ -198,7 +198,7 @@ export class MixedCluster {
     }
   }
 
-  /** Lets everybody tell everybody all that he remembers. */
+  /** Runs a full state sync between every pair of members. */
   async exchangeAll(): Promise<void> {
     for (const player of this.here) {
       for (const other of this.here) {
@@ -207,7 +207,7 @@ export class MixedCluster {
     }
   }
 
-  /** Whom anybody saw go since this was last asked. */
+  /** The failures and leaves that any member saw since the last call. */
   losses(): string[] {
     return this.players.flatMap((player) =>
       player.losses().map((name) => `${player.name} lost ${name}`),

@@ -1,4 +1,4 @@
-/** AES-GCM of Node for tests of the pure core, with nonces that repeat from run to run. */
+/** Node's AES-GCM with deterministic nonces, for tests of the pure core. */
 import { createCipheriv, createDecipheriv } from 'node:crypto';
 import type { GossipCipher } from '../../src/swim/api.ts';
 

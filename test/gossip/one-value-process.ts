@@ -1,4 +1,4 @@
-/** A member of systems/one-value in a process of its own, from what was built. */
+/** Runs a member of the built systems/one-value in its own process. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import path from 'node:path';
 import { until } from '../processes/waiting.ts';
@@ -48,7 +48,7 @@ export class OneValueProcess {
     return this.#process.exitCode;
   }
 
-  /** Waits until it says that it serves. */
+  /** Waits until the process reports that it is serving. */
   async ready(): Promise<this> {
     await until(`${this.name} to serve`, () => {
       if (this.exitCode !== null) throw new Error(`${this.name} has ended:\n${this.#log}`);
@@ -66,7 +66,7 @@ export class OneValueProcess {
     return (await this.request('/get')).text;
   }
 
-  /** Sends a signal and waits for the end; answers the exit code. */
+  /** Sends a signal, waits for the process to exit, and returns the exit code. */
   end(signal: NodeJS.Signals): Promise<number | null> {
     if (this.#process.exitCode !== null || this.#process.signalCode !== null) {
       return Promise.resolve(this.#process.exitCode);

@@ -46,7 +46,7 @@ test('members, filtered and detailed', async () => {
   expect(output).not.toMatch(/^b/m);
 });
 
-test('wrong keys are refused', async () => {
+test('rejects a wrong RPC auth key', async () => {
   const { output, code } = await runSerf(rpc, 'members', '-rpc-auth=guess');
   expect(code).not.toBe(0);
   expect(output).toContain('Invalid authentication token');
@@ -112,7 +112,7 @@ test('monitor', async () => {
 
 test('join, force-leave and leave', async () => {
   const third = await open('c', []);
-  // The key was rotated above: this one is of another cluster, and cannot be joined.
+  // The key was rotated earlier, so this agent has a different key and cannot be joined.
   const refused = await runSerf(rpc, 'join', `127.0.0.1:${third.address.port}`);
   expect(refused.code).not.toBe(0);
   await third.close();

@@ -40,8 +40,8 @@ export async function listedMembers(rpcAddress: string): Promise<Map<string, Lis
 }
 
 /**
- * A complaint of the agent's about what somebody sent. That a connection broke off, as happens on
- * a machine that stood still for a while, is none.
+ * Matches protocol errors in the agent's log. Broken connections do not count, because a paused
+ * host causes them.
  */
 const complaint =
   /(Failed to decode|not supported|incompatible)(?!.*(EOF|i\/o timeout|reset by peer))/i;
@@ -66,7 +66,7 @@ export class SerfAgent {
     process.stderr?.on('data', note);
   }
 
-  /** The lines of its log in which it does not understand what it was sent. */
+  /** The log lines that report a message the agent could not decode. */
   get complaints(): string[] {
     return this.#log.split('\n').filter((line) => complaint.test(line));
   }
@@ -75,7 +75,7 @@ export class SerfAgent {
     return SerfAgent.startAt(await freePort(), { name, flags });
   }
 
-  /** Starts an agent on a port of loopback; of Debian's release, or as another program. */
+  /** Starts an agent on a loopback port, using Debian's release or another binary. */
   static async startAt(
     port: number,
     options: {

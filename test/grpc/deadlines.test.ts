@@ -1,4 +1,4 @@
-/** The deadlines of a server's calls, on a clock that moves when it is told to. */
+/** The deadlines of a server's calls, on a manual clock. */
 import { expect, test, vi } from 'vitest';
 import { Deadlines } from '../../src/grpc/deadlines.ts';
 import { timerDelayMsMax } from '../../src/ports/clock.ts';
@@ -13,7 +13,7 @@ function begin() {
   return { clock, deadlines, passedAtMs, add };
 }
 
-test('each passes once and in time, whether it is near or far', async () => {
+test('short and long deadlines each fire once and on time', async () => {
   const { clock, passedAtMs, add } = begin();
   for (const delayMs of [5000, 201, 200, 30]) add(delayMs);
   await clock.advance(150);
@@ -24,7 +24,7 @@ test('each passes once and in time, whether it is near or far', async () => {
   expect(passedAtMs).toEqual([30, 200, 201, 360, 1300, 5000]);
 });
 
-test('one that is taken back does not pass, with a timer of its own or without', async () => {
+test('a cancelled deadline does not fire, with or without its own timer', async () => {
   const { clock, passedAtMs, add } = begin();
   add(1000)();
   const cancel = add(2000);
@@ -35,7 +35,7 @@ test('one that is taken back does not pass, with a timer of its own or without',
   expect(passedAtMs).toEqual([3000]);
 });
 
-test('a thousand quick calls share one timer, which a server that ends gives up', () => {
+test('a thousand short calls share one timer, which is cancelled when the server closes', () => {
   const { clock, deadlines, add } = begin();
   const cancel = vi.fn();
   const after = vi.spyOn(clock, 'after').mockReturnValue(cancel);
@@ -45,7 +45,7 @@ test('a thousand quick calls share one timer, which a server that ends gives up'
   expect(cancel).toHaveBeenCalledOnce();
 });
 
-test('no timer is asked for more than it can', () => {
+test('never sets a timer beyond the maximum delay', () => {
   const { clock, deadlines, add } = begin();
   const after = vi.spyOn(clock, 'after');
   add(2 ** 40);

@@ -1,4 +1,4 @@
-/** A service to test with: methods of all four kinds whose messages are plain bytes. */
+/** A test service with methods of all four kinds, whose messages are plain bytes. */
 import type { Codec, Method } from '../../src/grpc/method.ts';
 import { GrpcServer, isGrpc } from '../../src/grpc/server.ts';
 import { rpcError, statusOf } from '../../src/grpc/status.ts';
@@ -33,11 +33,11 @@ export const echo = {
   flood: method('Flood', false, true),
 };
 
-/** What the server has seen of the calls that it cannot tell their callers. */
+/** Server-side observations that callers cannot see. */
 export interface Seen {
   aborted: number;
   over: number;
-  /** The most bytes that waited for a reader. */
+  /** The peak number of bytes buffered for a reader. */
   bufferedBytesMax: number;
   flooded: number;
 }

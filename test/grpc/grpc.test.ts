@@ -63,7 +63,7 @@ function unary(
 }
 
 describe('with @grpc/grpc-js', () => {
-  test('a request, its metadata, an answer, its metadata', async () => {
+  test('a unary call carries metadata in both directions', async () => {
     const { value, metadata } = await unary(echo.once, 'hello', { metadata: { 'x-name': 'Ann' } });
     expect(value).toBe('hello|Ann');
     expect(metadata.get('initial')).toEqual(['yes']);
@@ -76,13 +76,13 @@ describe('with @grpc/grpc-js', () => {
     expect((await unary(echo.once, long)).value).toBe(`${long}|`);
   });
 
-  test('a refusal by trailers alone: code, text with percent signs and umlauts, metadata', async () => {
+  test('a trailers-only error carries its code, a message with percent signs and umlauts, and metadata', async () => {
     const { error } = await unary(echo.fail, 'über 100 % – "x"\n');
     expect(error).toMatchObject({ code: 11, details: 'über 100 % – "x"\n' });
     expect(error!.metadata.get('detail')).toEqual(['more']);
   });
 
-  test('a request that is too large is refused with the exact text', async () => {
+  test('rejects an oversized request with the exact message', async () => {
     const { error } = await unary(echo.once, 'z'.repeat(messageBytesMax + 1));
     expect(error).toMatchObject({
       code: 8,
@@ -115,7 +115,7 @@ describe('with @grpc/grpc-js', () => {
     await until('the abort', () => server.seen.aborted === aborted + 1);
   });
 
-  test('requests compressed with gzip are taken, and limited after inflation', async () => {
+  test('accepts gzip requests, and applies the size limit after decompression', async () => {
     const options = { 'grpc.default_compression_algorithm': 2 };
     const zipping = new grpcJs.Client(server.url, grpcJs.credentials.createInsecure(), options);
     const send = (text: string) =>
@@ -129,7 +129,7 @@ describe('with @grpc/grpc-js', () => {
     zipping.close();
   });
 
-  test('the client streams', async () => {
+  test('client streaming', async () => {
     const value = await new Promise((resolve, reject) => {
       const call = client.makeClientStreamRequest(echo.gather.path, plain, read, (error, answer) =>
         error === null ? resolve(answer) : reject(error),
@@ -140,7 +140,7 @@ describe('with @grpc/grpc-js', () => {
     expect(value).toBe('a,b,c');
   });
 
-  test('the server streams', async () => {
+  test('server streaming', async () => {
     const call = client.makeServerStreamRequest(echo.repeat.path, plain, read, '100');
     const all: string[] = [];
     call.on('data', (value: string) => all.push(value));
@@ -150,7 +150,7 @@ describe('with @grpc/grpc-js', () => {
     expect(status.metadata.get('last')).toEqual(['yes']);
   });
 
-  test('both stream, and what a handler throws ends that call alone', async () => {
+  test("bidirectional streaming, where a handler's exception ends only its own call", async () => {
     const talk = () => client.makeBidiStreamRequest(echo.talk.path, plain, read);
     const call = talk();
     const all: string[] = [];
@@ -169,7 +169,7 @@ describe('with @grpc/grpc-js', () => {
     expect([...all, status.code]).toEqual(['ONE', 'TWO', 0]);
   });
 
-  test('a cancelled stream tells its handler', async () => {
+  test('a cancelled stream notifies its handler', async () => {
     const { over } = server.seen;
     const call = client.makeBidiStreamRequest(echo.talk.path, plain, read);
     call.on('error', () => {});
@@ -209,7 +209,7 @@ describe('with our own client', () => {
     expect([...answers, status.code]).toEqual(['A', 'B', 0]);
   });
 
-  test('a slow reader holds the writer, not its memory', async () => {
+  test('a slow reader applies backpressure to the writer', async () => {
     const { over } = server.seen;
     const stream = own.stream(echo.flood, {}, { received: () => stream.pause(), ended: () => {} });
     stream.send('');
@@ -236,7 +236,7 @@ describe('with our own client', () => {
   });
 });
 
-test('plain HTTP/1.1 and HTTP/2 come in by the same port', async () => {
+test('plain HTTP/1.1 and HTTP/2 are served on the same port', async () => {
   const answer = await fetch(`http://${server.url}/x`, { method: 'POST', body: 'hello' });
   expect(await answer.text()).toBe('POST hello');
   const connection = await connect(server);
@@ -261,7 +261,7 @@ test('plain HTTP/1.1 and HTTP/2 come in by the same port', async () => {
   connection.destroy();
 });
 
-test('a call that is given up with something left to read holds no connection open', async () => {
+test('an abandoned call with unread data does not keep the connection open', async () => {
   let isClosed = false;
   const connection = await connect(server, () => {
     isClosed = true;
@@ -277,14 +277,14 @@ test('a call that is given up with something left to read holds no connection op
   stream.send('3');
   stream.end();
   await until('an answer', () => isPaused);
-  // The server has ended its side by now; what comes later on the connection is answered later.
+  // Responses are ordered on a connection, so after this call the server has ended its side.
   await own.unary(echo.once, '');
   connection.close();
   stream.cancel();
   await until('the connection to end', () => isClosed);
 });
 
-test('draining: calls under way finish, then the connection ends', async () => {
+test('draining finishes the calls in flight, then closes the connection', async () => {
   const draining = await startEcho();
   const connection = await connect(draining);
   const own = new GrpcClient(connection, {

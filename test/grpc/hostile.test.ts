@@ -1,6 +1,4 @@
-/**
- * Hostile or broken clients: each is refused, and nobody else is affected.
- */
+/** Hostile or broken clients are rejected without affecting other clients. */
 import http2 from 'node:http2';
 import net from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -18,7 +16,7 @@ beforeEach(async () => {
   });
 });
 afterEach(async () => {
-  // Whatever was done to it, it still answers others.
+  // The server must still serve other clients after every test.
   expect((await call({}, message('well'))).trailers['grpc-status']).toBe('0');
   for (const socket of sockets.splice(0)) socket.destroy();
   await server.close();
@@ -38,7 +36,7 @@ interface Outcome {
   rstCode: number;
 }
 
-/** One gRPC call by hand. */
+/** Makes one gRPC call over raw HTTP/2. */
 function call(
   headers: http2.OutgoingHttpHeaders,
   body: Buffer,
@@ -57,7 +55,7 @@ function call(
     const found: Outcome = { headers: {}, trailers: {}, body: Buffer.alloc(0), rstCode: 0 };
     stream.on('response', (answered) => {
       found.headers = answered;
-      // Trailers alone.
+      // A trailers-only response.
       if (answered['grpc-status'] !== undefined) found.trailers = answered;
     });
     stream.on('trailers', (answered) => {
@@ -90,7 +88,7 @@ describe('broken calls', () => {
     expect((await call({}, body)).trailers).toMatchObject({ 'grpc-status': code });
   });
 
-  test('an answer before the request has ended lets the stream go', async () => {
+  test('a response before the end of the request releases the stream', async () => {
     const outcome = await call({}, Buffer.of(0, 255, 0, 0, 0), { end: false });
     expect(outcome.trailers).toMatchObject({ 'grpc-status': '8' });
     expect(outcome.rstCode).toBe(http2.constants.NGHTTP2_NO_ERROR);
@@ -107,14 +105,14 @@ describe('broken calls', () => {
     expect((await call(headers, body)).trailers).toMatchObject({ 'grpc-status': code });
   });
 
-  test('another method than POST, and another content type', async () => {
+  test('rejects methods other than POST, and other content types', async () => {
     const get = await call({ ':method': 'PUT' }, message('x'));
     expect(get.headers).toMatchObject({ ':status': 405, 'grpc-status': '13' });
     const other = await call({ 'content-type': 'application/grpc-web' }, message('x'));
     expect(other.headers).toMatchObject({ ':status': 200, 'content-type': 'text/plain' });
   });
 
-  test('bytes of many unfinished requests together have a limit', async () => {
+  test('limits the total bytes of unfinished requests', async () => {
     const session = http2.connect(`http://${server.url}`);
     const codes: unknown[] = [];
     const part = Buffer.alloc(messageBytesMax);
@@ -146,7 +144,7 @@ describe('broken connections', () => {
   const closes = (socket: net.Socket): Promise<void> =>
     until('the connection to be cut', () => socket.destroyed || socket.readableEnded);
 
-  test('one that says nothing, or only the beginning of a preface', async () => {
+  test('closes one that sends nothing, or only part of the preface', async () => {
     const silent = await open();
     silent.resume();
     const half = await open();
@@ -157,7 +155,7 @@ describe('broken connections', () => {
     await until('both to be forgotten', () => server.listener.connections === 0);
   });
 
-  test('one that speaks neither', async () => {
+  test('rejects one that speaks neither HTTP/1.1 nor HTTP/2', async () => {
     const socket = await open();
     let answer = '';
     socket.on('data', (bytes) => {
@@ -168,14 +166,14 @@ describe('broken connections', () => {
     expect(answer).toBe('');
   });
 
-  test('a preface with nonsense behind it', async () => {
+  test('closes one that sends garbage after the preface', async () => {
     const socket = await open();
     socket.resume();
     socket.write(`${preface}${'x'.repeat(100)}`);
     await closes(socket);
   });
 
-  test('pings without pause are answered by going away', async () => {
+  test('responds to a ping flood with GOAWAY', async () => {
     const session = http2.connect(`http://${server.url}`);
     session.on('error', () => {});
     let goaway: { code: number; text: string } | undefined;
@@ -191,12 +189,12 @@ describe('broken connections', () => {
     });
   });
 
-  test('header fields without end', async () => {
+  test('rejects oversized headers with 431', async () => {
     const { headers } = await call({ 'x-long': 'a'.repeat(40_000) }, message('x'));
     expect(headers[':status']).toBe(431);
   });
 
-  test('more streams at once than may be', async () => {
+  test('enforces the limit on concurrent streams', async () => {
     const session = http2.connect(`http://${server.url}`);
     session.on('error', () => {});
     await new Promise((resolve) => session.once('remoteSettings', resolve));
@@ -236,7 +234,7 @@ describe('broken connections', () => {
     expect(sent).toBeLessThan(20_000);
   });
 
-  test('one that vanishes in the middle leaves nothing behind', async () => {
+  test('one that disconnects in mid-call leaks nothing', async () => {
     const socket = await open();
     const session = http2.connect(`http://${server.url}`, { createConnection: () => socket });
     session.on('error', () => {});

@@ -1,4 +1,4 @@
-/** What our client makes of a server that is gone in the middle of a call. */
+/** How our client handles losing the server in the middle of a call. */
 import { connect, createServer, type Socket } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QuorateError } from '../../src/base/errors.ts';
@@ -10,7 +10,7 @@ import { NodeCompression } from '../../src/platform/node-compression.ts';
 import type { HttpConnection, HttpConnectOptions } from '../../src/ports/http.ts';
 import { type EchoServer, echo, startEcho } from './echo.ts';
 
-/** Passes bytes on between a client and the server, as long as it is let. */
+/** A TCP proxy between a client and the server, which a test can break. */
 class Relay {
   readonly #clients: Socket[] = [];
   readonly #listener = createServer((client) => {
@@ -34,12 +34,12 @@ class Relay {
     });
   }
 
-  /** As the system does for a process that was killed. */
+  /** Closes the connections, as the OS does for a killed process. */
   end(): void {
     for (const client of this.#clients) client.end();
   }
 
-  /** As a network does that has broken: nothing comes any more. */
+  /** Stops forwarding, as a broken network does. */
   silence(): void {
     for (const client of this.#clients) client.unpipe().pause();
   }
@@ -56,7 +56,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.close());
 
-/** How a stream ends whose server is lost after its first answer. */
+/** Returns the status of a stream whose server is lost after its first response. */
 async function endOf(
   lose: (relay: Relay) => void,
   options: Omit<HttpConnectOptions, 'address'>,
@@ -75,12 +75,12 @@ async function endOf(
   }
 }
 
-test('a server that was killed is known to be gone at once', async () => {
+test('detects a killed server immediately', async () => {
   const { code } = await endOf((relay) => relay.end(), { timeoutMs: 5_000 });
   expect(code).toBe(statusCodes.unavailable);
 });
 
-test('a server that has fallen silent is unavailable once it answers no ping', async () => {
+test('reports a silent server as unavailable once a ping times out', async () => {
   const options = { timeoutMs: 5_000, keepAliveIntervalMs: 50, keepAliveTimeoutMs: 100 };
   const { code } = await endOf((relay) => relay.silence(), options);
   expect(code).toBe(statusCodes.unavailable);

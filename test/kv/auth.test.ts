@@ -1,6 +1,6 @@
 /**
- * Who may do what: every call, made by nobody, by a user without permissions, by one with some, and by
- * root; and how passwords and tokens behave.
+ * Authorization of every call for an anonymous caller, a user without permissions, a user with
+ * some, and root. Also covers passwords and tokens.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Caller, Kv } from '../../src/kv/api.ts';
@@ -67,7 +67,7 @@ const compare = {
 } as const;
 const deep = txn([], [txn([], [txn([], [put('secret2', 'stolen')])])]);
 
-/** What is asked, and from whom on it is allowed. */
+/** Each call, and the least privileged caller that may make it. */
 const table: readonly (readonly [
   string,
   Who,
@@ -138,7 +138,7 @@ const table: readonly (readonly [
     'root',
     async (o) =>
       kv.leader(bytes('secret'), o).catch((error: unknown) => {
-        // Root may look; nobody is elected.
+        // Root is authorized, but the election has no leader.
         if ((error as { code: string }).code !== 'election-no-leader') throw error;
       }),
   ],
@@ -147,17 +147,17 @@ const table: readonly (readonly [
 const order: readonly Who[] = ['nobody', 'stranger', 'user', 'root'];
 
 describe.each(table)('%s', (name, from, act) => {
-  it.each(order)(`is decided for %s`, async (who) => {
+  it.each(order)(`is allowed or denied as expected for %s`, async (who) => {
     const caller = who === 'nobody' ? undefined : callers[who];
     const allowed = order.indexOf(who) >= order.indexOf(from);
-    // "Own" things are somebody else's to the stranger.
+    // The "own" resources belong to `user`, so `stranger` has no access to them.
     if (allowed) return void (await act({ caller }));
     const code = who === 'nobody' ? 'user-name-empty' : 'access-denied';
     await expect(act({ caller }), name).rejects.toMatchObject({ code });
   });
 });
 
-describe('what only root may change', () => {
+describe('root-only changes', () => {
   it.each([
     ['lease revoke', (o: { caller?: Caller | undefined }) => kv.leaseRevoke(7n, o)],
     [
@@ -200,7 +200,7 @@ describe('what only root may change', () => {
 });
 
 describe('passwords and tokens', () => {
-  it('refuse wrong ones and unknown users alike, and users without a password', async () => {
+  it('reject wrong passwords, unknown users and passwordless users with the same error', async () => {
     for (const [name, password] of [
       ['user', 'wrong'],
       ['nobody', 'password'],
@@ -212,7 +212,7 @@ describe('passwords and tokens', () => {
     }
   });
 
-  it('are known to every member', async () => {
+  it('are valid on every member', async () => {
     const token = await kv.authenticate({ name: 'user', password: 'password' });
     expect(token).toMatch(/^[A-Za-z]{16}\.\d+$/);
     for (const each of cluster.kvs)
@@ -227,14 +227,14 @@ describe('passwords and tokens', () => {
     );
   });
 
-  it('come from certificates where no token is given', async () => {
+  it('fall back to the client certificate if there is no token', async () => {
     const caller = await kv.identify({ certificateName: 'certificate' });
     await expect(kv.range(range('a'), { caller })).resolves.toMatchObject({ type: 'range' });
   });
 });
 
-describe('what lasts', () => {
-  it('goes on when rules change that do not concern it', async () => {
+describe('a long-running call', () => {
+  it('survives unrelated permission changes', async () => {
     const name = bytes('lock');
     const permission = { type: 'read-write', key: name, rangeEnd: bytes('locl') } as const;
     await kv.roleGrantPermission({ role: 'rw', permission }, { caller: callers.root });
@@ -247,7 +247,7 @@ describe('what lasts', () => {
     while ((await kv.range(contenders, { caller: root })).count < 2);
     await kv.roleAdd('unrelated', { caller: root });
     await loginAll();
-    // Who was let in before may also ask for more.
+    // A stream that was authorized earlier can still create watches.
     watching.create('a');
     await kv.put(put('a', 'told'), { caller: callers.root });
     await watching.until(({ responses }) => responses.length === 4);
@@ -258,7 +258,7 @@ describe('what lasts', () => {
 });
 
 describe('watches', () => {
-  it('need read for all of their range, and end when it is taken away', async () => {
+  it('need read permission for their entire range, and end when it is revoked', async () => {
     const { user: caller, root } = callers;
     const watching = new Watching(kv, { caller })
       .create('a', { rangeEnd: bytes('b') })

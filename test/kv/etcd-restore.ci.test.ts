@@ -1,4 +1,4 @@
-/** What an etcd holds comes to Quorate: saved with stock etcdctl, restored, served by new members. */
+/** Migration from etcd: a snapshot saved with stock etcdctl is restored and served by Quorate. */
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -25,7 +25,7 @@ const quiet: Logger = {
 };
 const directory = mkdtempSync(join(tmpdir(), 'quorate-restore-'));
 const file = join(directory, 'snapshot.db');
-/** What etcd answers to a question, to be compared. */
+/** The etcdctl commands whose output is compared. */
 const questions = [
   ['get', '', '--prefix', '-w', 'json'],
   ['get', 'history', '-w', 'json'],
@@ -91,7 +91,7 @@ let leaseId = '';
 
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-/** Without the header, but for the revision: that tells which member of which cluster answers. */
+/** Drops the header except for the revision, because it identifies the member and cluster. */
 async function answer(ctl: Etcdctl, question: readonly string[]): Promise<unknown> {
   const text = await ctl.run(...question);
   if (!question.includes('json')) {
@@ -129,7 +129,7 @@ async function serve(flags: readonly string[]): Promise<Server> {
   return openServer(await readServerSettings(flags), { logger: quiet });
 }
 
-/** A server for as long as `use` lasts, whatever comes of it. */
+/** Runs a server during `use`, and closes it even if `use` throws. */
 async function withServer(
   flags: readonly string[],
   use: (ctl: Etcdctl) => Promise<void>,
@@ -159,7 +159,7 @@ function asArguments(question: string): string[] {
 }
 
 describe('an etcd snapshot', () => {
-  it('is told of as etcdctl does', async () => {
+  it('has the same status as etcdctl reports', async () => {
     const theirs = JSON.parse(await new Etcdctl([]).run('snapshot', 'status', file, '-w', 'json'));
     const { hash, revision, totalKeys, totalSizeBytes } = readSnapshotStatus(file);
     expect({ hash: Number.parseInt(hash, 16), revision, totalKey: totalKeys }).toEqual({
@@ -170,7 +170,7 @@ describe('an etcd snapshot', () => {
     expect(totalSizeBytes).toBe(statSync(file).size - 32);
   });
 
-  it('becomes a member that serves all of it', async () => {
+  it('restores into a member that serves all of its data', async () => {
     const [flags] = await flagsFor(['a'], 'one');
     const settings = await readServerSettings(flags!);
     const report = await restoreSnapshot(file, settings);
@@ -186,7 +186,7 @@ describe('an etcd snapshot', () => {
     });
   });
 
-  it('becomes a cluster, whose later members are sent it', async () => {
+  it('restores into a cluster that replicates it to members added later', async () => {
     const all = await flagsFor(['a', 'b', 'c'], 'three');
     for (const flags of all) await restoreSnapshot(file, await readServerSettings(flags));
     const servers: Server[] = [];
@@ -201,7 +201,7 @@ describe('an etcd snapshot', () => {
       const ctl = new Etcdctl([new URL(servers[0]!.clientUrls[0]!).host]);
       const [ports] = [await freePorts(2)];
       const peer = `http://127.0.0.1:${ports[1]}`;
-      // Before they have been together for five seconds, members take nobody in.
+      // The cluster rejects new members until all have been connected for five seconds.
       const add = ['member', 'add', 'd', `--peer-urls=${peer}`];
       await until('a fourth one to be let in', async () => (await ctl.try(add)).code === 0);
       const client = `http://127.0.0.1:${ports[0]}`;
@@ -219,7 +219,7 @@ describe('an etcd snapshot', () => {
     }
   });
 
-  it('is restored with a higher revision for clients that have seen one', async () => {
+  it('can be restored with a revision bump', async () => {
     const [flags] = await flagsFor(['a'], 'bumped');
     const settings = await readServerSettings(flags!);
     const { revision } = await restoreSnapshot(file, settings, {
@@ -235,7 +235,7 @@ describe('an etcd snapshot', () => {
     });
   });
 
-  it('is refused when it is damaged, and nothing is left behind', async () => {
+  it('is rejected if corrupt, and leaves no files behind', async () => {
     const whole = readFileSync(file);
     const [flags] = await flagsFor(['a'], 'damaged');
     const settings = await readServerSettings(flags!);
@@ -286,7 +286,7 @@ describe('an etcd snapshot', () => {
     });
   });
 
-  it('is restored with access control off where that is asked for', async () => {
+  it('can be restored with authentication disabled', async () => {
     const guarded = join(directory, 'guarded.db');
     const [flags] = await flagsFor(['a'], 'unguarded');
     const settings = await readServerSettings(flags!);

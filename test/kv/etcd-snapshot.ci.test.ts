@@ -1,4 +1,6 @@
-/** A snapshot of ours is a true etcd database: stock etcdctl takes it, and a stock etcd starts from it. */
+/**
+ * A Quorate snapshot is a valid etcd database: stock etcdctl restores it, and etcd starts from it.
+ */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { open } from 'node:fs/promises';

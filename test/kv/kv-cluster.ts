@@ -1,4 +1,4 @@
-/** Key-value services on real members, and short ways to ask them. */
+/** Key-value services on real members, with shorthands for their requests. */
 import { join } from 'node:path';
 import { type TestCluster, testCluster } from '../../src/index.ts';
 import type { Kv, WatchCreateRequest, WatchResponse, WatchStream } from '../../src/kv/api.ts';
@@ -16,13 +16,13 @@ export interface KvCluster {
   close(): Promise<void>;
 }
 
-/** Elections take 0.8 s and more. */
+/** Elections take at least 0.8 s. */
 export async function kvCluster(
   count: number,
   options: Partial<KvOptions> = {},
 ): Promise<KvCluster> {
   const directory = await temporaryDirectory();
-  // Tests count on a leader that stays, also on a machine that is busy with much else.
+  // Tests rely on a stable leader, even on a busy machine.
   const pace = { logger: silentLogger, tickMs: 40 };
   const members = await testCluster({ members: count, options: pace });
   const kvs: Kv[] = [];
@@ -61,12 +61,12 @@ export {
   txnRequest as txn,
 } from '../../src/mvcc/make-request.ts';
 
-/** A stream of watches whose messages are gathered. */
+/** A watch stream that collects its responses. */
 export class Watching {
   readonly responses: WatchResponse[] = [];
   readonly stream: WatchStream;
   ended: string | undefined;
-  /** Set to false: the client takes no more. */
+  /** Set to false to simulate a client that stops reading. */
   open = true;
   #wake: () => void = () => {};
 

@@ -1,7 +1,7 @@
 /**
- * The key-value service through crashes, partitions, bad networks, clocks and disks: linearizable
- * with its revisions, watches that keep all nine guarantees (watch-checker.ts), leases that never
- * expire early, and no acknowledged write lost.
+ * The key-value service under crashes, partitions, and network, clock and disk faults. Checks
+ * linearizability by revision, the nine watch guarantees (watch-checker.ts), that leases never
+ * expire early, and that no acknowledged write is lost.
  */
 import { describe, expect, it } from 'vitest';
 import { Faults } from '../member-world/faults.ts';
@@ -28,8 +28,8 @@ async function runSeed(seed: number): Promise<KvWorld> {
   return world;
 }
 
-describe('the key-value service through faults', () => {
-  it.each(seedsOr([1, 2, 3, 4]))('keeps its word, seed %i', async (seed) => {
+describe('the key-value service under faults', () => {
+  it.each(seedsOr([1, 2, 3, 4]))('upholds its guarantees, seed %i', async (seed) => {
     const { counts } = await runSeed(seed);
     expect(counts.done).toBeGreaterThan(100);
     expect(counts.events).toBeGreaterThan(50);

@@ -1,7 +1,7 @@
 /**
- * The key-value service on whole members in the simulated world: clients in each process put, delete,
- * read, compare and swap, hold leases, compact and watch, while faults come and go; see `truth.ts`
- * for how their answers are judged.
+ * The key-value service on complete members in the simulated world. Clients in each process put,
+ * delete, read, compare and swap, hold leases, compact and watch while faults are injected. See
+ * `truth.ts` for how their results are checked.
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
@@ -36,7 +36,7 @@ interface Life {
 
 interface HeldLease {
   readonly ttlSeconds: number;
-  /** When it was granted, or last kept alive, at the latest: of requests that succeeded, their call. */
+  /** When the last successful grant or keep-alive was sent. */
   aliveMs: number;
 }
 
@@ -59,7 +59,7 @@ export class KvWorld extends SimulatedCluster {
   #active = true;
   #compactedMost = 0;
   #watches: { readonly checker: WatchChecker; readonly life: Life; readonly name: string }[] = [];
-  /** Where closed watches had come to, for others to go on from. */
+  /** The revisions that closed watches had reached, for new watches to resume from. */
   #resumable: number[] = [];
 
   constructor(seed: number) {
@@ -80,7 +80,7 @@ export class KvWorld extends SimulatedCluster {
     return JSON.stringify(this.counts);
   }
 
-  /** After all is well again: all that is pending ends, all members agree, all watches are told. */
+  /** Call it after healing. Waits until pending calls end, members agree and watches catch up. */
   async finish(): Promise<void> {
     this.#active = false;
     await this.until(() => this.names.every((name) => this.#running(name) !== undefined), 60_000);
@@ -177,7 +177,7 @@ export class KvWorld extends SimulatedCluster {
         async () => this.#poke(life),
       ];
       const act = acts[this.#random.below(acts.length)]!;
-      // What the process leaves under way when it dies is nobody's any more.
+      // An operation stops counting as in flight when its process dies.
       this.#underWay++;
       let mine = true;
       const settle = (): void => {
@@ -194,7 +194,7 @@ export class KvWorld extends SimulatedCluster {
     }
   }
 
-  /** A crashed process never answers: its operations are over when it is seen to be gone. */
+  /** A crashed process never responds, so its operations end when the crash is detected. */
   async #whenGone(name: string, life: Life, then: () => void): Promise<void> {
     const look = (): void => {
       const gone = life.ended || this.#lives.get(name) !== life || !this.node(name).running;
@@ -208,7 +208,7 @@ export class KvWorld extends SimulatedCluster {
     return keys[this.#random.below(keys.length)]!;
   }
 
-  /** A write with unique values: where it stands in the truth is where it said. */
+  /** Writes unique values, and checks that they were applied at the reported revision. */
   async #write(
     values: readonly string[],
     act: () => Promise<{ readonly revision: number; readonly wrote: boolean }>,
@@ -260,7 +260,7 @@ export class KvWorld extends SimulatedCluster {
     });
   }
 
-  /** Reads a key, and changes it with another if it is still the same. */
+  /** Reads a key, and updates it together with another key if it has not changed. */
   async #swap(kv: Kv): Promise<void> {
     const key = this.#pick();
     const { kvs } = await kv.range(range(key), { serializable: true });
@@ -341,7 +341,7 @@ export class KvWorld extends SimulatedCluster {
     }
   }
 
-  /** Nobody revokes leases here: whatever ends one, its time must be up. */
+  /** This workload never revokes leases, so a lease may end only by expiring. */
   #leaseEnded(id: bigint): void {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
@@ -375,7 +375,7 @@ export class KvWorld extends SimulatedCluster {
     this.#watches.push({ checker, life, name });
   }
 
-  /** Something happens to a watch of this process. */
+  /** Performs a random action on a watch of this process. */
   #poke(life: Life): void {
     const mine = this.#watches.filter((each) => each.life === life && !each.checker.over);
     const chosen = mine[this.#random.below(Math.max(mine.length, 1))];

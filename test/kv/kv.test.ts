@@ -35,13 +35,13 @@ describe('keys', () => {
     }
   });
 
-  it('are read locally where that is asked for', async () => {
+  it('are read locally with the serializable option', async () => {
     await cluster.leader().put(put('keys/2', 'two'));
     const answer = await cluster.leader().range(range('keys/2'), { serializable: true });
     expect(answer.kvs).toHaveLength(1);
   });
 
-  it('are changed by transactions, read ones taking no revision', async () => {
+  it('are changed by transactions, and read-only ones do not advance the revision', async () => {
     const kv = cluster.leader();
     const before = await kv.put(put('keys/3', 'x'));
     const only = await kv.txn(txn([], [range('keys/3')]));
@@ -57,7 +57,7 @@ describe('keys', () => {
     expect(done).toMatchObject({ succeeded: true, revision: before.revision + 1 });
   });
 
-  it('are deleted by the thousand in one step for whoever looks, on each member', async () => {
+  it('are deleted atomically on each member, even thousands at once', async () => {
     const count = 6_000;
     const kv = cluster.leader();
     for (let from = 0; from < count; from += 100) {
@@ -73,7 +73,7 @@ describe('keys', () => {
       while (!counts.has(0)) {
         const { count: found } = await each.range(all, { serializable: true });
         counts.add(found);
-        // An answer from memory takes no turn of its own.
+        // A read served from memory does not yield to the event loop.
         await setImmediate();
       }
       return [...counts];
@@ -90,7 +90,7 @@ describe('keys', () => {
     watching.stream.close();
   });
 
-  it('stream in parts that show one revision', async () => {
+  it('are streamed in chunks at a single revision', async () => {
     const kv = cluster.leader();
     const operations = Array.from({ length: 100 }, (_, i) => i);
     for (let batch = 0; batch < 25; batch++) {
@@ -138,15 +138,15 @@ describe('keys', () => {
     ['bad-leader-transferee', () => cluster.leader().moveLeader(1n)],
     ['election-leader-missing', () => cluster.leader().resign(undefined)],
     ['election-no-leader', () => cluster.leader().leader(bytes('nobody'))],
-  ])('are refused as %s', async (code, act) => {
-    // On a machine that stood still another one is elected.
+  ])('are rejected with %s', async (code, act) => {
+    // If the host paused, a new election may be in progress.
     await until('a leader', () => cluster.leader() !== undefined);
     await expect(act()).rejects.toMatchObject({ code });
   });
 });
 
 describe('watches', () => {
-  it('tell of the past and the present, in order and once', async () => {
+  it('deliver past and live events once and in order', async () => {
     const kv = cluster.kvs[2]!;
     const first = await kv.put(put('w/1', 'a'));
     await kv.put(put('w/2', 'b'));
@@ -166,7 +166,7 @@ describe('watches', () => {
     watching.stream.close();
   });
 
-  it('catch up from history when a slow client reads again, with nothing kept for it', async () => {
+  it('catch up from history when a slow client resumes, without buffering for it', async () => {
     const kv = cluster.kvs[0]!;
     const watching = new Watching(kv).create('slow');
     await watching.until(({ responses }) => responses.length === 1);
@@ -182,7 +182,7 @@ describe('watches', () => {
     watching.stream.close();
   });
 
-  it('end as compacted: created first, then canceled with the revision', async () => {
+  it('from a compacted revision are created, then canceled with the compaction revision', async () => {
     const kv = cluster.leader();
     for (let i = 0; i < 5; i++) await kv.put(put('c', String(i)));
     const { revision } = await kv.put(put('c', 'last'));
@@ -201,7 +201,7 @@ describe('watches', () => {
     });
   });
 
-  it('answer progress for the stream, and refuse a negative start and an empty range', async () => {
+  it('report stream progress, and reject a negative start and an empty range', async () => {
     const kv = cluster.leader();
     const { revision } = await kv.put(put('p', '1'));
     const watching = new Watching(kv).create('p').create('q', { startRevision: -1 });
@@ -231,7 +231,7 @@ describe('watches', () => {
 });
 
 describe('leases', () => {
-  it('end when their time is up, with their keys', async () => {
+  it('expire after their TTL and delete their keys', async () => {
     const [a, b] = cluster.kvs;
     const { id, ttlSeconds } = await a!.leaseGrant({ id: 0n, ttlSeconds: 0 });
     expect(ttlSeconds).toBe(1);
@@ -250,7 +250,7 @@ describe('leases', () => {
     await expect(a!.leaseKeepAlive(id)).resolves.toEqual({ id, ttlSeconds: 0 });
   });
 
-  it('live on while they are kept alive through a follower', async () => {
+  it('can be kept alive through a follower', async () => {
     const follower = cluster.kvs.find((kv) => !kv.isLeader)!;
     const { id } = await follower.leaseGrant({ id: 4711n, ttlSeconds: 3 });
     const endMs = performance.now() + 4500;
@@ -268,7 +268,7 @@ describe('leases', () => {
 });
 
 describe('locks and elections', () => {
-  it('are held by one after the other, with growing fencing tokens', async () => {
+  it('are held by one caller at a time, with increasing fencing tokens', async () => {
     const [a, b] = cluster.kvs;
     const first = await a!.leaseGrant({ id: 0n, ttlSeconds: 60 });
     const second = await b!.leaseGrant({ id: 0n, ttlSeconds: 60 });
@@ -289,7 +289,7 @@ describe('locks and elections', () => {
     await b!.unlock((await waiting).key);
   });
 
-  it('elect, proclaim, and are observed', async () => {
+  it('support campaign, proclaim and observe', async () => {
     const [a, b, c] = cluster.kvs;
     const lease = await a!.leaseGrant({ id: 0n, ttlSeconds: 60 });
     const end = new AbortController();
@@ -312,7 +312,7 @@ describe('locks and elections', () => {
 });
 
 describe('members', () => {
-  it('are listed with ids of 64 bits, and announced without counting', async () => {
+  it('have 64-bit ids, and can be added and removed with validated peer URLs', async () => {
     const kv = cluster.leader();
     await until('names', async () => (await kv.memberList()).every(({ name }) => name !== ''));
     const members = await kv.memberList({ linearizable: true });
@@ -330,7 +330,7 @@ describe('members', () => {
     expect(await kv.memberList()).toHaveLength(3);
   });
 
-  it('lead in turn when asked to', async () => {
+  it('transfer leadership on request', async () => {
     const before = cluster.leader();
     const next = cluster.kvs.find((kv) => kv !== before)!;
     await before.moveLeader(next.memberId);

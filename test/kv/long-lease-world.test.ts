@@ -1,4 +1,7 @@
-/** What is left of a long lease is noted in the log every five minutes, which take no time in a simulated world. */
+/**
+ * A long lease's remaining TTL is checkpointed in the log every five minutes. These tests use
+ * virtual time.
+ */
 import { expect, test } from 'vitest';
 import type { Kv } from '../../src/kv/api.ts';
 import { openKv } from '../../src/kv/open-kv.ts';
@@ -11,7 +14,10 @@ const ttlSeconds = 3600;
 
 type Life = (kv: Kv, untilNoted: () => Promise<void>) => Promise<unknown>;
 
-/** Runs one member for each of its lives, with a loss of power behind each; answers what they found. */
+/**
+ * Runs each step in a new incarnation of one member, with a power loss after each. Returns their
+ * results.
+ */
 async function live(...lives: readonly Life[]): Promise<unknown[]> {
   const world = new World({ seed: 1 });
   const node = world.node('a');
@@ -42,17 +48,17 @@ async function entriesOfTenRenewals(kv: Kv): Promise<number> {
   await minutesLeft(kv);
   const before = await kv.status();
   for (let time = 0; time < 10; time++) await kv.leaseKeepAlive(id);
-  // Behind all that was proposed on the way.
+  // Commits after anything that the renewals proposed.
   await kv.leaseGrant({ id: 0n, ttlSeconds });
   return (await kv.status()).raftIndex - before.raftIndex - 1;
 }
 
-test('the next leader goes on with what was left, until the lease is kept alive', async () => {
+test('a new leader resumes from the checkpointed TTL until the lease is renewed', async () => {
   const found = await live(grantAndWait, minutesLeft, entriesOfTenRenewals, minutesLeft);
   expect(found).toEqual([undefined, 55, 1, 60]);
 });
 
-test('only the first renewal after a note takes an entry', async () => {
+test('only the first renewal after a checkpoint writes a log entry', async () => {
   const first: Life = (kv, untilNoted) =>
     grantAndWait(kv, untilNoted).then(() => entriesOfTenRenewals(kv));
   expect(await live(first, minutesLeft, entriesOfTenRenewals)).toEqual([1, 60, 0]);

@@ -1,10 +1,10 @@
 /**
- * What really happened, as the replicas applied it: the changes of each revision. All replicas, in
- * all their lives, must tell the same; and what clients were told must fit it.
+ * The ground truth: the changes of each revision as the replicas applied them. All replicas must
+ * agree across restarts, and the clients' results must be consistent with it.
  *
- * Revisions put all writes in one order, so whether a history is linearizable needs no search: it is
- * if every answer fits the state at its own revision, and revisions never go back from an operation
- * that had returned to one that began after that.
+ * Revisions totally order the writes, so checking linearizability needs no search. A history is
+ * linearizable if every response matches the state at its revision, and no operation sees a lower
+ * revision than one that returned before it began.
  */
 import type { KeyEvent, KeyValue, RangeResponse } from '../../src/mvcc/request.ts';
 import { text } from './kv-cluster.ts';
@@ -19,17 +19,17 @@ export interface Change {
 }
 
 export class Truth {
-  /** What was found wrong so far. */
+  /** The violations found so far. */
   readonly wrong: string[] = [];
   readonly #changes = new Map<number, readonly Change[]>();
   readonly #revisionAt = new Map<number, { revision: number; hash: number; name: string }>();
-  /** Where each value was written; values are unique. */
+  /** The revision at which each value was written. Values are unique. */
   readonly #written = new Map<string, number>();
   latest = 1;
-  /** The highest revision that any answer has shown. */
+  /** The highest revision in any response. */
   shown = 1;
 
-  /** A replica has applied a command. */
+  /** Records that a replica has applied a command. */
   applied(
     name: string,
     index: number,
@@ -91,7 +91,7 @@ export class Truth {
     return [...keys].sort();
   }
 
-  /** An answer of all keys must be the state at its revision. */
+  /** Checks that a read of all keys matches the state at its revision. */
   checkAll({ revision, kvs }: RangeResponse, what: string): void {
     const expected = this.keys(revision);
     const found = kvs.map(({ key }) => text(key));

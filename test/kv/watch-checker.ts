@@ -12,12 +12,12 @@ export class WatchChecker {
   readonly #name: string;
   readonly #request: WatchCreateRequest;
   readonly #stream: WatchStream;
-  /** Everything below it must have been told. */
+  /** Every event below this revision must have been delivered. */
   #next: number;
   #created = false;
   #paused = false;
   over = false;
-  /** Events that were told, for tests that ask whether a run was worth anything. */
+  /** The number of delivered events, so that tests can detect a run that exercised nothing. */
   events = 0;
   bookmarks = 0;
 
@@ -31,7 +31,7 @@ export class WatchChecker {
     }: {
       readonly name: string;
       readonly request: WatchCreateRequest;
-      /** Whether the client now and then takes no more. */
+      /** Whether the client occasionally stops reading. */
       readonly pauses: () => boolean;
     },
   ) {
@@ -53,7 +53,7 @@ export class WatchChecker {
     this.#stream.create(request);
   }
 
-  /** Where another watch goes on from. */
+  /** The revision from which another watch would resume. */
   get next(): number {
     return this.#next;
   }
@@ -73,7 +73,7 @@ export class WatchChecker {
     this.#stream.close();
   }
 
-  /** Whether it has been told all that there is. */
+  /** Whether every matching event has been delivered. */
   get complete(): boolean {
     for (let at = this.#next; at <= this.#truth.latest; at++)
       if (this.#wanted(at).length > 0) return false;
@@ -82,7 +82,7 @@ export class WatchChecker {
 
   #take(response: WatchResponse): void {
     if (this.over) {
-      // What is said of the stream no longer speaks of a watch that was canceled.
+      // Stream-wide progress responses do not apply to a canceled watch.
       if (response.watchId !== -1n) this.#complain('told of something after its end');
       return;
     }
@@ -146,7 +146,7 @@ export class WatchChecker {
     }
   }
 
-  /** Whether a compaction may have taken away what was before. */
+  /** Whether a compaction may have removed the previous value. */
   compacted: (modRevision: number, at: number) => boolean = () => false;
 
   #bookmark(revision: number): void {
@@ -155,7 +155,7 @@ export class WatchChecker {
     this.#next = Math.max(this.#next, revision + 1);
   }
 
-  /** Nothing that it wants may lie between what it knows and that revision. */
+  /** Checks that no matching event was skipped before this revision. */
   #nothingBetween(revision: number): void {
     for (let at = this.#next; at < revision; at++) {
       if (this.#wanted(at).length > 0) this.#complain(`${at} is missing before ${revision}`);

@@ -1,4 +1,4 @@
-/** What went wrong in a command is told with the line that did it. */
+/** A command's error includes the stack of the line that threw it. */
 import { expect, test } from 'vitest';
 import { machine, Refusal } from '../../src/index.ts';
 import { Driven } from './driven.ts';
@@ -13,7 +13,7 @@ const careless = machine({
   },
 });
 
-test('a mistake keeps its stack as the cause, and a refusal has none', () => {
+test('an unexpected exception keeps its stack as the cause, and a rejection has none', () => {
   const driven = new Driven(careless);
   const slipped = driven.outcome('slip', null);
   const { cause } = (slipped as { readonly error: Error }).error;

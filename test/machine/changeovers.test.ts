@@ -1,4 +1,6 @@
-/** What follows when a version takes over: the log before it goes, and a migration that fails is told. */
+/**
+ * Activating a machine version: the earlier log is compacted, and a failed migration is reported.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../src/client.ts';
 import { machine, map, type TestCluster, type TypedGroup, testCluster } from '../../src/index.ts';
@@ -10,7 +12,7 @@ afterEach(() => cluster?.close());
 
 const places = ['memory', 'disk'] as const;
 
-/** Seats in two versions, and the second as it is once nobody remembers the first. */
+/** Two versions of a seats machine, and version 2 without `from`. */
 function seatsIn(place: (typeof places)[number], { migrate = () => {}, next = 2 } = {}) {
   const state = { seats: map<string, number>(place === 'disk' ? { on: 'disk' } : {}) };
   const queries = { size: ({ seats }: { seats: { size: number } }) => seats.size };
@@ -43,23 +45,26 @@ async function restartAll<Definition extends Seats[keyof Seats]>(
   return groups;
 }
 
-test.each(places)('in %s: `from` may go as soon as all members say so', async (place) => {
-  const { one, two, alone } = seatsIn(place);
-  cluster = await testCluster({ options: { logger: silentLogger } });
-  const [first] = await cluster.group('seats', one);
-  for (const name of ['a', 'b', 'c']) await first!.commands.take(name);
-  expect(first!.version).toEqual({ active: 1, fromMayGo: true });
+test.each(places)(
+  'in %s: `from` can be removed once all members report fromMayGo',
+  async (place) => {
+    const { one, two, alone } = seatsIn(place);
+    cluster = await testCluster({ options: { logger: silentLogger } });
+    const [first] = await cluster.group('seats', one);
+    for (const name of ['a', 'b', 'c']) await first!.commands.take(name);
+    expect(first!.version).toEqual({ active: 1, fromMayGo: true });
 
-  const upgraded = await restartAll(two);
-  await until('all to say so', () => upgraded.every(({ version }) => version.fromMayGo));
-  expect(upgraded.map(({ version }) => version.active)).toEqual([2, 2, 2]);
-  const [last] = await restartAll(alone);
-  expect(await last!.queries.size()).toBe(3);
-  await last!.commands.reserve('d');
-  expect(await last!.queries.size()).toBe(4);
-});
+    const upgraded = await restartAll(two);
+    await until('all to say so', () => upgraded.every(({ version }) => version.fromMayGo));
+    expect(upgraded.map(({ version }) => version.active)).toEqual([2, 2, 2]);
+    const [last] = await restartAll(alone);
+    expect(await last!.queries.size()).toBe(3);
+    await last!.commands.reserve('d');
+    expect(await last!.queries.size()).toBe(4);
+  },
+);
 
-test('a migration that fails is named to whoever waits for it, and can be mended', async () => {
+test('a failed migration is reported to waiting callers, and can be fixed', async () => {
   const migrate = (): never => {
     throw new Error('no seats in row 13');
   };
@@ -84,7 +89,8 @@ test('a migration that fails is named to whoever waits for it, and can be mended
   await expect(client.seats.commands.reserve('b')).rejects.toMatchObject(refused);
   await client.close();
 
-  // A number of its own, so that no member runs what failed, and `from` is what is active.
+  // The fix gets a new version number, so that no member runs the failed one. Its `from` is the
+  // active version.
   const mended = await restartAll(seatsIn('memory', { next: 3 }).two);
   await until('version 3', () => mended.every(({ version }) => version.fromMayGo));
   for (const { commands } of mended) await commands.reserve('c');

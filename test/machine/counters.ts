@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { cell, list, machine, map, orderedMap, Refusal, set } from '../../src/index.ts';
 
-/** The example of the README. */
+/** The example from the README. */
 export const counters = machine({
   state: { values: map<bigint, bigint>() },
   commands: {
@@ -17,7 +17,7 @@ export const counters = machine({
   },
 });
 
-/** One of everything. */
+/** A machine that uses every feature. */
 export const everything = machine({
   state: {
     byName: map<string, { readonly tags: readonly string[]; readonly since: Date }>(),

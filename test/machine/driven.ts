@@ -1,4 +1,4 @@
-/** A typed machine driven by hand, as the engine would: entry after entry, snapshot and restore. */
+/** Drives a typed machine manually as the engine would: applies entries, snapshots and restores. */
 import type { AnyDefinition, CommandContext, Outcome, TypedMachine } from '../../src/index.ts';
 
 export class Driven {
@@ -14,18 +14,18 @@ export class Driven {
     return { index: this.index, term: 1, timeMs: 1_700_000_000_000 + this.index };
   }
 
-  /** The next entry of the log. */
+  /** Applies the next log entry. */
   apply(bytes: Uint8Array): Outcome {
     this.index++;
     return this.machine.apply(bytes, this.context);
   }
 
-  /** A command's outcome. */
+  /** Applies a command and returns its outcome. */
   outcome(name: string, input?: unknown): Outcome {
     return this.apply(this.machine.encode(name, input) as Uint8Array);
   }
 
-  /** A command's answer; throws its refusal. */
+  /** Applies a command and returns its result, or throws its error. */
   run(name: string, input?: unknown): unknown {
     const outcome = this.outcome(name, input);
     if (!outcome.ok) throw outcome.error;

@@ -1,4 +1,4 @@
-/** Collections on disk that a later version has no more: their entries go, and never come back. */
+/** When a version drops an on-disk collection, its entries are deleted and never reappear. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -67,7 +67,7 @@ async function openStore(root: string): Promise<OrderedStore> {
 const close = (store: OrderedStore): Promise<void> =>
   new Promise((resolve) => store.close(() => resolve()));
 
-/** How many entries the store has that are a table's. */
+/** The number of entries in the store that belong to a table. */
 function entriesOf(store: OrderedStore): number {
   let count = 0;
   for (const _ of store.range({ from: Uint8Array.of(1), to: Uint8Array.of(2) })) count++;
@@ -84,7 +84,7 @@ function flush(typed: TypedMachine, index: number): Promise<void> {
 const at = (index: number) => ({ index, term: 1, timeMs: 0 });
 const activate = (version: number) => encodeEntry({ type: 'activate', version });
 
-test('entries of what a version dropped are removed flush by flush, also across restarts', async () => {
+test('a dropped collection is deleted incrementally on each flush, across restarts', async () => {
   const root = folder();
   let store = await openStore(root);
   const first = three.create({ store });
@@ -105,7 +105,7 @@ test('entries of what a version dropped are removed flush by flush, also across 
   expect(entriesOf(store)).toBe(3001);
   await close(store);
 
-  // What is left to do is known after a restart, and a new table of the old name begins empty.
+  // The pending cleanup survives a restart, and a new table with the old name starts empty.
   store = await openStore(root);
   const second = three.create({ store });
   expect(second.apply(activate(3), at(3)).ok).toBe(true);
@@ -124,7 +124,7 @@ test('entries of what a version dropped are removed flush by flush, also across 
   expect(third.ask('old', undefined)).toEqual([[7, 'new']]);
   expect(third.hash()).toBe(second.hash());
 
-  // Who has it by a snapshot is in the same state.
+  // A replica restored from a snapshot has the same state.
   const elsewhere = await openStore(folder());
   const copy = three.create({ store: elsewhere });
   const restore = copy.restore();
@@ -153,7 +153,7 @@ test('a migration that fails drops nothing', async () => {
   await close(store);
 });
 
-test('a member gets rid of it by itself', async () => {
+test('a member deletes a dropped collection automatically', async () => {
   const dataDir = folder();
   const settings = { log: { segmentBytes: 65_536, batchBytesMax: 16_384, reserveBytes: 0 } };
   const options = { name: 'a', dataDir, tickMs: 10, settings };

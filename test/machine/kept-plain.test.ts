@@ -1,4 +1,4 @@
-/** Plain values of a machine's state when its version is raised: they go on, as collections do. */
+/** A machine's plain values carry over to a new version, as its collections do. */
 import { describe, expect, test } from 'vitest';
 import { cell, machine, map } from '../../src/index.ts';
 import { encodeEntry } from '../../src/machine/command-wire.ts';
@@ -42,7 +42,7 @@ const second = machine({
 });
 
 describe('a version that becomes active', () => {
-  test('goes on with the plain values of the one before', () => {
+  test('keeps the plain values of the previous version', () => {
     const driven = new Driven(second);
     driven.run('buy', 'Ada');
     driven.run('buy', 'Bob');
@@ -56,7 +56,7 @@ describe('a version that becomes active', () => {
     expect(again.machine.hash()).toBe(driven.machine.hash());
   });
 
-  test('begins anew with them where the first release has logged it', () => {
+  test('resets plain values if the first release logged the activation', () => {
     const driven = new Driven(second);
     driven.run('buy', 'Ada');
     driven.run('buy', 'Bob');
@@ -65,7 +65,7 @@ describe('a version that becomes active', () => {
     expect(driven.ask('guests')).toBe('host');
   });
 
-  test('hands them to its migration, through every version on the way', () => {
+  test('passes plain values to the migration of each intermediate version', () => {
     const third = machine({
       version: 3,
       from: machine({
@@ -92,7 +92,7 @@ describe('a version that becomes active', () => {
     expect(driven.ask('all')).toEqual([202, 'another kind', 3]);
   });
 
-  test('leaves all as it was if its migration fails', () => {
+  test('leaves the state unchanged if its migration fails', () => {
     const failing = machine({
       version: 2,
       from: first,

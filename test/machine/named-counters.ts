@@ -1,4 +1,4 @@
-/** Counters by name: a machine for tests that are about something else. */
+/** Named counters: a simple machine for tests of other features. */
 import { machine, map } from '../../src/index.ts';
 
 export const counters = machine({

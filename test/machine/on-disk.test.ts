@@ -1,4 +1,4 @@
-/** State in a store: the same as in memory, whatever happens; and what is flushed is found again. */
+/** On-disk state behaves like in-memory state, and flushed state survives reopening. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -97,7 +97,7 @@ function flush({ machine, index }: Driven): Promise<void> {
 }
 
 describe('a machine on disk', () => {
-  test('does what one in memory does; flushed, reopened and restored in between', async () => {
+  test('matches one in memory across flushes, reopens and restores', async () => {
     const name = fc.constantFrom('a', 'b', 'c', 'd', 'é', '\u{1f600}');
     const kinds = ['add', 'add', 'fail', 'take', 'forget', 'flush', 'reopen', 'restore'] as const;
     const step = fc.tuple(fc.constantFrom(...kinds), name);
@@ -132,7 +132,7 @@ describe('a machine on disk', () => {
     );
   });
 
-  test('forgets what was not flushed, as a whole', async () => {
+  test('discards all unflushed changes on reopening', async () => {
     const store = await open('forgetful');
     const driven = await drivenOn(store);
     driven.run('add', 'a');
@@ -150,7 +150,7 @@ describe('a machine on disk', () => {
     expect(again.run('add', 'c')).toBe(2);
   });
 
-  test('gives a snapshot of the moment, which holds nothing once it is given up', async () => {
+  test('takes a point-in-time snapshot, which frees its resources when abandoned', async () => {
     const store = await open('snapshot');
     const driven = await drivenOn(store);
     for (let i = 0; i < 3000; i++) driven.run('add', `name ${i}`);
@@ -189,7 +189,7 @@ describe('keys as bytes', () => {
   const prefix = Uint8Array.of(1);
   const order = (a: Uint8Array, b: Uint8Array): number => Buffer.compare(a, b);
 
-  test('keep their order, and are read back', () => {
+  test('preserve their order and round-trip', () => {
     fc.assert(
       fc.property(key, key, (a, b) => {
         const [left, right] = [keyBytes(prefix, a, 1e6), keyBytes(prefix, b, 1e6)];
@@ -200,7 +200,7 @@ describe('keys as bytes', () => {
     );
   });
 
-  test('are refused where they are too long', () => {
+  test('are rejected if too long', () => {
     expect(() => keyBytes(prefix, 'x'.repeat(2000), 1900)).toThrow(
       expect.objectContaining({ code: 'value-too-large' }),
     );

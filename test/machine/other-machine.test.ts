@@ -1,4 +1,4 @@
-/** A log is replayed by the machine that wrote it, or not at all: nothing of it is passed over. */
+/** Only the machine that wrote a log may replay it. Entries are never skipped. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { connect } from '../../src/client.ts';
 import {
@@ -44,23 +44,23 @@ const foreign = expect.objectContaining({
 describe('a log with a command that the machine lacks', () => {
   const entry = new Driven(taking).machine.encode('take', 'a') as Uint8Array;
 
-  /** What becomes of the entry where it stands in a session. */
+  /** Applies the entry inside a session. */
   function inSession(features?: CommandContext['features']) {
     const { machine: typed } = new Driven(reserving);
     const context = { index: 1, term: 1, timeMs: 0, hasSession: true };
     return () => typed.apply(entry, features === undefined ? context : { ...context, features });
   }
 
-  test('is of another machine', () => {
+  test('is rejected as belonging to another machine', () => {
     expect(() => new Driven(reserving).apply(entry)).toThrow(foreign);
     expect(inSession(new Set(['commands-known']))).toThrow(foreign);
   });
 
-  test('is not, as long as clients could send what nobody had', () => {
+  test('still replays if it dates from when clients could send unknown commands', () => {
     expect(inSession()()).toMatchObject({ ok: false, error: { code: 'unknown-command' } });
   });
 
-  test('is not, if a later version has done away with it while it was on its way', () => {
+  test('still replays if a later version removed the command while it was in flight', () => {
     const driven = new Driven(renamedInTwo);
     expect(driven.apply(entry)).toEqual({ ok: true, value: 1 });
     driven.apply(encodeEntry({ type: 'activate', version: 2 }));
@@ -68,13 +68,13 @@ describe('a log with a command that the machine lacks', () => {
     expect(driven.run('reserve', 'b')).toBe(2);
   });
 
-  test('is, if it was renamed in the version before as well', () => {
+  test('is rejected if the previous version lacks the command too', () => {
     const two = machine({ version: 2, from: reserving, state, commands: { reserve: take } });
     expect(() => new Driven(two).apply(entry)).toThrow(foreign);
   });
 });
 
-test('a validator that became stricter, and other queries, change nothing of what was', () => {
+test('a stricter validator and different queries do not affect replay', () => {
   const atMost = (length: number): StandardSchema<string, string> => ({
     '~standard': {
       version: 1,
@@ -122,7 +122,7 @@ describe('members', () => {
     expect(await again.queries.size()).toBe(20);
   });
 
-  test('take from clients only what they have themselves', async () => {
+  test('accept only commands that their machine defines from clients', async () => {
     cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
     const [group] = await cluster.group('seats', taking);
     const { host, port } = cluster.members[0]!.address;
@@ -143,7 +143,7 @@ describe('members', () => {
     }
   });
 
-  test('rename it in a new version, one by one', async () => {
+  test('can rename a command in a new version', async () => {
     cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
     const [group] = await cluster.group('seats', taking);
     await group!.commands.take('a');

@@ -1,4 +1,4 @@
-/** A rolling upgrade of real processes, each killed as rudely as can be; and the way back refused. */
+/** A rolling upgrade of real processes that are killed without warning. A downgrade is rejected. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -18,7 +18,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-test('version 1 becomes version 2 while commands go on, and there is no way back', async () => {
+test('upgrades from version 1 to 2 under load, and rejects a downgrade', async () => {
   const ports = await freePorts(3);
   const peers = names.map((name, i) => `${name}=127.0.0.1:${ports[i]}`).join(',');
   const start = (index: number, version: number): Program => {

@@ -1,4 +1,4 @@
-/** Members upgraded one by one, on real disks and sockets: nobody stops, nobody guesses. */
+/** A rolling upgrade on real disks and sockets, without downtime. */
 import { afterEach, expect, test } from 'vitest';
 import { type TestCluster, type TypedGroup, testCluster } from '../../src/index.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
@@ -8,7 +8,7 @@ import { bookOne, bookTwo } from './versions.ts';
 let cluster: TestCluster | undefined;
 afterEach(() => cluster?.close());
 
-test('from version 1 to 2, and no way back', async () => {
+test('upgrades from version 1 to 2, and rejects a downgrade', async () => {
   cluster = await testCluster({ options: { logger: silentLogger } });
   const [first] = await cluster.group('book', bookOne);
   expect(await first!.commands.add({ name: 'a', by: 1 })).toBe('one: 1');
@@ -32,7 +32,8 @@ test('from version 1 to 2, and no way back', async () => {
   await b!.commands.double('a');
   expect(await c!.queries.total()).toBe(8);
 
-  // The old program refuses by name, whether the log or a snapshot tells it.
+  // The old program fails with an error code, whether it finds the version in the log or a
+  // snapshot.
   const back = await cluster.restart(2);
   const opened = await back.group('book', bookOne).then(
     () => back.closed,
@@ -40,7 +41,7 @@ test('from version 1 to 2, and no way back', async () => {
   );
   const ended = opened?.code === 'closing' ? await back.closed : opened;
   expect(ended?.code).toBe('machine-too-old');
-  // The others go on without it, and it comes back with the new one.
+  // The others continue without it, and it rejoins with the new version.
   expect(await a!.commands.add({ name: 'a', by: 1 })).toBe('two: 9');
   const again = await (await cluster.restart(2)).group('book', bookTwo);
   expect(await again.queries.total()).toBe(9);

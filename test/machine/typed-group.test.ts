@@ -1,4 +1,4 @@
-/** Typed machines on real members: the calls, from any member. */
+/** Typed machines on real members, called through any member. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type TestCluster, testCluster } from '../../src/index.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
@@ -50,7 +50,7 @@ describe('a typed group on three members', () => {
     const others = groups.filter((each) => each !== group);
     await group.transferLeadership();
     await others[0]!.commands.inc({ key: 1n, by: 1n });
-    // The second where this member has not heard yet that another one leads.
+    // The code is `leadership-lost` if this member has not learned of the new leader yet.
     await expect(commands.inc({ key: 1n, by: 100n })).rejects.toMatchObject({
       code: expect.stringMatching(/^(stale-term|leadership-lost)$/),
       maybeApplied: false,
@@ -59,7 +59,7 @@ describe('a typed group on three members', () => {
     expect(await others[1]!.queries.get(1n)).toBeLessThan(100n);
   });
 
-  test('takes a command once under one key', async () => {
+  test('applies a command once per idempotency key', async () => {
     const [a, b] = await cluster.group('once', counters);
     const options = { idempotencyKey: 'order 17' };
     expect(await a!.commands.inc({ key: 1n, by: 1n }, options)).toBe(1n);
@@ -67,7 +67,7 @@ describe('a typed group on three members', () => {
     expect(await b!.queries.get(1n)).toBe(1n);
   });
 
-  test('tells refusals, and changes from where it is asked to', async () => {
+  test('reports rejections, and streams changes from the requested position', async () => {
     const [a, b] = await cluster.group('everything', everything);
     const abort = new AbortController();
     const seen: string[] = [];

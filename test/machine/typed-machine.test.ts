@@ -1,4 +1,4 @@
-/** A typed machine by itself: commands, rollback, snapshots, hashes, changes. */
+/** A typed machine in isolation: commands, rollback, snapshots, hashes and changes. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Change, machine, map, Refusal } from '../../src/index.ts';
@@ -6,7 +6,7 @@ import { counters, everything } from './counters.ts';
 import { chunksOf, Driven } from './driven.ts';
 
 describe('commands', () => {
-  test('change the state and answer', () => {
+  test('change the state and return a result', () => {
     const driven = new Driven(counters);
     expect(driven.run('inc', { key: 1n, by: 5n })).toBe(5n);
     expect(driven.run('inc', { key: 1n, by: 2n })).toBe(7n);
@@ -14,7 +14,7 @@ describe('commands', () => {
     expect(driven.ask('get', 2n)).toBeUndefined();
   });
 
-  test('that throw change nothing, and their code travels', () => {
+  test('that throw change nothing, and keep their error code', () => {
     const driven = new Driven(everything);
     for (const name of ['a', 'b', 'c']) driven.run('add', name);
     const before = { hash: driven.machine.hash(), snapshot: driven.snapshot() };
@@ -31,7 +31,7 @@ describe('commands', () => {
     expect(driven.machine.decodeOutcome(encoded)).toEqual(outcome);
     expect(driven.machine.hash()).toBe(before.hash);
     driven.index--;
-    // All but the last index is as it was.
+    // Only the last index has changed.
     expect(driven.snapshot().slice(1)).toEqual(before.snapshot.slice(1));
     expect(driven.ask('names')).toEqual(['a', 'b', 'c']);
     expect(driven.ask('queue')).toEqual([1n, 2n, 3n]);
@@ -47,7 +47,7 @@ describe('commands', () => {
     }
   });
 
-  test('cannot wait', () => {
+  test('cannot be asynchronous', () => {
     const waiting = machine({
       state: { values: map<string, number>() },
       commands: {
@@ -63,7 +63,7 @@ describe('commands', () => {
     expect(driven.ask('size')).toBe(0);
   });
 
-  test('are refused by name: unknown ones, bad bytes, too many entries, large plain state', () => {
+  test('are rejected with a code: unknown name, bad bytes, too many entries, large plain state', () => {
     const driven = new Driven(everything);
     expect(() => driven.machine.encode('nothing', 1)).toThrow('no command nothing');
     expect(driven.apply(Uint8Array.of(9, 9))).toMatchObject({
@@ -79,11 +79,11 @@ describe('commands', () => {
     expect(driven.ask('settings')).toMatchObject({ colours: ['red'] });
   });
 
-  test('cannot change what they got, only what they set', () => {
+  test('change the state only through set, not by mutating values they read', () => {
     const driven = new Driven(everything);
     driven.run('add', 'a');
     const { hash } = { hash: driven.machine.hash() };
-    // What holds a date is given out as a copy; what can be frozen is frozen.
+    // Values that contain a date are copied, and other values are frozen.
     expect(driven.outcome('careless', 'a')).toMatchObject({ ok: true });
     expect(driven.ask('of', 'a')).toMatchObject({ tags: ['a'] });
     const given = driven.ask('of', 'a') as { since: Date };
@@ -117,7 +117,7 @@ describe('commands', () => {
     );
   });
 
-  test('draw the same time, numbers and ids on every replica', () => {
+  test('get the same time, random numbers and ids on every replica', () => {
     const [one, other] = [new Driven(everything), new Driven(everything)];
     const drawn = one.run('ids', 3) as { ids: string[]; dice: number[] };
     expect(other.run('ids', 3)).toEqual(drawn);
@@ -129,7 +129,7 @@ describe('commands', () => {
   });
 });
 
-test('a context may be taken apart', () => {
+test('can destructure their context', () => {
   const drawing = machine({
     state: {},
     commands: {
@@ -150,7 +150,7 @@ test('a context may be taken apart', () => {
   });
   const drawn = new Driven(drawing).run('apart');
   expect(drawn).toEqual(new Driven(drawing).run('whole'));
-  // As every release draws them, for logs are replayed.
+  // Every release must generate these same values, because logs are replayed.
   expect(drawn).toMatchObject({
     ids: ['01HF7YAT010000000000100000', '01HF7YAT010000000000100001'],
     dice: [4, 0.3118657457288885, 2808033020],
@@ -166,7 +166,7 @@ test('queries cannot write', () => {
 });
 
 describe('snapshots', () => {
-  test('give the same state elsewhere, however they are cut', () => {
+  test('restore the same state however they are chunked', () => {
     const driven = new Driven(everything);
     for (const name of ['a', 'b', 'c']) driven.run('add', name);
     driven.run('take');
@@ -183,7 +183,7 @@ describe('snapshots', () => {
     }
   });
 
-  test('are of the moment in which they began, whatever is applied meanwhile', () => {
+  test('capture the state at their start, despite concurrent commands', () => {
     const driven = new Driven(counters);
     for (let key = 0n; key < 20_000n; key++) driven.run('inc', { key, by: 1n });
     const hash = driven.machine.hash();
@@ -196,7 +196,7 @@ describe('snapshots', () => {
     expect(driven.ask('get', 9n)).toBe(2n);
   });
 
-  test('that are damaged or end early are refused', () => {
+  test('are rejected if corrupt or truncated', () => {
     const driven = new Driven(counters);
     driven.run('inc', { key: 1n, by: 1n });
     const chunks = driven.snapshot();
@@ -211,7 +211,7 @@ describe('snapshots', () => {
   });
 });
 
-test('replicas agree by hash whatever happened to them, and differ by it', () => {
+test('replicas with the same state have the same hash, and different states differ', () => {
   const name = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f');
   const step = fc.tuple(fc.constantFrom('add', 'addAndFail', 'take', 'snapshot'), name);
   fc.assert(
@@ -234,7 +234,7 @@ test('replicas agree by hash whatever happened to them, and differ by it', () =>
 });
 
 describe('changes', () => {
-  test('are told by index, the last of each key', () => {
+  test('are reported by index, with the last change of each key', () => {
     const driven = new Driven(everything);
     driven.run('add', 'a');
     driven.outcome('addAndFail', 'b');
@@ -252,7 +252,7 @@ describe('changes', () => {
     expect(driven.machine.history.after(3)).toBeUndefined();
   });
 
-  test("are the reader's own: writing into a key of bytes harms no state", () => {
+  test('are copies, so mutating a byte key does not affect the state', () => {
     const blobs = machine({
       state: { values: map<Uint8Array, Uint8Array>() },
       commands: { put: ({ values }, key: Uint8Array) => void values.set(key, key) },
@@ -266,7 +266,7 @@ describe('changes', () => {
     expect(driven.ask('has', Uint8Array.of(7))).toBe(true);
   });
 
-  test('are forgotten by name', () => {
+  test('fail with an error code once they are no longer retained', () => {
     const small = machine({
       state: { values: map<number, number>() },
       commands: { put: ({ values }, key: number) => void values.set(key, key) },
@@ -283,7 +283,7 @@ describe('changes', () => {
     expect(restored.machine.history.after(10)).toBeUndefined();
   });
 
-  test('are told to nobody where none are kept', () => {
+  test('are unavailable if retention is disabled', () => {
     const silent = machine({
       state: { values: map<number, number>() },
       commands: { put: ({ values }, key: number) => void values.set(key, key) },

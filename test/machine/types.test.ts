@@ -1,4 +1,6 @@
-/** What the compiler makes of a definition: no casts anywhere, and wrong calls do not compile. */
+/**
+ * Type inference for machine definitions: no casts are needed, and invalid calls do not compile.
+ */
 import { describe, expectTypeOf, test } from 'vitest';
 import type { Group, StateMap, TestCluster, TypedGroup } from '../../src/index.ts';
 import { machine, map } from '../../src/index.ts';
@@ -9,7 +11,7 @@ declare const every: TypedGroup<typeof everything>;
 declare const cluster: TestCluster;
 
 describe('types', () => {
-  test('of calls flow from the definition', () => {
+  test('of calls are inferred from the definition', () => {
     expectTypeOf<typeof group.commands.inc>().returns.toEqualTypeOf<Promise<bigint>>();
     expectTypeOf<typeof group.commands.inc>()
       .parameter(0)
@@ -21,14 +23,14 @@ describe('types', () => {
     expectTypeOf<typeof every.queries.count>().returns.toEqualTypeOf<Promise<number>>();
   });
 
-  test("of a checked command are the schema's: what goes in is not what comes out", () => {
+  test("of a validated command follow the schema's input and output types", () => {
     expectTypeOf<typeof every.commands.checked>()
       .parameter(0)
       .toEqualTypeOf<{ name: string; age?: number | undefined }>();
     expectTypeOf<typeof every.commands.checked>().returns.toEqualTypeOf<Promise<string>>();
   });
 
-  test('refuse what is not there', () => {
+  test('reject calls that the definition does not allow', () => {
     const calls = () => {
       // @ts-expect-error there is no such command
       void group.commands.dec({ key: 1n, by: 1n });
@@ -57,7 +59,7 @@ describe('types', () => {
     });
   });
 
-  test('of a version know the state before', () => {
+  test("of a migration include the previous version's state", () => {
     machine({
       state: { values: map<bigint, { amount: bigint }>() },
       commands: {},
@@ -70,7 +72,7 @@ describe('types', () => {
     });
   });
 
-  test('of a typed group are those of a group as well', () => {
+  test('of a typed group extend Group', () => {
     expectTypeOf<typeof group>().toExtend<Group<(typeof group)['machine']>>();
     const open = () => cluster.group('counters', counters);
     expectTypeOf(open).returns.toEqualTypeOf<Promise<TypedGroup<typeof counters>[]>>();

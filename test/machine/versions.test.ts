@@ -1,4 +1,4 @@
-/** Versions of a machine, by hand: what is active is in the log, and nobody guesses. */
+/** Machine versions, driven manually. The log determines which version is active. */
 import { describe, expect, test } from 'vitest';
 import { machine, map } from '../../src/index.ts';
 import { encodeEntry } from '../../src/machine/command-wire.ts';
@@ -9,17 +9,17 @@ const activate = (version: number) => encodeEntry({ type: 'activate', version })
 const add = { name: 'a', by: 5 };
 
 describe('a machine of version 2', () => {
-  test('behaves like version 1 until the log says otherwise, then all change over', () => {
+  test('behaves like version 1 until a log entry activates version 2', () => {
     const [one, two] = [new Driven(bookOne), new Driven(bookTwo)];
     const bytes = one.machine.encode('add', add) as Uint8Array;
     expect(one.apply(bytes)).toEqual({ ok: true, value: 'one: 5' });
     expect(two.apply(bytes)).toEqual({ ok: true, value: 'one: 5' });
     expect(two.machine.activeVersion).toBe(1);
     expect(two.machine.hash()).toBe(one.machine.hash());
-    // What version 2 proposes of the commands that version 1 has is understood by both.
+    // Both versions can apply a version 1 command that version 2 encoded.
     const fromTwo = two.machine.encode('add', add) as Uint8Array;
     expect(one.apply(fromTwo)).toEqual(two.apply(fromTwo));
-    // What is new waits, by name, on both.
+    // Both reject a new command with an error code until version 2 is active.
     const isNew = two.machine.encode('double', 'a') as Uint8Array;
     for (const each of [one, two]) {
       expect(each.apply(isNew)).toMatchObject({ error: { code: 'version-not-active' } });
@@ -36,7 +36,7 @@ describe('a machine of version 2', () => {
     );
   });
 
-  test('refuses what an old caller means otherwise', () => {
+  test("rejects an old caller's command whose meaning has changed", () => {
     const two = new Driven(bookTwo);
     two.run('add', add);
     two.apply(activate(2));
@@ -50,7 +50,7 @@ describe('a machine of version 2', () => {
     expect(two.ask('total')).toBe(0);
   });
 
-  test('takes over a snapshot of version 1, and a snapshot of its own', () => {
+  test('restores snapshots of versions 1 and 2', () => {
     const one = new Driven(bookOne);
     one.run('add', add);
     const two = new Driven(bookTwo).restore(one.snapshot());
@@ -70,7 +70,7 @@ describe('a machine of version 2', () => {
     );
   });
 
-  test('stays with version 1, everywhere, if its migration fails', () => {
+  test('stays at version 1 on every replica if its migration fails', () => {
     const failing = machine({
       version: 2,
       from: bookOne,
@@ -92,7 +92,7 @@ describe('a machine of version 2', () => {
     expect(driven.run('add', add)).toBe('one: 10');
   });
 
-  test('is tried without a trace', () => {
+  test('can dry-run its migration without side effects', () => {
     const driven = new Driven(bookTwo);
     driven.run('add', add);
     const hash = driven.machine.hash();
@@ -105,7 +105,7 @@ describe('a machine of version 2', () => {
     expect(driven.ask('total')).toBe(10);
   });
 
-  test('has its plain values back if a migration fails that wrote into them', () => {
+  test('rolls back plain values that a failed migration modified', () => {
     const named = machine({
       state: { names: [] as string[], counts: map<string, number>() },
       commands: {
@@ -135,7 +135,7 @@ describe('a machine of version 2', () => {
     expect(driven.run('add', 'b')).toBe('a,b');
   });
 
-  test('must follow the one before', () => {
+  test('must have a higher version than its predecessor', () => {
     const init = { state: {}, commands: {}, from: bookTwo };
     expect(() => machine({ ...init, version: 2 })).toThrow('must be greater than');
     expect(() => machine({ ...init, from: undefined as never, version: 0 })).toThrow(

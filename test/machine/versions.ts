@@ -1,7 +1,7 @@
-/** Two versions of an account book, as an application would have them one after the other. */
+/** Two successive versions of an account book. */
 import { cell, machine, map } from '../../src/index.ts';
 
-/** The first: amounts by name. */
+/** Version 1: amounts by name. */
 export const bookOne = machine({
   state: { amounts: map<string, number>() },
   commands: {
@@ -14,7 +14,7 @@ export const bookOne = machine({
   queries: { amount: ({ amounts }, name: string) => amounts.get(name) },
 });
 
-/** The second: a total beside them, one more command, and another meaning of an old one. */
+/** Version 2 adds a total and a command, and changes the meaning of an existing command. */
 export const bookTwo = machine({
   version: 2,
   from: bookOne,
@@ -45,7 +45,7 @@ export const bookTwo = machine({
   },
 });
 
-/** The second, once nobody remembers the first. */
+/** Version 2 without `from`. */
 export const bookTwoAlone = machine({
   version: 2,
   state: bookTwo.state,

@@ -13,18 +13,18 @@ const tuning = {
   log: { segmentBytes: 65_536, batchBytesMax: 16_384, reserveBytes: 65_536 },
 };
 
-/** What a node's latest process has come to. */
+/** The state of a node's current process. */
 interface Life {
   group?: TypedGroup<typeof bookOne> | TypedGroup<typeof bookTwo>;
   error?: QuorateError | null;
 }
 
-/** Three members, each with its own version of the program; adds go on all the time. */
+/** Three members, each with its own program version, under a continuous load of adds. */
 class Upgrade {
   readonly world: World;
   readonly versions = new Map(names.map((name) => [name, 1]));
   readonly lives = new Map<string, Life>();
-  /** Acknowledged, and what may have taken effect besides. */
+  /** The number of acknowledged adds, and of adds with an unknown outcome. */
   added = 0;
   unknown = 0;
   readonly wrong: unknown[] = [];
@@ -89,7 +89,7 @@ class Upgrade {
     expect(this.wrong).toEqual([]);
   }
 
-  /** So many more are acknowledged. */
+  /** Waits until `count` more adds are acknowledged. */
   async more(count: number): Promise<void> {
     const aim = this.added + count;
     await this.until(() => this.added >= aim);
@@ -100,7 +100,7 @@ class Upgrade {
   }
 }
 
-describe('a rolling upgrade in the world', () => {
+describe('a rolling upgrade in the simulated world', () => {
   test.each([1, 2, 3])('seed %i', async (seed) => {
     const upgrade = new Upgrade(seed);
     const { world } = upgrade;
@@ -110,7 +110,8 @@ describe('a rolling upgrade in the world', () => {
     world.network.partition(['b'], ['a', 'c']);
     await upgrade.upgrade('c', 2, 'kept');
     await upgrade.more(100);
-    // One still cannot: nobody has changed over, however long it is away.
+    // One member still runs version 1, so version 2 stays inactive however long that member is
+    // away.
     for (const name of ['a', 'c']) expect(upgrade.machine(name)?.activeVersion).toBe(1);
     world.network.heal();
     await upgrade.more(50);
@@ -118,11 +119,11 @@ describe('a rolling upgrade in the world', () => {
     await upgrade.until(() => names.every((name) => upgrade.machine(name)?.activeVersion === 2));
     await upgrade.more(100);
     const total = upgrade.machine('a')!.ask('total', undefined) as number;
-    // Others may be under way just now.
+    // Other adds may be in flight.
     expect(total).toBeGreaterThanOrEqual(upgrade.added - names.length);
     expect(total).toBeLessThanOrEqual(upgrade.added + upgrade.unknown + names.length);
 
-    // The way back is refused by name, and the others go on.
+    // The downgrade fails with an error code, and the other members continue.
     await upgrade.upgrade('b', 1, 'lost');
     await upgrade.until(() => upgrade.lives.get('b')?.error != null);
     expect(upgrade.lives.get('b')?.error?.code).toBe('machine-too-old');

@@ -1,11 +1,11 @@
-/** Members that come, and members that come back: what they lack must reach them. */
+/** Joining and returning members must receive the state that they lack. */
 import { expect, it } from 'vitest';
 import { registerRun } from '../../src/sim/registers/register-run.ts';
 import { SimCluster } from '../../src/sim/run/cluster.ts';
 import { quickHardware } from '../../src/sim/run/plan.ts';
 import { atRest } from '../../src/sim/run/repairs.ts';
 
-/** Three members, at rest, of a group in which little happens. */
+/** A stable three-member cluster under light load. */
 async function threeMembers(seed: number): Promise<SimCluster<unknown>> {
   const { application } = registerRun().subject;
   const options = { seed, members: 3, clientsPerMember: 1, thinkMs: 50, hardware: quickHardware };
@@ -15,7 +15,7 @@ async function threeMembers(seed: number): Promise<SimCluster<unknown>> {
   return cluster;
 }
 
-it('how a group begins reaches a newcomer, though it is lost on its way', async () => {
+it('a joining member gets the initial snapshot even if the first one is lost', async () => {
   const cluster = await threeMembers(902);
   const lost = new Set<number>();
   for (const name of cluster.names) {
@@ -32,8 +32,8 @@ it('how a group begins reaches a newcomer, though it is lost on its way', async 
   expect(cluster.findings.all).toEqual([]);
 });
 
-// Only they could tell it of themselves: somebody whom it knows must vouch for them.
-it('a member learns of those who came while it was away, though one of them leads', async () => {
+// A member that it already knows must introduce the new ones.
+it('a returning member learns of members added meanwhile, even if one of them leads', async () => {
   const cluster = await threeMembers(901);
   const takesPart = (name: string) => cluster.running(name) !== undefined;
   cluster.crash('c');
@@ -51,7 +51,7 @@ it('a member learns of those who came while it was away, though one of them lead
   expect(cluster.findings.all).toEqual([]);
 });
 
-it('a member and those who came while it was away go on, though nobody else comes back', async () => {
+it('a returning member forms a quorum with only members added while it was offline', async () => {
   const cluster = await threeMembers(903);
   const takesPart = (name: string) => cluster.running(name) !== undefined;
   cluster.crash('c');

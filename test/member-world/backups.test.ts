@@ -1,6 +1,6 @@
 /**
- * Backups in the midst of faults: whatever member they were taken of, and whatever happened meanwhile,
- * a backup that came to its end is the state after one entry of the history, and restores to it.
+ * Backups under faults: a completed backup of any member holds the state at one log index, and
+ * restores to that state.
  */
 import { expect, it } from 'vitest';
 import { QuorateError } from '../../src/base/errors.ts';

@@ -1,15 +1,15 @@
 /**
- * The disk of one member fails at its Nth write or sync, or is full: that member stops by a named
- * error or refuses proposals, the others go on, and it takes part again once its disk is sound.
+ * One member's disk is full, or fails at its Nth write or sync. That member stops with an error
+ * code or rejects proposals, the others continue, and it rejoins once its disk is healthy.
  */
 import { describe, expect, it } from 'vitest';
 import type { PlannedFailure } from '../../src/sim/disk-faults.ts';
 import { MemberWorld } from './member-world.ts';
 
-/** Which write or sync after the cluster has come up; the first ones meet each kind of file. */
+/** Which write or sync after startup fails. The first few cover each kind of file. */
 const places = [0, 1, 2, 5, 20];
 
-/** How each failure may end a member. */
+/** The injected failures, as operation and error code. */
 const failures: readonly (readonly [PlannedFailure['operation'], PlannedFailure['code']])[] = [
   ['write', 'disk-failed'],
   ['write', 'disk-full'],
@@ -44,7 +44,7 @@ describe('a disk that fails once', () => {
     expect(stopped).toBeGreaterThan(places.length / 2);
   });
 
-  it('on every try: the member does not start, the others do not notice', async () => {
+  it('on every sync: the member fails to start, and the others continue', async () => {
     const world = new MemberWorld({ seed: 220 });
     await world.allRunning();
     world.crash('c');
@@ -61,28 +61,31 @@ describe('a disk that fails once', () => {
 });
 
 describe('a disk that is full', () => {
-  it.each(['leader', 'follower'])('of the %s: refuses by name, and recovers', async (role) => {
-    const world = new MemberWorld({ seed: 230, thinkMs: 5 });
-    await world.allRunning();
-    await world.until(() => world.leader() !== undefined, 60_000);
-    const leader = world.leader()!;
-    const victim = role === 'leader' ? leader : world.names.find((name) => name !== leader)!;
-    const { volume } = world.node(victim);
-    volume.capacityBytes = volume.usedBytes;
-    const done = world.history.count('done');
-    await world.until(() => world.history.count('done') > done + 800, 240_000);
-    const codes = new Set(
-      world.history.operations.filter(({ node }) => node === victim).map(({ code }) => code),
-    );
-    const ended = world.life(victim)?.ended;
-    // Either way it says so by name.
-    if (ended === undefined) expect([...codes]).toContain('disk-full');
-    else expect(named).toContain(ended?.code);
-    volume.capacityBytes = 2 ** 24;
-    world.restart(victim);
-    await world.allRunning();
-    // It looks for space now and then, and first of all fills its reserve.
-    await world.pass(2000);
-    await world.finish();
-  });
+  it.each(['leader', 'follower'])(
+    'on the %s: reports an error code, and recovers',
+    async (role) => {
+      const world = new MemberWorld({ seed: 230, thinkMs: 5 });
+      await world.allRunning();
+      await world.until(() => world.leader() !== undefined, 60_000);
+      const leader = world.leader()!;
+      const victim = role === 'leader' ? leader : world.names.find((name) => name !== leader)!;
+      const { volume } = world.node(victim);
+      volume.capacityBytes = volume.usedBytes;
+      const done = world.history.count('done');
+      await world.until(() => world.history.count('done') > done + 800, 240_000);
+      const codes = new Set(
+        world.history.operations.filter(({ node }) => node === victim).map(({ code }) => code),
+      );
+      const ended = world.life(victim)?.ended;
+      // Either way it reports an error code.
+      if (ended === undefined) expect([...codes]).toContain('disk-full');
+      else expect(named).toContain(ended?.code);
+      volume.capacityBytes = 2 ** 24;
+      world.restart(victim);
+      await world.allRunning();
+      // It polls for free space, and refills its reserve first.
+      await world.pass(2000);
+      await world.finish();
+    },
+  );
 });

@@ -1,4 +1,4 @@
-/** Two processes with one identity: the established one stays, and the copy stops for good. */
+/** Two processes with one identity: the established one stays, and the copy stops permanently. */
 import { expect, it } from 'vitest';
 import type { QuorateError } from '../../src/base/errors.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';

@@ -1,4 +1,4 @@
-/** Clusters that are told apart by a token: who was meant for another one stays outside. */
+/** Cluster tokens: a process configured for another cluster is rejected. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Member } from '../../src/member/member.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
@@ -10,7 +10,7 @@ const join = ['a:7000'];
 let world: World;
 let first: Member;
 
-/** Opens a member on a machine of its own: the names of the members when it is one, or why not. */
+/** Opens a member on its own machine. Returns the member names, or the error code. */
 async function open(node: string, options: Partial<MemberOptions>): Promise<string> {
   let result: string | undefined;
   world.node(node).run(async (ports) => {
@@ -39,7 +39,7 @@ beforeAll(async () => {
   expect(await Promise.all(founders)).toEqual(['a b c', 'a b c', 'a b c']);
 });
 
-describe('a process whose clusterToken is another one', () => {
+describe('a process with a different clusterToken', () => {
   it.each([
     ['is told of the members', { peers }],
     [
@@ -49,7 +49,7 @@ describe('a process whose clusterToken is another one', () => {
     ['asks to join', { join }],
     ['has the name of a member', { name: 'b', peers }],
     ['wants to replace a member', { name: 'b', join, replaceLostDisk: true }],
-  ])('stays outside at once where it %s', async (what, options) => {
+  ])('is rejected immediately if it %s', async (what, options) => {
     const node = `staging ${what}`.replaceAll(' ', '-');
     expect(await open(node, { clusterToken: 'staging', ...options })).toBe('wrong-cluster');
     expect(first.members()).toHaveLength(3);
@@ -63,7 +63,7 @@ it('a process with the same token, or without one, joins', async () => {
   expect(await open('h', { peers })).toBe('a b c e f g h');
 });
 
-it('a cluster that was founded by one member tells its token, too', async () => {
+it('a cluster bootstrapped by one member also checks its token', async () => {
   expect(await open('lone', { clusterToken: 'production' })).toBe('lone');
   const join = ['lone:7000'];
   expect(await open('m', { clusterToken: 'staging', join })).toBe('wrong-cluster');

@@ -1,7 +1,7 @@
 /**
- * The log of one member is cut or a bit of it flips while it is down. It recovers, or refuses to
- * start and names the file; it never serves wrong data, and the others do not notice. Told to repair
- * it, it takes part again.
+ * One member's log is truncated or has a bit flipped while it is down. It recovers, or refuses to
+ * start and names the file. It never serves wrong data, and the others are unaffected. With
+ * `repair`, it rejoins.
  */
 import { describe, expect, it } from 'vitest';
 import type { SimVolume } from '../../src/sim/sim-volume.ts';
@@ -10,20 +10,20 @@ import { trusted } from './repairs.ts';
 
 const victim = 'c';
 const refusals = ['log-damaged', 'vote-damaged', 'identity-damaged', 'snapshot-damaged'];
-/** What the last two batches take at most, with what is between them. */
+/** The maximum size of the last two batches, including padding. */
 const lastBatchesBytes = 400;
-/** The seal's twin stands in the last block of a segment. */
+/** A copy of the seal is stored in the last block of a segment. */
 const blockBytes = 64;
-/** Where a segment's batches begin; of its header the first bytes say something. */
+/** The offset of a segment's first batch. Only the first bytes of the header are used. */
 const headerBytes = 4096;
 
-/** A world in which there is something to damage, and nothing goes on. */
+/** An idle cluster with data to corrupt. */
 async function worldOf(seed: number, operations: number): Promise<MemberWorld> {
   const world = new MemberWorld({ seed, thinkMs: 20 });
   await world.allRunning();
   await world.until(() => world.history.count('done') > operations, 60_000);
   await world.finish();
-  // All is vouched for once it is idle.
+  // Once the log is idle, a seal proves all of it durable.
   await world.pass(200);
   return world;
 }
@@ -36,14 +36,14 @@ function newestSegment(volume: SimVolume): string {
     .findLast((name) => endOf(volume.content(name)) > headerBytes)!;
 }
 
-/** Where the bytes of a segment end, but for the seal's twin. */
+/** The end of a segment's data, ignoring the copy of the seal. */
 function endOf(content: Uint8Array): number {
   let end = content.length - blockBytes;
   while (end > 0 && content[end - 1] === 0) end--;
   return end;
 }
 
-/** Starts the damaged member: whether it opens its directory. It must do so, or refuse by name. */
+/** Starts the corrupted member. Returns whether it opens; if not, it must report corruption. */
 async function opens(world: MemberWorld): Promise<boolean> {
   world.restart(victim);
   const { starts } = world.node(victim);
@@ -63,7 +63,7 @@ async function takesPart(world: MemberWorld): Promise<boolean> {
   return true;
 }
 
-/** What the member has in its log, and in which term it is. */
+/** The member's term, vote and last entry in each group. */
 function standing(world: MemberWorld): readonly unknown[] {
   const { log } = world.life(victim)!.engine!;
   return [0, 1].map((id) => {
@@ -72,7 +72,7 @@ function standing(world: MemberWorld): readonly unknown[] {
   });
 }
 
-/** All three go on together, with nothing lost. */
+/** Checks that all three members make progress, with nothing lost. */
 async function agree(world: MemberWorld): Promise<void> {
   world.clientsActive = true;
   const done = world.history.count('done');
@@ -83,8 +83,9 @@ async function agree(world: MemberWorld): Promise<void> {
 }
 
 /**
- * Damages member c while it is down, in one way after another, and starts it each time. One that
- * has refused was not there, so its disk may be put back as it was.
+ * Applies each corruption to member c while it is down, and restarts it. A member that refused to
+ * start sent nothing, so its disk can safely be restored.
+ *
  * @returns how often it refused
  */
 async function refusalsOf(
@@ -100,14 +101,14 @@ async function refusalsOf(
     damage(volume);
     if (await takesPart(world)) {
       if (tries++ % 40 === 0) await agree(world);
-      // What it has acknowledged is vouched for soon; see the log's seals.
+      // Wait for a seal to prove the acknowledged entries durable.
       await world.pass(200);
       world.crash(victim);
       continue;
     }
     world.crash(victim, 'kept');
     if (refused++ % 200 === 0) {
-      // Now and then it is told to repair what it has refused.
+      // Occasionally repair the rejected log instead of restoring it.
       world.options.set(victim, { repair: true });
       expect(await takesPart(world)).toBe(true);
       world.options.delete(victim);
@@ -122,8 +123,8 @@ async function refusalsOf(
   return refused;
 }
 
-describe('a member whose log is damaged while it is down', () => {
-  it('a bit flipped in every byte of a small log: all is there, or it refuses by name', async () => {
+describe('a member whose log is corrupted while it is down', () => {
+  it('loses nothing or reports corruption, for a bit flip in any byte of a small log', async () => {
     const world = await worldOf(302, 4);
     const { volume } = world.node(victim);
     const before = standing(world);
@@ -135,20 +136,20 @@ describe('a member whose log is damaged while it is down', () => {
     for (let at = 0; at < end; at++) {
       if (at === blockBytes) at = headerBytes;
       volume.flipBit(path, 8 * at + (at % 8));
-      // Alone it can tell nobody anything, so its disk may be put back whatever it does.
+      // With no peers running it cannot promise anything, so its disk can always be restored.
       if (await opens(world)) expect(standing(world), `byte ${at}`).toEqual(before);
       else refused++;
       world.crash(victim, 'kept');
       volume.restore(backup);
     }
-    // What is free in the header, and what fills batches up, says nothing.
+    // Unused header bytes and batch padding carry no information.
     expect(refused).toBeGreaterThan((end - headerBytes) * 0.7);
     for (const name of world.names) world.restart(name);
     await world.allRunning();
     await agree(world);
   });
 
-  it('cut at every byte of its last two batches: refuses by name', async () => {
+  it('reports corruption when truncated at any byte of its last two batches', async () => {
     const world = await worldOf(301, 60);
     function* cuts(): Generator<(volume: SimVolume) => void> {
       for (let back = 1; back <= lastBatchesBytes; back++) {
@@ -161,7 +162,7 @@ describe('a member whose log is damaged while it is down', () => {
     expect(await refusalsOf(world, cuts())).toBe(lastBatchesBytes);
   });
 
-  it('its end never written, from every byte of its last two batches on: refuses by name', async () => {
+  it('reports corruption when zeroed from any byte of its last two batches on', async () => {
     const world = await worldOf(303, 60);
     let kept = 0;
     function* ends(): Generator<(volume: SimVolume) => void> {
@@ -175,7 +176,7 @@ describe('a member whose log is damaged while it is down', () => {
       }
     }
     const refused = await refusalsOf(world, ends());
-    // The last bytes are the seal's, which has a twin.
+    // The last bytes belong to the seal, which has a copy.
     expect(refused).toBeGreaterThan(kept - 2 * blockBytes);
   });
 });

@@ -1,8 +1,7 @@
 /**
- * A member whose disk is behind: the others are a quorum without it, so that the commit index runs
- * ahead of what it has on disk. Whatever it makes meanwhile, snapshots, flushes of a store, a shorter
- * log, must stand for nothing that its log would not hold after a loss of power; and the power goes
- * between each two things that it does.
+ * A member with a slow disk: the others form a quorum without it, so the commit index runs ahead of
+ * its durable log. Its snapshots, store flushes and compactions must not depend on entries that a
+ * power loss would take from its log. The power fails at many different port calls.
  */
 import { describe, expect, it } from 'vitest';
 import type { Engine } from '../../src/engine/engine.ts';
@@ -18,11 +17,11 @@ const others = ['a', 'b'];
 const group = 1;
 const losses = 8;
 
-/** How a member stands on its disk. */
+/** A member's on-disk state. */
 interface Stand {
-  /** Its log is needed no more up to here. */
+  /** The index up to which its log is compacted. */
   readonly base: number;
-  /** What a snapshot or a store holds, the furthest. */
+  /** The highest index in a snapshot or store. */
   readonly state: number;
 }
 
@@ -60,8 +59,8 @@ function worldOf(kind: Kind, seed: number, keptEntries: number) {
 }
 
 /**
- * Cuts the power of the victim again and again. `found` looks at its log when nobody can have given
- * it anything yet, `back` at what it has when it takes part.
+ * Repeatedly cuts the victim's power. `found` checks its recovered log before any peer can reach
+ * it, and `back` checks its state after it rejoins.
  */
 async function cutPower(
   { world, volume, stand }: ReturnType<typeof worldOf>,
@@ -86,13 +85,13 @@ async function cutPower(
       await world.until(isAhead, 60_000);
     } else {
       world.world.network.partition([victim], others);
-      // A leader sends snapshots, and is sent none.
+      // Only a follower receives snapshots, so wait for another leader.
       await world.until(() => others.includes(world.leader() ?? victim), 60_000);
       await world.pass(400);
       world.world.network.heal();
       await world.until(() => stand(engine).state > engine.log.group(group)!.lastIndex(), 60_000);
     }
-    // A few calls of a port later each time.
+    // Crash a few port calls later each time.
     world.node(victim).crashAtCall(1 + (aim === 'quorum ahead' ? 7 : 3) * loss);
     await world.until(() => {
       if (!world.node(victim).running) return true;
@@ -127,19 +126,22 @@ const cases = (['in memory', 'kept in a store'] as const).flatMap((kind) =>
 );
 
 describe('a member whose disk is behind the commit index', () => {
-  // The others keep all entries, so that nobody sends it a snapshot: all that it has is its own.
-  it.each(cases)('has a log as long as what rests on it, %s, seed %i', async (kind, seed) => {
-    const found = (log: GroupLog, before: Stand): void => {
-      expect(log.lastIndex()).toBeGreaterThanOrEqual(Math.max(before.base, before.state));
-      expect(log.base.index).toBeLessThanOrEqual(Math.max(1, before.state));
-    };
-    const counts = await cutPower(worldOf(kind, seed, 100_000), 'quorum ahead', found, () => {});
-    expect(counts.ahead).toBeGreaterThan(losses);
-    expect(counts.moved).toBeGreaterThan(3);
-  });
+  // The others retain all entries, so it receives no snapshot and all its state is its own.
+  it.each(cases)(
+    'keeps a log that covers its snapshots and store, %s, seed %i',
+    async (kind, seed) => {
+      const found = (log: GroupLog, before: Stand): void => {
+        expect(log.lastIndex()).toBeGreaterThanOrEqual(Math.max(before.base, before.state));
+        expect(log.base.index).toBeLessThanOrEqual(Math.max(1, before.state));
+      };
+      const counts = await cutPower(worldOf(kind, seed, 100_000), 'quorum ahead', found, () => {});
+      expect(counts.ahead).toBeGreaterThan(losses);
+      expect(counts.moved).toBeGreaterThan(3);
+    },
+  );
 
-  // Here it is sent snapshots, which hold more than its log does: then that begins behind them.
-  it.each(cases)('begins its log behind what it was sent, %s, seed %i', async (kind, seed) => {
+  // Here it receives snapshots that are ahead of its log, which must then restart after them.
+  it.each(cases)('restarts its log after a received snapshot, %s, seed %i', async (kind, seed) => {
     let longer = 0;
     let state = 0;
     const found = (log: GroupLog, before: Stand): void => {

@@ -1,4 +1,4 @@
-/** A machine that is not deterministic on one member: found, named, and kept from doing harm. */
+/** A machine that is nondeterministic on one member is detected, reported and quarantined. */
 import { describe, expect, it } from 'vitest';
 import type { QuorateError } from '../../src/base/errors.ts';
 import type { CommandContext, Outcome } from '../../src/engine/group/machine.ts';
@@ -26,7 +26,7 @@ interface Life {
   readonly group: Group<Forgetful>;
 }
 
-/** Three members that compare often, and what they have said as errors. */
+/** Three members that compare hashes often, and their error logs. */
 async function cluster(seed: number): Promise<{
   world: World;
   lives: Map<string, Life>;
@@ -55,7 +55,7 @@ async function cluster(seed: number): Promise<{
   return { world, lives, said };
 }
 
-/** Writes by every member until `done`; what was refused, by name and code. */
+/** Writes through every member until `done`. Returns the rejections, by member and code. */
 async function write(
   world: World,
   lives: ReadonlyMap<string, Life>,
@@ -81,38 +81,45 @@ async function write(
   return refused;
 }
 
-describe('a replica whose machine goes its own way', () => {
-  it.each(['leader', 'follower'])('the %s: is quarantined, and the others go on', async (role) => {
-    const { world, lives, said } = await cluster(701);
-    const leader = names.find((name) => lives.get(name)!.group.leadership.isLeader)!;
-    const victim = role === 'leader' ? leader : names.find((name) => name !== leader)!;
-    const { group } = lives.get(victim)!;
-    group.machine.from = group.status().applied + 30;
-    const refused = await write(world, lives, () => said.length > 0);
-    expect([...refused].filter((each) => !each.startsWith(victim))).toEqual([]);
-    expect(said).toEqual([`${victim}: this replica diverged from the others and was quarantined`]);
-    let rounds = 0;
-    const after = await write(world, lives, () => ++rounds > 40);
-    expect([...after]).toEqual([`${victim}: replica-diverged`]);
-    expect(said).toHaveLength(1);
-    expect(group.leadership.isLeader).toBe(false);
-    let refusal: unknown;
-    group
-      .read((machine) => machine.read('k'))
-      .catch((error: unknown) => {
-        refusal = error;
+describe('a replica whose state diverges', () => {
+  it.each(['leader', 'follower'])(
+    'is quarantined as the %s, and the others continue',
+    async (role) => {
+      const { world, lives, said } = await cluster(701);
+      const leader = names.find((name) => lives.get(name)!.group.leadership.isLeader)!;
+      const victim = role === 'leader' ? leader : names.find((name) => name !== leader)!;
+      const { group } = lives.get(victim)!;
+      group.machine.from = group.status().applied + 30;
+      const refused = await write(world, lives, () => said.length > 0);
+      expect([...refused].filter((each) => !each.startsWith(victim))).toEqual([]);
+      expect(said).toEqual([
+        `${victim}: this replica diverged from the others and was quarantined`,
+      ]);
+      let rounds = 0;
+      const after = await write(world, lives, () => ++rounds > 40);
+      expect([...after]).toEqual([`${victim}: replica-diverged`]);
+      expect(said).toHaveLength(1);
+      expect(group.leadership.isLeader).toBe(false);
+      let refusal: unknown;
+      group
+        .read((machine) => machine.read('k'))
+        .catch((error: unknown) => {
+          refusal = error;
+        });
+      await world.settleUntil(() => refusal !== undefined, { limitMs: 60_000 });
+      expect(refusal).toMatchObject({ code: 'replica-diverged' });
+      // It never leads again, but still votes for others.
+      const others = names.filter((name) => name !== victim);
+      const gone = others.find((name) => lives.get(name)!.group.leadership.isLeader)!;
+      world.node(gone).crash();
+      const left = others.find((name) => name !== gone)!;
+      await world.settleUntil(() => lives.get(left)!.group.leadership.isLeader, {
+        limitMs: 60_000,
       });
-    await world.settleUntil(() => refusal !== undefined, { limitMs: 60_000 });
-    expect(refusal).toMatchObject({ code: 'replica-diverged' });
-    // It never leads again, and still its vote is there for another.
-    const others = names.filter((name) => name !== victim);
-    const gone = others.find((name) => lives.get(name)!.group.leadership.isLeader)!;
-    world.node(gone).crash();
-    const left = others.find((name) => name !== gone)!;
-    await world.settleUntil(() => lives.get(left)!.group.leadership.isLeader, { limitMs: 60_000 });
-  });
+    },
+  );
 
-  it('nobody is, where all are alike; and an idle group is not checked', async () => {
+  it('is not reported when all replicas agree, and an idle group is not checked', async () => {
     const { world, lives, said } = await cluster(702);
     let rounds = 0;
     expect((await write(world, lives, () => ++rounds > 100)).size).toBe(0);

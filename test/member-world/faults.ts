@@ -1,27 +1,27 @@
 /**
- * Faults for three members, drawn from the seed: which kinds a run has at all, and then one after
- * another. Whatever is begun is ended by {@link Faults.heal}.
+ * Seeded faults for three members: first a subset of kinds is chosen, then faults are injected one
+ * at a time. {@link Faults.heal} ends them all.
  */
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
 import { healthyDisk } from '../../src/sim/disk-faults.ts';
 import { healthyLink } from '../../src/sim/network.ts';
 import type { MemberWorld } from './member-world.ts';
 
-/** What faults are done to: worlds of other machines have it too. */
+/** The interface that faults need, which clusters of other machines also have. */
 export type FaultyWorld = Pick<MemberWorld, 'world' | 'names' | 'node' | 'crash' | 'restart'>;
 
 type Fault = (target: string) => void;
 
-/** How long a fault lasts, or what is down stays down. */
+/** The maximum duration of a fault or of the downtime that it causes. */
 const lastsMsMax = 4000;
-/** Calls of ports after which a process is made to crash, at most. */
+/** The maximum number of port calls before a scheduled crash. */
 const crashCallsMax = 400;
 
 export class Faults {
   readonly #world: FaultyWorld;
   readonly #random: SeededRandom;
   readonly #chosen: readonly Fault[];
-  /** What was done, for whoever looks at a run. */
+  /** The injected faults, for debugging. */
   readonly log: string[] = [];
   #active = true;
 
@@ -33,7 +33,7 @@ export class Faults {
     this.#chosen = chosen.length > 0 ? chosen : all;
   }
 
-  /** Lets faults come from now on, one after `meanMs` on average. */
+  /** Starts injecting faults, one every `meanMs` on average. */
   begin(meanMs: number): void {
     this.#world.world.after(2 * meanMs * this.#random.fraction(), 'next fault', () => {
       if (!this.#active) return;
@@ -42,7 +42,7 @@ export class Faults {
     });
   }
 
-  /** All is well from now on, and every member runs. */
+  /** Ends all faults and restarts every member. */
   heal(): void {
     this.#active = false;
     const { world, names } = this.#world;
@@ -51,7 +51,7 @@ export class Faults {
     for (const name of names) {
       const node = world.node(name);
       node.resume();
-      // A crash that was planned and has not come is taken back by making the process new.
+      // Restarting the process cancels any crash that is still scheduled.
       if (node.running) this.#world.crash(name, 'kept');
       node.volume.faults = healthyDisk;
       node.clocks.rate = 1;

@@ -1,4 +1,4 @@
-/** Features come into force once every member knows them, at one entry of each group, and stay so. */
+/** Features activate once all members support them, at one entry per group, and stay active. */
 import { expect, test } from 'vitest';
 import { inForce } from '../../src/base/features.ts';
 import { SystemMachine } from '../../src/engine/cluster/system-machine.ts';
@@ -11,7 +11,7 @@ import { World } from '../../src/sim/world.ts';
 
 const feature = 'plain-values-kept';
 
-/** Notes which commands came under the new rule. */
+/** Records whether the feature was active for each command. */
 class Noting implements Machine {
   noted: boolean[] = [];
   apply(_command: Uint8Array, context: CommandContext) {
@@ -29,7 +29,7 @@ class Noting implements Machine {
   }
 }
 
-test('not before the last member was met, then on all replicas alike, and after restarts', async () => {
+test('a feature activates once all members are seen, at one index, and survives restarts', async () => {
   const world = new World({ seed: 77, trap: true });
   const names = ['a', 'b', 'c'];
   const members = new Map<string, Member>();
@@ -37,7 +37,7 @@ test('not before the last member was met, then on all replicas alike, and after 
   const peers = names.map((name) => ({ name, address: `${name}:7000` }));
   const start = (name: string): void =>
     world.node(name).run(async (ports) => {
-      // So that two of them begin without the third.
+      // Lets two members start without the third.
       const isOperated = true;
       const tuning = { engine: { snapshotAfterBytes: 100, keptEntries: 2 }, isOperated };
       const member = await openMemberOn(ports, { name, dataDir: '', peers }, tuning);
@@ -80,7 +80,7 @@ test('not before the last member was met, then on all replicas alike, and after 
   await world.settleUntil(same, { limitMs: 60_000 });
 });
 
-test('a process that lacks one may not join, and hears which', () => {
+test('a process that lacks an active feature cannot join, and the error names it', () => {
   const state = { clusterId: 1, members: [], removed: [], groups: [] };
   const system = new SystemMachine({ ...state, nextMemberId: 1, nextGroupId: 1 }, () => {});
   const context = { index: 2, term: 1, timeMs: 0, features: new Set([feature] as const) };
@@ -95,7 +95,7 @@ test('a process that lacks one may not join, and hears which', () => {
   expect(join('newer', ['another', feature])).toMatchObject({ ok: true });
 });
 
-test('the state of a group has them, and is as in the first release without', () => {
+test('group state stores its features, and uses the first format if there are none', () => {
   const encoded = (state: GroupState) => Buffer.concat([...iterate(state.encode())]);
   const state = new GroupState();
   state.timeMs = 7;

@@ -1,4 +1,7 @@
-/** Members that start together: nobody has led them, so that they have no leader's silence to wait out. */
+/**
+ * Members that start together have no previous leader, so they need not wait for an election
+ * timeout.
+ */
 import { expect, it } from 'vitest';
 import type { Group } from '../../src/member/groups/group.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
@@ -13,7 +16,7 @@ const names = ['a', 'b', 'c'];
 const groupNames = ['g1', 'g2', 'g3'];
 
 it.each(seedsOr([611], [612, 613, 614]))(
-  'a new cluster answers before an election timeout, and so it does after a restart of all, seed %i',
+  'responds within an election timeout after bootstrap and after a full restart, seed %i',
   async (seed) => {
     const world = new World({ seed, trap: true });
     const peers = names.map((name) => ({ name, address: `${name}:7000` }));
@@ -33,7 +36,7 @@ it.each(seedsOr([611], [612, 613, 614]))(
     for (let life = 1; life <= 3; life++) {
       await world.settleUntil(() => answers === 9, { limitMs: soonMs });
       const leaders = new Set(groups.map((group) => group.status().leader));
-      // The groups take turns: nobody has to hand one over later.
+      // Leadership is spread across members from the start, so no transfers are needed.
       expect([...leaders].sort()).toEqual([1, 2, 3]);
       groups = [];
       answers = 0;

@@ -1,4 +1,4 @@
-/** Leaders that close in good order: the next one is there at once, and not after an election timeout. */
+/** When a leader closes gracefully, a successor takes over without an election timeout. */
 import { expect, it } from 'vitest';
 import type { Group } from '../../src/member/groups/group.ts';
 import type { Member } from '../../src/member/member.ts';
@@ -13,7 +13,7 @@ const soonMs = 900;
 const names = ['a', 'b', 'c', 'd', 'e'];
 
 it.each(seedsOr([621], [622, 623, 624]))(
-  'a leader that closes right after another one chooses a member that is there, seed %i',
+  'a leader that closes right after its predecessor hands over to a running member, seed %i',
   async (seed) => {
     const world = new World({ seed, trap: true });
     const peers = names.map((name) => ({ name, address: `${name}:7000` }));
@@ -29,7 +29,7 @@ it.each(seedsOr([621], [622, 623, 624]))(
     await world.settleUntil(() => open.size === names.length && leader() !== undefined, {
       limitMs: 60_000,
     });
-    // Two of five may go: the others are still a majority.
+    // Two of five may stop, because the others are still a majority.
     for (let gone = 0; gone < 2; gone++) {
       const closing = leader()!;
       const { member } = open.get(closing)!;

@@ -1,10 +1,10 @@
-/** The checker itself: what it must find, it finds. */
+/** Tests that the history checker finds the violations that it should. */
 import { describe, expect, it } from 'vitest';
 import { History, judge } from './history.ts';
 
 const at = { node: 'a', life: 1, key: 'k' } as const;
 
-describe('the judge of histories', () => {
+describe('the history checker', () => {
   it('accepts overlapping operations in an order that explains them', () => {
     const history = new History();
     const first = history.call({ ...at, type: 'write', value: 'x' });
@@ -23,7 +23,7 @@ describe('the judge of histories', () => {
     expect(judge(history.operations, () => ['y'])).toHaveLength(1);
   });
 
-  it('finds a stale read, and one of a write that is yet to come', () => {
+  it('finds a stale read, and a read of a future write', () => {
     const history = new History();
     history.done(history.call({ ...at, type: 'write', value: 'x' }), 1, 'x');
     history.done(history.call({ ...at, type: 'read', value: undefined }), 0, undefined);
@@ -34,7 +34,7 @@ describe('the judge of histories', () => {
     expect(judge(early.operations, () => ['x'])).toEqual([expect.stringContaining('stale')]);
   });
 
-  it('finds a write that took effect twice, or although it was refused, or after its end', () => {
+  it('finds a write that was applied twice, or despite being rejected', () => {
     const history = new History();
     const unknown = history.call({ ...at, type: 'write', value: 'x' });
     history.failed(unknown, 'timeout', true);

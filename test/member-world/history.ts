@@ -1,33 +1,34 @@
 /**
- * What clients asked and were told, and whether one order explains it all.
+ * Client histories and their linearizability check.
  *
- * Every value is written once at the most, and every answer carries the register's version, which
- * counts its writes. So the order of writes is known, and a history is linearizable exactly if
- * 1. each answer names the value that has its version in the end (nothing acknowledged is lost);
- * 2. what begins after another operation has returned has at least its version, a write a later one.
- * Beside that, no value is there twice, and none whose client was told that it has no effect.
+ * Each value is written at most once, and each response carries the register's version, which
+ * counts its writes. The order of writes is therefore known, and a history is linearizable exactly
+ * if (1) each response has the value that finally holds its version, so nothing acknowledged is
+ * lost, and (2) an operation that starts after another has returned sees at least that version, and
+ * a write a later one. In addition, no value may appear twice, or at all if its write definitely
+ * failed.
  */
 
-/** One operation of one client. Times are numbers of one sequence for the whole world. */
+/** One client operation. Times come from a single counter for the whole world. */
 export interface Operation {
   readonly node: string;
-  /** The life of the process that asked. */
+  /** The number of the process that made the call. */
   readonly life: number;
   readonly type: 'write' | 'read';
   readonly key: string;
   readonly called: number;
-  /** Infinity while it is under way, and for ever if its process died. */
+  /** Infinity while it is in flight, and permanently if its process died. */
   returned: number;
   /** The value written, or read. */
   value: string | undefined;
-  /** The version written, or read; 0 for none, and where that is not known. */
+  /** The version written or read; 0 if there is none or it is unknown. */
   version: number;
   outcome: 'under way' | 'done' | 'failed' | 'unknown';
   /** The code of the error. */
   code: string | undefined;
 }
 
-/** A register's values in the end, in the order of their versions. */
+/** A register's final values, in version order. */
 export type FinalValues = (key: string) => readonly string[];
 
 /** All operations of a run. */
@@ -48,7 +49,7 @@ export class History {
     return operation;
   }
 
-  /** An operation was answered. */
+  /** Records a successful response. */
   done(operation: Operation, version: number, value: string | undefined): void {
     operation.returned = ++this.#time;
     operation.outcome = 'done';
@@ -56,7 +57,7 @@ export class History {
     operation.value = value;
   }
 
-  /** An operation has failed; `maybeApplied`: it may have, or have had, its effect. */
+  /** Records a failure. With `maybeApplied`, the operation may have taken effect or still may. */
   failed(operation: Operation, code: string, maybeApplied: boolean): void {
     operation.returned = maybeApplied ? Number.POSITIVE_INFINITY : ++this.#time;
     operation.outcome = maybeApplied ? 'unknown' : 'failed';
@@ -68,7 +69,7 @@ export class History {
   }
 }
 
-/** What is wrong with a history; empty if it is linearizable and nothing is lost. */
+/** Returns a history's violations: none if it is linearizable and nothing is lost. */
 export function judge(operations: readonly Operation[], final: FinalValues): string[] {
   const keys = [...new Set(operations.map(({ key }) => key))];
   return keys.flatMap((key) => {
@@ -102,7 +103,7 @@ function judgeKey(operations: readonly Operation[], values: readonly string[]): 
   return wrong.concat(judgeOrder(seen));
 }
 
-/** Rule 2: goes through calls and returns in their order. */
+/** Checks rule 2 by visiting calls and returns in time order. */
 function judgeOrder(seen: readonly { operation: Operation; version: number }[]): string[] {
   const wrong: string[] = [];
   const moments = seen.flatMap(({ operation, version }) => [

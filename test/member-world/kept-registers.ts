@@ -1,7 +1,7 @@
 /**
- * Registers whose state outlives their process: what was flushed lies on a shelf beside the world,
- * and a flush takes a while and is lost when the process ends before. The shelf is asked what the
- * engine promises: a machine is never given an entry that it holds already.
+ * Registers whose state outlives their process. Flushed state is stored on a `Shelf` outside the
+ * simulation; a flush takes time and is lost if the process dies first. They also check the
+ * engine's guarantee that a machine never receives an entry that it already holds.
  */
 import type { CommandContext, Kept, KeptMark, Outcome } from '../../src/engine/group/machine.ts';
 import type { Clock } from '../../src/ports/clock.ts';
@@ -17,13 +17,13 @@ interface Saved {
 export class Shelf {
   saved: Saved | undefined;
   flushes = 0;
-  /** Processes that went on from what is saved. */
+  /** How many processes resumed from the saved state. */
   resumed = 0;
-  /** Snapshots that were taken back. */
+  /** How many snapshots were restored. */
   restored = 0;
 }
 
-/** Commands in memory alone, at which the engine shall flush, and wait. */
+/** The counts of unflushed commands at which the engine should flush, and wait. */
 const muchCommands = 25;
 const fullCommands = 60;
 

@@ -1,7 +1,7 @@
 /**
- * Machines that keep their state in a store of their own: processes crash between flushes and in
- * the midst of them, fall far behind and are sent snapshots; nothing is applied twice, nothing is
- * lost, and the log does not grow.
+ * Machines that persist their state in their own store. Processes crash between and during flushes,
+ * fall far behind and receive snapshots. Nothing is applied twice or lost, and the log is
+ * compacted.
  */
 import { describe, expect, it } from 'vitest';
 import { Faults } from './faults.ts';
@@ -25,7 +25,7 @@ function keptWorld(seed: number, thinkMs: number) {
 }
 
 describe('machines kept in a store', () => {
-  it.each(seedsOr([501], [503]))('keep their word through faults, seed %i', async (seed) => {
+  it.each(seedsOr([501], [503]))('keep their guarantees through faults, seed %i', async (seed) => {
     const { world, shelf } = keptWorld(seed, 40);
     const faults = new Faults(world);
     await world.allRunning();
@@ -41,23 +41,26 @@ describe('machines kept in a store', () => {
     }
   });
 
-  it.each(seedsOr([511], [512]))('give a file to who is far behind, seed %i', async (seed) => {
-    const { world, shelf } = keptWorld(seed, 5);
-    await world.allRunning();
-    await world.until(() => world.history.count('done') > 10, 60_000);
-    world.crash('c');
-    const done = world.history.count('done');
-    await world.until(() => world.history.count('done') > done + 500, 120_000);
-    world.restart('c');
-    await world.allRunning();
-    await world.finish();
-    expect(shelf('c').restored).toBeGreaterThan(0);
-    // And from there on its store is its own again.
-    world.crash('c');
-    world.clientsActive = true;
-    world.restart('c');
-    await world.allRunning();
-    await world.finish();
-    expect(shelf('c').resumed).toBeGreaterThan(0);
-  });
+  it.each(seedsOr([511], [512]))(
+    'send a snapshot to a member that is far behind, seed %i',
+    async (seed) => {
+      const { world, shelf } = keptWorld(seed, 5);
+      await world.allRunning();
+      await world.until(() => world.history.count('done') > 10, 60_000);
+      world.crash('c');
+      const done = world.history.count('done');
+      await world.until(() => world.history.count('done') > done + 500, 120_000);
+      world.restart('c');
+      await world.allRunning();
+      await world.finish();
+      expect(shelf('c').restored).toBeGreaterThan(0);
+      // After that it resumes from its own store again.
+      world.crash('c');
+      world.clientsActive = true;
+      world.restart('c');
+      await world.allRunning();
+      await world.finish();
+      expect(shelf('c').resumed).toBeGreaterThan(0);
+    },
+  );
 });

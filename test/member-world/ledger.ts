@@ -1,6 +1,6 @@
 /**
- * Commands of sessions that are repeated until they are answered, and commands that are fenced by a
- * leader's term: a ledger keeps all effects, doubled ones too, and clients keep what they were told.
+ * Session commands that are retried until they succeed, and commands fenced by a leader's term. A
+ * ledger records every effect, including duplicates, and clients record their responses.
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import type {
@@ -12,23 +12,23 @@ import type {
 import type { Group } from '../../src/member/groups/group.ts';
 import type { Subject } from '../../src/sim/run/run.ts';
 
-/** What a command was for, and the term that it was let in with. */
+/** A command's identity, and the index and term at which it was applied. */
 interface Effect {
   readonly what: string;
   readonly index: number;
   readonly term: number;
-  /** 0: any. */
+  /** The required term, or 0 for any. */
   readonly required: number;
 }
 
-/** Keeps all effects, doubled ones too. */
+/** Records every effect, including duplicates. */
 export class Ledger implements Machine {
   effects: Effect[] = [];
 
   apply(command: Uint8Array, { index, term }: CommandContext): Outcome {
     const [what = '', required = '0'] = new TextDecoder().decode(command).split(' ');
     this.effects.push({ what, index, term, required: Number(required) });
-    // The answer tells a repetition from a second effect.
+    // Returning the index distinguishes a deduplicated retry from a second effect.
     return { ok: true, value: index };
   }
 
@@ -53,17 +53,17 @@ export class Ledger implements Machine {
   }
 }
 
-/** What clients were told, by what they asked for. */
+/** The responses that clients received, by command. */
 export class Told {
   readonly answers = new Map<string, number>();
   readonly fenced = new Map<string, number>();
-  /** The sequence that each client is at, until that is answered. */
+  /** Each client's current sequence number, which advances on success. */
   readonly sequences = new Map<number, number>();
   repeated = 0;
   refused = 0;
 }
 
-/** Clients and the check of what came of their commands. */
+/** The clients, and the check of their commands' effects. */
 export function ledgerSubject(told: Told): Subject<Group<Ledger>> {
   const inSession = async (group: Group<Ledger>, client: number): Promise<void> => {
     const sequence = told.sequences.get(client) ?? 1;
@@ -79,7 +79,7 @@ export function ledgerSubject(told: Told): Subject<Group<Ledger>> {
         return;
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
-        // The process ends: with it the client, whose last command may or may not have taken effect.
+        // Abort the step. The client's last command may or may not have taken effect.
         if (attempt === 20 || !error.maybeApplied) throw error;
       }
     }

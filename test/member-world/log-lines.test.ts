@@ -1,4 +1,4 @@
-/** What members write into their log at a start: what is no fault is not told as one. */
+/** What members log at startup. Normal conditions must not be logged as problems. */
 import { expect, test } from 'vitest';
 import type { Member } from '../../src/member/member.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
@@ -12,7 +12,7 @@ interface Line {
   readonly message: string;
 }
 
-/** Members whose lines are kept; `names` are those that they open their directories under. */
+/** Members whose logs are captured. `names` overrides the name that a node opens with. */
 function membersOf(
   world: World,
   founders: readonly string[],
@@ -40,7 +40,7 @@ function membersOf(
   return { lines, members, names, start };
 }
 
-test('members that were removed long ago are no warning', async () => {
+test('members that were removed long ago cause no warning', async () => {
   const world = new World({ seed: 78, trap: true });
   const founders = ['a', 'b', 'c', 'd'];
   const { lines, members, start } = membersOf(world, founders);
@@ -66,7 +66,7 @@ test('members that were removed long ago are no warning', async () => {
   expect(ofGone.filter(({ facts }) => 'err' in facts)).toEqual([]);
 });
 
-test('a directory that is opened under another name says so', async () => {
+test('opening a directory under another name logs a warning', async () => {
   const world = new World({ seed: 79, trap: true });
   const { lines, members, names, start } = membersOf(world, ['a']);
   start('a');
@@ -80,7 +80,7 @@ test('a directory that is opened under another name says so', async () => {
   expect(said.map(({ facts }) => facts)).toContainEqual({ name: 'z', directoryOf: 'a' });
 });
 
-test('a process with another secret is told of once, with its address', async () => {
+test('a peer with the wrong secret is logged once, with its address', async () => {
   const world = new World({ seed: 80, trap: true });
   const founders = ['a', 'b', 'c'];
   const secretOf = (node: string) => ({ secret: node === 'd' ? 'another' : 'of all' });
@@ -90,7 +90,7 @@ test('a process with another secret is told of once, with its address', async ()
   start('d');
   const refusals = (name: string) =>
     lines.get(name)!.filter(({ facts: { code } }) => code === 'wrong-secret');
-  // It goes on trying.
+  // It keeps retrying.
   const often = (name: string): boolean => refusals(name).length > 20;
   await world.settleUntil(() => founders.every(often), { limitMs: 60_000 });
   for (const name of founders) {
@@ -99,7 +99,7 @@ test('a process with another secret is told of once, with its address', async ()
   }
 });
 
-test('a member whose name nobody has announced says so, and is missed when it is gone', async () => {
+test('a member that is not in peers logs a warning, and so does its later absence', async () => {
   const world = new World({ seed: 81, trap: true });
   const founders = ['a', 'b', 'c'];
   const { lines, members, start } = membersOf(world, founders);

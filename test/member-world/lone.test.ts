@@ -1,4 +1,4 @@
-/** A member without others, which nobody's message ever wakes: what it is asked it does by itself. */
+/** A single-member cluster, which must make progress without any incoming messages. */
 import { expect, it } from 'vitest';
 import { openMemberOn } from '../../src/member/open-member.ts';
 import { World } from '../../src/sim/world.ts';
@@ -8,38 +8,41 @@ import { seedsOr } from './run.ts';
 /** Shorter than any wait for an election. */
 const soonMs = 900;
 
-it.each(seedsOr([601], [602, 603]))('answers soon after each restart, seed %i', async (seed) => {
-  const world = new World({ seed, trap: true });
-  const node = world.node('a');
-  const answered: number[] = [];
-  let opened = 0;
-  node.run(async (ports) => {
-    const peers = [{ name: 'a', address: 'a:7000' }];
-    const member = await openMemberOn(ports, { name: 'a', dataDir: '', peers });
-    const group = await member.group('registers', new Registers(() => {}));
-    opened++;
-    for (let i = 0; i < 5; i++) {
-      answered.push(
-        (await group.propose(encodeWrite({ key: 'k0', value: `v${i}` }), {
-          timeoutMs: 60_000,
-        })) as number,
-      );
-    }
-  });
-  for (let life = 1; life <= 6; life++) {
-    await world.settleUntil(() => opened === life && answered.length === 5 * life, {
-      limitMs: life === 1 ? 5000 : soonMs,
+it.each(seedsOr([601], [602, 603]))(
+  'responds quickly after each restart, seed %i',
+  async (seed) => {
+    const world = new World({ seed, trap: true });
+    const node = world.node('a');
+    const answered: number[] = [];
+    let opened = 0;
+    node.run(async (ports) => {
+      const peers = [{ name: 'a', address: 'a:7000' }];
+      const member = await openMemberOn(ports, { name: 'a', dataDir: '', peers });
+      const group = await member.group('registers', new Registers(() => {}));
+      opened++;
+      for (let i = 0; i < 5; i++) {
+        answered.push(
+          (await group.propose(encodeWrite({ key: 'k0', value: `v${i}` }), {
+            timeoutMs: 60_000,
+          })) as number,
+        );
+      }
     });
-    node.crash({ power: life % 2 === 0 ? 'lost' : 'kept' });
-    node.restart();
-  }
-  expect(answered).toEqual(Array.from({ length: 30 }, (_, i) => i + 1));
-});
+    for (let life = 1; life <= 6; life++) {
+      await world.settleUntil(() => opened === life && answered.length === 5 * life, {
+        limitMs: life === 1 ? 5000 : soonMs,
+      });
+      node.crash({ power: life % 2 === 0 ? 'lost' : 'kept' });
+      node.restart();
+    }
+    expect(answered).toEqual(Array.from({ length: 30 }, (_, i) => i + 1));
+  },
+);
 
 it.each([
   ['a secret', { secret: 'of both' }],
   ['no secret', {}],
-])('ends when it comes back empty to others that know what it was, with %s', async (_, secret) => {
+])('stops when it returns with an empty disk to peers that know it, with %s', async (_, secret) => {
   const world = new World({ seed: 604, trap: true });
   const joined: string[] = [];
   const ended: unknown[] = [];

@@ -1,4 +1,4 @@
-/** Members whose disks are lost: they come back as others, and nothing is founded beside what is left. */
+/** Members that lose their disks rejoin under new ids, and never bootstrap a second cluster. */
 import { describe, expect, it } from 'vitest';
 import { openMemberOn } from '../../src/member/open-member.ts';
 import type { MemberOptions } from '../../src/member/options.ts';
@@ -22,7 +22,7 @@ function wipe(world: MemberWorld, name: string): void {
   world.restart(name);
 }
 
-/** Whether every member runs and votes in all groups, as far as each of them knows. */
+/** Whether every member is running, and is a voter in all groups in each member's view. */
 function isWhole(world: MemberWorld): boolean {
   const engines = world.names.map((name) => world.running(name)?.engine);
   return engines.every((engine) =>
@@ -38,7 +38,7 @@ function isWhole(world: MemberWorld): boolean {
 
 describe('a member whose disk is lost', () => {
   it.each(seedsOr([902], [901, 903]))(
-    'comes back under another id, through faults, seed %i',
+    'rejoins under a new id despite faults, seed %i',
     async (seed) => {
       const world = open(seed);
       await world.until(() => isWhole(world), 60_000);
@@ -48,7 +48,7 @@ describe('a member whose disk is lost', () => {
         faults.begin(1500);
         const name = world.names[random.below(3)]!;
         wipe(world, name);
-        // It is replaced while this goes on, or somewhere in between when it ends.
+        // The replacement happens during the faults, or is partway done when they end.
         await world.pass(8000 + 8000 * random.fraction());
         faults.heal();
         await world.until(() => isWhole(world), 120_000);
@@ -59,7 +59,7 @@ describe('a member whose disk is lost', () => {
     },
   );
 
-  it('waits while the old one is heard', async () => {
+  it('waits until the old member has been silent long enough', async () => {
     const world = open(911);
     await world.until(() => isWhole(world), 60_000);
     wipe(world, 'c');
@@ -71,7 +71,7 @@ describe('a member whose disk is lost', () => {
 });
 
 describe('two of three members whose disks are lost', () => {
-  it('found nothing anew, and are told what helps', async () => {
+  it('do not bootstrap a new cluster, and log how to recover', async () => {
     const said: string[] = [];
     const say = (_: unknown, message?: string): void => void said.push(message ?? '');
     const logger: Logger = { ...silentLogger, warn: say, error: say, child: () => logger };
@@ -81,7 +81,7 @@ describe('two of three members whose disks are lost', () => {
     world.crash('a');
     wipe(world, 'b');
     wipe(world, 'c');
-    // Nobody is there who could say that there was a cluster.
+    // No running member knows that there was a cluster.
     await world.pass(30_000);
     expect(
       said.some((line) => /cannot bootstrap or join a cluster yet.*a at a:7000/.test(line)),
@@ -99,14 +99,14 @@ describe('two of three members whose disks are lost', () => {
   });
 });
 
-describe('a second process that is started under the name of a member that runs', () => {
-  it('takes nothing from it, and is no reason to give up the majority', async () => {
+describe('a second process started with the name of a running member', () => {
+  it('does not replace it or cause a report of lost quorum', async () => {
     const said: string[] = [];
     const say = (_: unknown, message?: string): void => void said.push(message ?? '');
     const logger: Logger = { ...silentLogger, warn: say, error: say, child: () => logger };
     const world = open(931, { logger });
     await world.until(() => isWhole(world), 60_000);
-    // All have been there for so long that nobody is taken for one that has just not been heard yet.
+    // Wait out the startup period, in which a silent member may just not have connected yet.
     await world.pass(15_000);
     for (const name of world.names) {
       const peers = world.names.map((each) => {

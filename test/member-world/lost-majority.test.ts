@@ -1,4 +1,4 @@
-/** Two of three members are gone for good: the third goes on alone, when it is told to. */
+/** Two of three members are permanently lost, and the third is recovered as the only member. */
 import { expect, it } from 'vitest';
 import { recoverLostMajorityOn } from '../../src/member/cluster/lost-majority.ts';
 import type { Group } from '../../src/member/groups/group.ts';
@@ -9,7 +9,7 @@ import { encodeWrite, Registers } from './registers.ts';
 
 const log = { segmentBytes: 65_536, batchBytesMax: 16_384, reserveBytes: 65_536 };
 
-it('the survivor of a lost majority goes on alone, and the others are refused', async () => {
+it('the survivor of a lost majority continues alone, and the others are rejected', async () => {
   const world = new MemberWorld({ seed: 801, thinkMs: 20 });
   await world.allRunning();
   await world.until(() => world.history.count('done') > 60, 60_000);
@@ -17,7 +17,7 @@ it('the survivor of a lost majority goes on alone, and the others are refused', 
   const node = world.node('a');
   const before = world.running('a')!.group.machine.read('k0');
 
-  // It does not touch a member that runs.
+  // Recovery is rejected while the member is running.
   let result: unknown;
   const settled = (answer: unknown): void => {
     result = answer;
@@ -57,7 +57,7 @@ it('the survivor of a lost majority goes on alone, and the others are refused', 
   await world.world.settleUntil(() => seen.length === 2, { limitMs: 60_000 });
   expect(seen).toEqual([before, before.version + 1]);
 
-  // The others come back: they are told that they are out.
+  // A former member that returns learns that it was removed.
   world.restart('b');
   await world.world.settleUntil(() => world.life('b')?.ended !== undefined, { limitMs: 60_000 });
   expect(world.life('b')?.ended).toMatchObject({ code: 'removed-member' });

@@ -1,6 +1,6 @@
 /**
- * Whole members in the simulated world: the shipping code on simulated ports, with clients in each
- * process, and what must hold looked at after every event.
+ * Complete members in the simulator: production code on simulated ports, with clients in each
+ * process and invariants checked after every event.
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { Engine } from '../../src/engine/engine.ts';
@@ -18,22 +18,22 @@ import { SimulatedCluster } from './simulated-cluster.ts';
 const port = 7000;
 const groupName = 'registers';
 const keys = ['k0', 'k1', 'k2'];
-/** How often operations may fail by name after all is well again: leadership may still move. */
+/** How many final rounds may be tried after faults end, since leadership may still move. */
 const finalRoundsMax = 3;
 
-/** Small files and frequent snapshots, so that short runs meet the ends of both. */
+/** Small segments and frequent snapshots, so that short runs exercise rotation and compaction. */
 const tuning: Tuning = {
   engine: { snapshotAfterBytes: 8192, keptEntries: 20 },
   log: { segmentBytes: 65_536, batchBytesMax: 16_384, reserveBytes: 65_536 },
 };
 
-/** One process of a member, from its start. */
+/** One process lifetime of a member. */
 interface Life {
   readonly number: number;
   member: Member | undefined;
   engine: Engine | undefined;
   group: Group<Registers> | undefined;
-  /** Why it ended; null if it closed as asked. Undefined while it runs, or once it has crashed. */
+  /** Why it stopped, or null after a clean close. Undefined while it runs or if it crashed. */
   ended: QuorateError | null | undefined;
 }
 
@@ -44,7 +44,7 @@ export interface MemberWorldOptions {
   readonly thinkMs?: number;
   readonly onEvent?: (line: string) => void;
   readonly quiet?: boolean;
-  /** What is set otherwise on a member. */
+  /** Engine setting overrides for a member. */
   readonly engine?: (name: string) => Tuning['engine'];
   /** The machine of a member's process; by default {@link Registers}. */
   readonly machine?: (name: string, ports: Ports, observe: Observer) => Registers;
@@ -54,9 +54,9 @@ export class MemberWorld extends SimulatedCluster {
   readonly history = new History();
   /** Further options for the members that start from now on. */
   readonly options = new Map<string, Partial<MemberOptions>>();
-  /** What was found wrong so far. */
+  /** The violations found so far. */
   readonly wrong: string[] = [];
-  /** Whether clients go on to ask. */
+  /** Whether clients keep sending requests. */
   clientsActive = true;
   readonly #lives = new Map<string, Life>();
   readonly #clients: number;
@@ -93,18 +93,18 @@ export class MemberWorld extends SimulatedCluster {
     return this.#lives.get(name);
   }
 
-  /** The process of a member and its machine, while it runs and takes part. */
+  /** A member's process and group, if it is running and has opened the group. */
   running(name: string): (Life & { group: Group<Registers>; engine: Engine }) | undefined {
     const life = this.#lives.get(name);
     const there = life?.group !== undefined && life.ended === undefined;
     const node = this.node(name);
-    // A process that was just started has no life of its own yet.
+    // A process that has just started has no `Life` record yet.
     return there && node.running && node.starts === life.number
       ? (life as Life & { group: Group<Registers>; engine: Engine })
       : undefined;
   }
 
-  /** Who leads the group, in the latest term. */
+  /** The group's leader in the latest term. */
   leader(): string | undefined {
     const leading = this.names.filter((name) => this.running(name)?.group.leadership.isLeader);
     leading.sort((a, b) => this.#termOf(b) - this.#termOf(a));
@@ -115,7 +115,7 @@ export class MemberWorld extends SimulatedCluster {
     return this.running(name)!.group.leadership.term;
   }
 
-  /** Where all replicas stand, for messages of failed runs. */
+  /** Describes all replicas, for failure messages. */
   describe(): string {
     const lines = this.names.map((name) => {
       const there = this.running(name);
@@ -146,7 +146,7 @@ export class MemberWorld extends SimulatedCluster {
     await this.until(() => this.names.every((name) => this.running(name)), limitMs);
   }
 
-  /** All is well again: everything pending must finish, and all replicas come together. */
+  /** After faults end, waits for pending operations to finish and replicas to converge. */
   async finish(limitMs = 60_000): Promise<void> {
     this.clientsActive = false;
     await this.until(() => this.#settled(), limitMs);
@@ -157,7 +157,7 @@ export class MemberWorld extends SimulatedCluster {
     this.judge();
   }
 
-  /** Writes and reads on every member; false where leadership just changed and one failed by name. */
+  /** Writes and reads on every member. Returns false if one failed, as after a leader change. */
   async #finalRound(limitMs: number): Promise<boolean> {
     for (const name of this.names) {
       const { group, number } = this.running(name)!;
@@ -169,14 +169,14 @@ export class MemberWorld extends SimulatedCluster {
     return last.every(({ outcome }) => outcome === 'done');
   }
 
-  /** The history so far must be explained by what a member that runs has. */
+  /** Checks the history so far against a running member's state. */
   judge(): void {
     const machine = this.names.map((name) => this.running(name)?.group.machine).find(Boolean)!;
     const found = judge(this.history.operations, (key) => machine.valuesOf(key));
     if (found.length > 0) throw new Error(found.join('\n'));
   }
 
-  /** No operation of a living process is under way, and all processes take part. */
+  /** Whether all members are running and none of their operations is in flight. */
   #settled(): boolean {
     if (!this.names.every((name) => this.running(name))) return false;
     return !this.history.operations.some(
@@ -270,9 +270,9 @@ export class MemberWorld extends SimulatedCluster {
     this.history.failed(operation, error.code, error.maybeApplied);
   }
 
-  // What must hold at every moment.
+  // Invariants.
 
-  /** Same applied index, same state, on every replica, in every life. */
+  /** Replicas at the same applied index must have the same state, across restarts too. */
   #observe(name: string, index: number, hash: number): void {
     const known = this.#hashes.get(index);
     if (known === undefined) this.#hashes.set(index, { hash, name });
@@ -281,7 +281,7 @@ export class MemberWorld extends SimulatedCluster {
     }
   }
 
-  /** One leader a term, and terms that never go back, not even over a crash. */
+  /** Checks that each term has at most one leader, across crashes too. */
   #look(): void {
     for (const name of this.names) {
       const life = this.#lives.get(name);
@@ -299,7 +299,7 @@ export class MemberWorld extends SimulatedCluster {
     }
   }
 
-  /** Looks at every vote that leaves a member: one a term, and none of a term before. */
+  /** Checks every outgoing vote: one per term, and none for a past term. */
   #watchVotes(name: string, { messages, self }: Engine): void {
     const send = messages.send.bind(messages);
     messages.send = (replica, message) => {

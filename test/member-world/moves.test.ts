@@ -1,11 +1,11 @@
-/** Members that move and members that come: what must survive a crash at the worst moment. */
+/** Address changes and joins, which must survive a crash at any point. */
 import { describe, expect, it } from 'vitest';
 import type { Member } from '../../src/member/member.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
 import { MemberWorld } from './member-world.ts';
 
-describe('all members’ addresses changed at once', () => {
-  it('they find each other by what they are told at their start', async () => {
+describe('when all members change their addresses at once', () => {
+  it('they find each other through the configured peers', async () => {
     const world = new MemberWorld({ seed: 601, thinkMs: 20 });
     await world.allRunning();
     await world.until(() => world.history.count('done') > 20, 60_000);
@@ -17,7 +17,7 @@ describe('all members’ addresses changed at once', () => {
     const done = world.history.count('done');
     await world.until(() => world.history.count('done') > done + 20, 60_000);
     await world.finish();
-    // From now on the cluster knows, and nobody needs to be told.
+    // The new addresses are now replicated, so they no longer need to be configured.
     for (const name of world.names) {
       const { members } = world.running(name)!.engine.system.state;
       expect(members.map(({ address }) => address)).toEqual(['a:7100', 'b:7100', 'c:7100']);
@@ -25,8 +25,8 @@ describe('all members’ addresses changed at once', () => {
   });
 });
 
-describe('all members have moved, and each knows some addresses, but not whose they are', () => {
-  it('they ask there who it is, and find each other', async () => {
+describe('when all members have moved, and each knows some addresses but not their owners', () => {
+  it('they identify the member at each address and reconnect', async () => {
     const world = new MemberWorld({ seed: 604, thinkMs: 20 });
     await world.allRunning();
     await world.until(() => world.history.count('done') > 20, 60_000);
@@ -46,8 +46,8 @@ describe('all members have moved, and each knows some addresses, but not whose t
   });
 });
 
-describe('names that lead to other machines than before', () => {
-  it('are resolved anew each time', async () => {
+describe('host names that resolve to new addresses', () => {
+  it('are resolved again for each connection', async () => {
     const world = new MemberWorld({ seed: 605, thinkMs: 20 });
     await world.allRunning();
     await world.until(() => world.history.count('done') > 20, 60_000);
@@ -64,7 +64,7 @@ describe('names that lead to other machines than before', () => {
 });
 
 describe('a process that dies while it joins', () => {
-  it('at any call of a port: it becomes one member, whenever that was', async () => {
+  it('is added exactly once, whichever port call it crashes at', async () => {
     const died = new Set<string>();
     for (let call = 1; call < 80; call += 4) {
       const world = new MemberWorld({ seed: 610 + call, thinkMs: 50 });
@@ -95,7 +95,7 @@ describe('a process that dies while it joins', () => {
       expect(world.running('a')!.engine.system.state.nextMemberId, `call ${call}`).toBe(5);
       node.crash();
     }
-    // It has died in between as well.
+    // Some crash fell between being registered and writing its identity.
     expect([...died]).toContain('known, not');
   });
 });

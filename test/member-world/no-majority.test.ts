@@ -1,4 +1,4 @@
-/** What members say while most of them are away: that nobody leads, and whom they miss. */
+/** Errors and logs without a quorum say that there is no leader, and who is unreachable. */
 import { expect, it } from 'vitest';
 import type { Member } from '../../src/member/member.ts';
 import { openMemberOn } from '../../src/member/open-member.ts';
@@ -14,7 +14,7 @@ const peers = names.map((name) => ({ name, address: `${name}:7000` }));
 const missing =
   /the group has no leader, and there is no connection to b at b:7000 \(.+\), c at c:7000 \(.+\)$/;
 
-/** Opens something on each of three machines, again at each of their starts. */
+/** Runs `open` on each of three machines, at every start. */
 async function openThree<Opened>(
   seed: number,
   open: (ports: Ports, options: MemberOptions) => Promise<Opened>,
@@ -45,7 +45,7 @@ async function openThree<Opened>(
   return { world, first: opened.get('a')!, said, fails, crashOthers };
 }
 
-it('a group says with its errors why nothing is decided, and the log says it once', async () => {
+it('group errors explain the lost quorum, and it is logged once', async () => {
   const { world, first, said, fails, crashOthers } = await openThree(
     811,
     async (ports, options) => {
@@ -72,7 +72,7 @@ it('a group says with its errors why nothing is decided, and the log says it onc
   expect(majority()[1]).toBe('quorum restored: a majority of the members is reachable again');
 });
 
-it('a store says the same, still as a timeout', async () => {
+it('store errors explain it too, and keep the code timeout', async () => {
   const {
     world,
     first: store,

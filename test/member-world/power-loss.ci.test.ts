@@ -1,6 +1,6 @@
 /**
- * Power lost at all members at once: the cluster comes back by itself, with all that was
- * acknowledged.
+ * After a power loss on all members at once, the cluster recovers by itself with all acknowledged
+ * writes.
  */
 import { describe, expect, it } from 'vitest';
 import { MemberWorld } from './member-world.ts';
@@ -8,8 +8,8 @@ import { seedsOr } from './run.ts';
 
 const losses = 4;
 
-describe('power lost at all members at once', () => {
-  it.each(seedsOr([101], [102, 103]))('costs nothing acknowledged, seed %i', async (seed) => {
+describe('a power loss on all members at once', () => {
+  it.each(seedsOr([101], [102, 103]))('loses no acknowledged write, seed %i', async (seed) => {
     const world = new MemberWorld({ seed, thinkMs: 10 });
     const random = world.world.randomFor('power');
     await world.allRunning();
@@ -18,7 +18,7 @@ describe('power lost at all members at once', () => {
       await world.until(() => world.history.count('done') > before + 20, 60_000);
       await world.pass(random.below(300));
       for (const name of world.names) world.crash(name, 'lost');
-      // They come back one after another, as machines do.
+      // Real machines restart at different times.
       for (const name of world.names) {
         world.world.after(random.below(2000), `start ${name}`, () => world.restart(name));
       }
@@ -30,7 +30,7 @@ describe('power lost at all members at once', () => {
     expect(world.history.count('done')).toBeGreaterThan(20 * losses);
   });
 
-  it('may come at any call of a port, and again while they recover', async () => {
+  it('is survived at any port call, and again during recovery', async () => {
     const world = new MemberWorld({ seed: 111, thinkMs: 10 });
     const random = world.world.randomFor('power');
     await world.allRunning();

@@ -1,7 +1,6 @@
 /**
- * A replica whose state differs stays quarantined over restarts and losses of power; a start with
- * `repair` gives it the others' state, by a snapshot or by all entries, and a crash on the way only
- * makes it begin again.
+ * A diverged replica stays quarantined across restarts and power losses. Starting with `repair`
+ * restores the peers' state, from a snapshot or the full log, and a crash only restarts the repair.
  */
 import { describe, expect, it } from 'vitest';
 import { machine } from '../../src/machine/definition.ts';
@@ -15,7 +14,7 @@ const victim = 'c';
 
 type Place = 'memory' | 'disk';
 
-/** On the victim it loses writes, as long as it has this flaw. */
+/** A machine that drops some writes while `isFlawed` returns true. */
 const registers = (on: Place, isFlawed: () => boolean) =>
   machine({
     state: { values: map<string, number>({ on }) },
@@ -88,7 +87,7 @@ class Cluster {
     await this.until(ready);
   }
 
-  /** Writes through members that answer, until `done`. */
+  /** Writes through the healthy members until `done`. */
   async write(done: () => boolean): Promise<void> {
     for (let round = 0; !done(); round++) {
       expect(round).toBeLessThan(400);
@@ -118,7 +117,7 @@ class Cluster {
     node.restart();
   }
 
-  /** What the victim answers to a linearizable query: the code of a refusal, or the state. */
+  /** A member's response to a linearizable query: the state, or an error code. */
   async answerOf(name: string): Promise<unknown> {
     let answer: unknown;
     void this.group(name)!
@@ -141,7 +140,7 @@ class Cluster {
     this.flawed = true;
     await this.write(() => this.group(victim)!.quarantine !== undefined);
     this.flawed = false;
-    // Time to keep it.
+    // Allow time to persist the quarantine.
     await this.rounds(5);
   }
 }
@@ -152,7 +151,7 @@ const cases = (['memory', 'disk'] as const).flatMap((on) =>
 
 describe('a quarantined replica', () => {
   it.each(cases)(
-    'stays so over restarts, and is repaired: on %s, %i entries kept',
+    'stays quarantined across restarts until repaired: on %s, %i entries retained',
     async (on, kept) => {
       const cluster = new Cluster(7_001, on, kept);
       await cluster.diverge();
@@ -171,11 +170,11 @@ describe('a quarantined replica', () => {
       expect(cluster.group(victim)!.quarantine).toBeUndefined();
       await cluster.rounds(30);
       expect(await cluster.answerOf(victim)).toBe(await cluster.answerOf('a'));
-      // Until it has caught up it would be repaired once more.
+      // Until it has caught up, a restart would repeat the repair.
       const { volume } = cluster.world.node(victim);
       await cluster.until(() => volume.content('quarantine').length === 20);
       await cluster.rounds(5);
-      // The next comparisons agree, and nothing is remembered of it, with or without the option.
+      // Later hash checks agree and no quarantine remains, even without `repair`.
       cluster.repair = false;
       cluster.restart();
       await cluster.allRun();
@@ -185,7 +184,7 @@ describe('a quarantined replica', () => {
     },
   );
 
-  it.each(['memory', 'disk'] as const)('is repaired though the power goes: on %s', async (on) => {
+  it.each(['memory', 'disk'] as const)('is repaired despite power losses: on %s', async (on) => {
     const cluster = new Cluster(7_002, on, 0);
     await cluster.diverge();
     cluster.repair = true;
@@ -202,7 +201,7 @@ describe('a quarantined replica', () => {
     expect(await cluster.answerOf(victim)).toBe(await cluster.answerOf('a'));
   });
 
-  it('is one of a file that nobody can read: the member refuses by name', async () => {
+  it('refuses to start with quarantine-damaged if its quarantine file is corrupt', async () => {
     const cluster = new Cluster(7_003, 'memory', 0);
     await cluster.diverge();
     const { volume } = cluster.world.node(victim);

@@ -1,6 +1,6 @@
 /**
- * The machine of these tests: registers that remember all that was ever written to them, and a hash
- * of every command in its order. Each apply is told to an observer, who sees all replicas.
+ * The test machine: registers that keep every value ever written, and a running hash of all
+ * commands. Each apply is reported to an observer that sees all replicas.
  */
 import type {
   CommandContext,
@@ -20,7 +20,7 @@ export interface Reading {
   readonly value: string | undefined;
 }
 
-/** Hears how a replica stands after each command, and after each snapshot. */
+/** Receives a replica's index and hash after each command and each restored snapshot. */
 export type Observer = (index: number, hash: number) => void;
 
 interface Image {

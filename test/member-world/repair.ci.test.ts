@@ -1,6 +1,6 @@
 /**
- * A member whose log is damaged is told to repair it from its peers. It takes part again with all
- * that it had acknowledged, and until then its vote and its acknowledgements count for nothing.
+ * A member with a corrupt log repairs it from its peers. It regains everything that it had
+ * acknowledged, and until then its votes and acknowledgements do not count.
  */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { QuorateError } from '../../src/base/errors.ts';
@@ -16,14 +16,14 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-describe('a member with a damaged log', () => {
+describe('a member with a corrupt log', () => {
   it.each(seedsOr([502, 1795238274019], [504, 505]))(
     'repairs itself from its peers, seed %i',
     runRepairs,
     60_000,
   );
 
-  it('refuses to start where it has no peers', async () => {
+  it('refuses to start if it has no peers', async () => {
     const world = new World({ seed: 510, trap: true });
     const node = world.node('d');
     let repair = false;
@@ -55,8 +55,8 @@ describe('a member with a damaged log', () => {
   });
 });
 
-describe('a member that lost what it had acknowledged, and cannot see it', () => {
-  it('is told by its leader: it stops by name, or repairs itself', async () => {
+describe('a member that silently lost acknowledged entries', () => {
+  it('learns of it from the leader, and stops with log-damaged or repairs itself', async () => {
     const world = new MemberWorld({ seed: 530, thinkMs: 20 });
     await world.allRunning();
     await world.until(() => world.leader() !== undefined, 60_000);
@@ -66,7 +66,7 @@ describe('a member that lost what it had acknowledged, and cannot see it', () =>
     const backup = volume.backup();
     const done = world.history.count('done');
     await world.until(() => world.history.count('done') > done + 5, 60_000);
-    // The disk goes back in time, as if its last syncs had been a lie.
+    // Roll the disk back, as if its last syncs had not been durable.
     world.crash(c, 'kept');
     volume.restore(backup);
     world.restart(c);
@@ -80,10 +80,10 @@ describe('a member that lost what it had acknowledged, and cannot see it', () =>
   });
 });
 
-it('repairs a command of which a single bit has turned', () => runTurnedBit(1), 60_000);
+it('repairs a command with a single flipped bit', () => runTurnedBit(1), 60_000);
 
 describe('while a member is being repaired', () => {
-  it('nobody leads who lacks what it had acknowledged', async () => {
+  it('no member that lacks its acknowledged entries becomes leader', async () => {
     const world = new MemberWorld({ seed: 521, thinkMs: 20 });
     const { a, b, c } = await loseTheOtherCopy(world);
     await world.pass(20_000);
@@ -95,7 +95,7 @@ describe('while a member is being repaired', () => {
     await world.finish();
   });
 
-  it('somebody would, were the loss not known: this test can fail', async () => {
+  it('the scenario fails if the loss is not tracked', async () => {
     vi.spyOn(MemberLog.prototype, 'isSuspect').mockReturnValue(false);
     await expect(runLostCopy(524)).rejects.toThrow();
   });

@@ -1,6 +1,6 @@
 /**
- * Runs in which members' logs are damaged again and again, each time at one member, which repairs
- * itself from the others while these may die too.
+ * Runs that repeatedly corrupt one member's log. It repairs itself from the others, which may crash
+ * too.
  */
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
 import type { SimVolume } from '../../src/sim/sim-volume.ts';
@@ -8,7 +8,7 @@ import { MemberWorld } from './member-world.ts';
 
 const rounds = 5;
 
-/** Damages what a member has on disk beside its identity and snapshots, in one way or several. */
+/** Corrupts a member's log or vote file, in one or more ways. */
 function damage(volume: SimVolume, random: SeededRandom): string {
   const segments = volume.files().filter((name) => /log\/.*\.log$/.test(name));
   const segment = segments[random.below(segments.length)]!;
@@ -43,7 +43,7 @@ function damage(volume: SimVolume, random: SeededRandom): string {
   }
 }
 
-/** One run; throws with the story of the damage where it fails. */
+/** One run. On failure it throws with a list of the injected corruptions. */
 export async function runRepairs(seed: number): Promise<void> {
   const world = new MemberWorld({ seed, thinkMs: 20 });
   const random = world.world.randomFor('damage');
@@ -69,7 +69,7 @@ export async function runRepairs(seed: number): Promise<void> {
         world.restart(other);
       }
       if (random.below(3) === 0) {
-        // It dies while it is being repaired, and goes on without being told again.
+        // Crash it during the repair, which must resume after the restart.
         world.restart(victim);
         world.node(victim).crashAtCall(1 + random.below(200));
         await world.pass(500);
@@ -80,7 +80,7 @@ export async function runRepairs(seed: number): Promise<void> {
       await world.until(() => trusted(world), 60_000);
       await world.finish();
       world.clientsActive = true;
-      // Now one of the others may go: it counts.
+      // It counts toward the quorum again, so another member may fail.
       const other = world.names.find((name) => name !== victim)!;
       world.crash(other);
       const done = world.history.count('done');
@@ -105,7 +105,7 @@ export function trusted(world: MemberWorld): boolean {
   });
 }
 
-/** What was acknowledged by a and c alone is lost by c, then a goes away; b comes back. */
+/** c loses entries that only a and c acknowledged. Then a crashes and b reconnects. */
 export async function loseTheOtherCopy(
   world: MemberWorld,
 ): Promise<{ a: string; b: string; c: string }> {
@@ -130,7 +130,7 @@ export async function loseTheOtherCopy(
   return { a, b, c };
 }
 
-/** Nobody leads who lacks what was lost so; and then all goes on. Throws where it does not. */
+/** Checks that no member without the lost entries leads, and that the cluster then recovers. */
 export async function runLostCopy(seed: number): Promise<void> {
   const world = new MemberWorld({ seed, thinkMs: 20 });
   const { a } = await loseTheOtherCopy(world);
@@ -140,12 +140,12 @@ export async function runLostCopy(seed: number): Promise<void> {
   await world.finish();
 }
 
-/** Printable bytes in a row that are taken for a command. */
+/** A run of this many printable bytes counts as a command. */
 const commandBytes = 10;
 
 /**
- * A bit of a command in one member's log is turned, where no snapshot stands for it yet. The member
- * repairs it; were it not noticed, its state would differ from then on. Throws where it does.
+ * Flips a bit in a logged command that no snapshot covers yet. The member must repair it, or its
+ * state would diverge, in which case this throws.
  */
 export async function runTurnedBit(seed: number): Promise<void> {
   const world = new MemberWorld({ seed, thinkMs: 20 });

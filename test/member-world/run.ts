@@ -1,11 +1,11 @@
-/** One run: members, clients and faults from one seed; and the line that repeats one that failed. */
+/** One seeded run of members, clients and faults. A failure includes the command to repeat it. */
 import { Faults } from './faults.ts';
 import { MemberWorld } from './member-world.ts';
 
-/** How long faults come, in virtual time. */
+/** How long faults are injected, in virtual time. */
 const faultyMs = 12_000;
 
-/** What a run was like, for tests that ask whether runs are worth anything. */
+/** Statistics of a run, so that tests can check that it exercised enough. */
 export interface RunSummary {
   readonly done: number;
   readonly failed: number;
@@ -14,7 +14,7 @@ export interface RunSummary {
   readonly digest: string;
 }
 
-/** Faults from the beginning, then none: nothing that was acknowledged is lost, and all finishes. */
+/** Injects faults, then heals. Nothing acknowledged may be lost, and everything must finish. */
 export async function runSeed(seed: number): Promise<RunSummary> {
   const world = new MemberWorld({ seed });
   const faults = new Faults(world);
@@ -41,8 +41,9 @@ export async function runSeed(seed: number): Promise<RunSummary> {
 }
 
 /**
- * The seed that the environment asks for, or these.
- * @param more where time is no matter, as on a machine for continuous integration
+ * Returns `QUORATE_SEED` if it is set, or else `seeds`.
+ *
+ * @param more additional seeds that run only in CI
  */
 export function seedsOr(seeds: readonly number[], more: readonly number[] = []): readonly number[] {
   const asked = process.env.QUORATE_SEED;

@@ -1,6 +1,6 @@
 /**
- * A leader whose disk or event loop stalls gives leadership away: to a member that can do its work,
- * and before its clients have waited in vain for long.
+ * A leader whose disk or event loop stalls hands leadership to a healthy member, before clients
+ * have waited long.
  */
 import { describe, expect, it } from 'vitest';
 import { healthyDisk } from '../../src/sim/disk-faults.ts';
@@ -16,10 +16,10 @@ async function ledWorld(seed: number): Promise<{ world: MemberWorld; leader: str
 }
 
 describe('a leader that stalls', () => {
-  it.each(seeds)('at its disk is followed by another, seed %i', async (seed) => {
+  it.each(seeds)('on its disk is replaced, seed %i', async (seed) => {
     const { world, leader } = await ledWorld(seed);
     const { volume } = world.node(leader);
-    // It goes on to send heartbeats all the time: nobody else would find anything wrong with it.
+    // It keeps sending heartbeats, so no follower would notice the problem.
     volume.faults = { ...healthyDisk, stallChance: 1, stallMs: [600_000, 600_000] };
     const isFollowed = () => world.leader() !== undefined && world.leader() !== leader;
     await world.until(isFollowed, 20_000);
@@ -33,12 +33,12 @@ describe('a leader that stalls', () => {
     await world.finish();
   });
 
-  it.each(seeds)('in its event loop has handed over soon after, seed %i', async (seed) => {
+  it.each(seeds)('in its event loop hands over soon afterwards, seed %i', async (seed) => {
     const { world, leader } = await ledWorld(seed);
     const { electionTicks, tickMs } = { electionTicks: 20, tickMs: 50 };
     const node = world.node(leader);
     node.pause();
-    // Just the shortest time after which others may think of an election: mostly they do not yet.
+    // Just past the minimum election timeout, when most followers have not campaigned yet.
     await world.pass(electionTicks * tickMs + 2 * tickMs);
     node.resume();
     const isFollowed = () => world.leader() !== undefined && world.leader() !== leader;

@@ -1,4 +1,4 @@
-/** Where members listen, and where the others are told to look for them. */
+/** The listen and advertised addresses of members. */
 import { mkdir } from 'node:fs/promises';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -49,7 +49,7 @@ describe('a member that listens on all addresses', () => {
       ownAddresses: () => ownAddresses,
     });
 
-  test('is known under one that others reach', () => {
+  test('advertises an address that peers can reach', () => {
     expect(about('0.0.0.0')).toBe('10.0.0.5:7001');
     expect(about('::')).toBe('10.0.0.5:7001');
     expect(about('::', own.slice(0, 2))).toBe('[fd00::5]:7001');
@@ -60,7 +60,7 @@ describe('a member that listens on all addresses', () => {
     expect(about('::1')).toBe('[::1]:7001');
   });
 
-  test('is found there by another one', async () => {
+  test('can be joined at its advertised address', async () => {
     const dir = await folder();
     const a = await open({ name: 'a', dataDir: `${dir}/a`, listen: '0.0.0.0:0' });
     await until('its address', () => addressOf(a, 'a') !== undefined);
@@ -72,7 +72,7 @@ describe('a member that listens on all addresses', () => {
   });
 });
 
-test('members on an IPv6 address link', async (context) => {
+test('members connect over IPv6', async (context) => {
   const dir = await folder();
   let a: Member;
   try {
@@ -106,7 +106,7 @@ test('a wrong address to join through is named in the log', async () => {
   await expect(opening).rejects.toMatchObject({ code: 'closing' });
 });
 
-test('workers of node:cluster are members', async () => {
+test('node:cluster workers can be members', async () => {
   const dir = await folder();
   const names = ['a', 'b', 'c'];
   const ports = await freePorts(3);

@@ -1,4 +1,4 @@
-/** Members with many small groups, which fall quiet soon after their last command. */
+/** Members with many small groups, which quiesce soon after their last command. */
 import {
   type Machine,
   type MemberOptions,

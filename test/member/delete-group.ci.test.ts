@@ -1,4 +1,4 @@
-/** Groups that are deleted: nothing of them is left on any member, and their names are free. */
+/** Deleting a group removes its data from every member and frees its name. */
 import { existsSync, readdirSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { machine, map, type TestCluster, testCluster } from '../../src/index.ts';
@@ -31,7 +31,7 @@ function filesOf(path: string, folder: string): string[] {
   return existsSync(`${path}/${folder}`) ? readdirSync(`${path}/${folder}`) : [];
 }
 
-test('snapshots go, what is open fails by name, and the name is free', async () => {
+test('removes snapshots, fails open handles with group-deleted, and frees the name', async () => {
   const opened = await cluster();
   const groups = await opened.group('old', () => new Journal());
   const [{ id }, first, second] = [groups[0]!, opened.members[0]!, opened.members[1]!];
@@ -62,7 +62,7 @@ test('snapshots go, what is open fails by name, and the name is free', async () 
   expect(await again[0]!.propose(line)).toBe(1);
 });
 
-test('a member that was away removes it when it is back; its store is not taken for another', async () => {
+test('an offline member deletes the group on return, and does not reuse its store', async () => {
   const opened = await cluster();
   const [before] = await opened.group('kept', kept);
   await before!.commands.set(1);
@@ -76,14 +76,14 @@ test('a member that was away removes it when it is back; its store is not taken 
   );
   await fresh[0]!.commands.set(2);
   const back = await opened.restart(2);
-  // Who is still behind would find the old one, and be told that it was deleted.
+  // A lagging member would open the old group and get `group-deleted`.
   await until('the news', () => back.groups().some(({ id }) => id > before!.id));
   const group = await back.group('kept', kept);
   expect(await group.queries.get()).toBe(2);
   expect(back.engine.log.group(before!.id)).toBeUndefined();
 });
 
-test('the store goes also on a member that was away and never opens the name again', async () => {
+test('an offline member deletes the store even if it never reopens the name', async () => {
   const opened = await cluster();
   const [before] = await opened.group('kept/1', kept);
   const [stays] = await opened.group('stays', kept);
@@ -101,7 +101,7 @@ test('the store goes also on a member that was away and never opens the name aga
   expect(await again.queries.get()).toBe(1);
 });
 
-test('names are checked', async () => {
+test('rejects invalid names', async () => {
   const opened = await testCluster({ members: 1 });
   ends.push(() => opened.close());
   const [member] = opened.members;

@@ -1,4 +1,4 @@
-/** A machine for tests: it keeps every command as text, in order, and refuses the word `refuse`. */
+/** A test machine that records every command as text, in order, and rejects the word `refuse`. */
 import { type Machine, type MachineRestore, type Outcome, QuorateError } from '../../src/index.ts';
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -6,7 +6,7 @@ export const text = (from: Uint8Array): string => new TextDecoder().decode(from)
 
 export class Journal implements Machine {
   lines: string[] = [];
-  /** How often a snapshot was taken back. */
+  /** How many snapshots were restored. */
   restored = 0;
 
   apply(command: Uint8Array): Outcome {

@@ -1,4 +1,4 @@
-/** A snapshot of a large state is taken a piece a turn: commands go on to be applied all the while. */
+/** A large snapshot is taken one chunk per event loop turn, while commands keep being applied. */
 import { expect, test } from 'vitest';
 import { type Machine, type MachineRestore, testCluster } from '../../src/index.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
@@ -27,11 +27,11 @@ class Turns {
   }
 }
 
-/** Has a large state, and notes when each piece of it is taken. */
+/** A machine with a large state that records when each snapshot chunk is taken. */
 class Large implements Machine {
   readonly #turns: Turns;
   applied = 0;
-  /** The turn in which each piece of the first snapshot was taken, and what was applied by then. */
+  /** For each chunk of the first snapshot, its turn and the number of commands applied by then. */
   readonly taken: { readonly turn: number; readonly applied: number }[] = [];
 
   constructor(turns: Turns) {
@@ -55,7 +55,7 @@ class Large implements Machine {
   }
 }
 
-test('one piece of a snapshot a turn, and commands are applied between them', async () => {
+test('takes one snapshot chunk per turn, and applies commands in between', async () => {
   const turns = new Turns();
   const cluster = await testCluster({
     members: 1,

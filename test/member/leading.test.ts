@@ -1,4 +1,4 @@
-/** Jobs that run where the leader is, what they propose, and commands that take effect once. */
+/** Leader jobs, their proposals, and exactly-once commands. */
 import { afterEach, expect, test } from 'vitest';
 import { type Group, type TestCluster, testCluster } from '../../src/index.ts';
 import { counters } from '../machine/named-counters.ts';
@@ -21,7 +21,7 @@ async function leaderOf<Some extends Group>(groups: readonly Some[]): Promise<So
   return groups.find(({ leadership }) => leadership.isLeader)!;
 }
 
-test('a job runs on exactly the leader, moves with leadership, and ends with its value', async () => {
+test('a job runs only on the leader, follows leadership, and resolves to its result', async () => {
   const groups = await (await cluster()).group('jobs', () => new Journal());
   const running = new Set<number>();
   const runs: number[] = [];
@@ -37,7 +37,7 @@ test('a job runs on exactly the leader, moves with leadership, and ends with its
     }),
   );
   const ended = Promise.allSettled(jobs);
-  // On a machine that is busy another may be elected just now.
+  // On a busy machine, another leader may be elected at any time.
   const isLeading = (at: number): boolean => groups[at]!.leadership.isLeader;
   await until('a run', () => running.size === 1 && [...running].every(isLeading));
   const [before] = running;
@@ -54,7 +54,7 @@ test('a job runs on exactly the leader, moves with leadership, and ends with its
   expect(codes.toSorted()).toEqual([after, 'closing', 'closing'].toSorted());
 });
 
-test('what a job proposes after another member has taken over is refused', async () => {
+test('proposals of a job are rejected after another member takes over', async () => {
   const opened = await cluster();
   const groups = await opened.group('jobs', counters);
   const leader = await leaderOf(groups);
@@ -65,10 +65,10 @@ test('what a job proposes after another member has taken over is refused', async
       (error: { code: string }) => told.push(error.code),
     );
   const late = leader.lead(async ({ signal, commands, propose }) => {
-    // It begins anew if another is elected by itself.
+    // The job restarts if leadership changes spontaneously.
     told.splice(0);
     await tell(commands.inc('led'));
-    // The signal alone would not do: it also fires where the others are too busy to answer.
+    // The signal is not enough: it also fires when the peers are too busy to respond.
     await until('another leader', async () => {
       const isOver = groups.some((group) => group !== leader && group.leadership.isLeader);
       if (!isOver) await leader.transferLeadership().catch(() => {});
@@ -80,13 +80,13 @@ test('what a job proposes after another member has taken over is refused', async
   late.catch(() => {});
   const other = groups.find((group) => group !== leader)!;
   await until('both refusals', () => told.length === 3);
-  // Refused in the next term, or appended in the last one and lost with it.
+  // Rejected in the next term, or appended in the previous one and lost with it.
   const refusal = expect.stringMatching(/^(stale-term|leadership-lost)$/);
   expect(told).toEqual([expect.any(Number), refusal, refusal]);
   expect(await other.queries.get('led')).toBe(told[0]);
 });
 
-test('the error of a job comes back, and a signal gives a job up', async () => {
+test('lead() rejects with the error of its job, and a signal aborts the job', async () => {
   const groups = await (await cluster()).group('jobs', () => new Journal());
   const leader = await leaderOf(groups);
   const broken = leader.lead(() => {
@@ -104,7 +104,7 @@ test('the error of a job comes back, and a signal gives a job up', async () => {
   await expect(endless).rejects.toMatchObject({ code: 'aborted' });
 });
 
-test('a command with a key takes effect once, on whichever member it is repeated', async () => {
+test('a command with an idempotency key is applied once, whichever member retries it', async () => {
   const opened = await cluster();
   const groups = await opened.group('counters', counters);
   const once = { idempotencyKey: 'order 7' };
@@ -123,7 +123,7 @@ test('a command with a key takes effect once, on whichever member it is repeated
   });
 });
 
-test('a machine that stands still while a member closes ends its jobs, and not the process', async () => {
+test('an event loop stall during close ends jobs without crashing the process', async () => {
   const opened = await testCluster({ members: 1, options: { tickMs: 5 } });
   const [group] = await opened.group('jobs', () => new Journal());
   let begun = false;
@@ -140,7 +140,7 @@ test('a machine that stands still while a member closes ends its jobs, and not t
   await closing;
 });
 
-test('a member that closes tells its job to end, and waits for what that still does', async () => {
+test('close() aborts a job and waits for its remaining work', async () => {
   const opened = await cluster(1);
   const leader = await leaderOf(await opened.group('jobs', counters));
   const steps: unknown[] = [];
@@ -158,7 +158,7 @@ test('a member that closes tells its job to end, and waits for what that still d
   expect(steps).toEqual(['closing', 1, 'ended', 'closing']);
 });
 
-test('a member that closes waits no longer than it is told for a job that does not end', async () => {
+test('close() waits at most graceMs for a job that does not end', async () => {
   const opened = await cluster(1);
   const leader = await leaderOf(await opened.group('jobs', counters));
   let signal: AbortSignal | undefined;

@@ -1,4 +1,4 @@
-/** Members that were announced as learners follow all groups, and vote only when they are told to. */
+/** Members announced as learners replicate all groups, and vote only once promoted. */
 import path from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { type Member, openMember } from '../../src/index.ts';
@@ -17,7 +17,7 @@ afterEach(async () => {
 
 const addressOf = ({ address }: Member): string => `${address.host}:${address.port}`;
 
-test('a learner that was announced stays one until it is promoted, others vote by themselves', async () => {
+test('an announced learner waits for promotion, while other members become voters automatically', async () => {
   const directory = await temporaryDirectory();
   ends.push(() => directory.remove());
   const open = async (name: string, more: { join?: string[]; listen?: string }) => {
@@ -50,7 +50,7 @@ test('a learner that was announced stays one until it is promoted, others vote b
   await founder.group.propose(bytes('one'));
   await until('the learner to follow', () => learner.group.machine.lines.length === 1);
 
-  // It comes later and lacks more: when it votes, the learner could have done so for long.
+  // c joins later and further behind, so once it votes the learner has long been eligible.
   await open('c', { join, listen: `127.0.0.1:${unused}` });
   await until('the other newcomer to vote', () => roles().c === 'voter');
   expect(roles()).toEqual({ a: 'voter', b: 'learner, to be promoted', c: 'voter' });

@@ -1,4 +1,4 @@
-/** Two thousand groups on each of three members: they share links and batches, and fall quiet. */
+/** Two thousand groups on each of three members share connections and batches, and quiesce. */
 import { expect, test } from 'vitest';
 import type { Group } from '../../src/index.ts';
 import { until } from '../processes/waiting.ts';
@@ -8,7 +8,7 @@ import { bytes } from './journal.ts';
 const groupsCount = 2000;
 const openedAtOnce = 250;
 
-test('two thousand groups: one connection a peer, one sync a batch, quiet when idle', async () => {
+test('two thousand groups: one connection per peer, one sync per batch, quiet when idle', async () => {
   const cluster = await quietCluster({ requestTimeoutMs: 60_000 });
   try {
     const groups: Group<Count>[] = [];
@@ -24,15 +24,15 @@ test('two thousand groups: one connection a peer, one sync a batch, quiet when i
     const before = batches();
     const answers = await Promise.all(groups.map((group) => group.propose(bytes('x'))));
     expect(answers).toEqual(Array.from({ length: groupsCount }, () => 1));
-    // What comes in one turn is one batch and one sync, of however many groups: a few on each
-    // member, for proposals that are passed on and come in several pieces, not one a group.
+    // All groups' writes in one turn share a batch and a sync. Forwarded proposals arrive in
+    // several chunks, so expect a few batches per member, not one per group.
     const batchesMax = groupsCount / 10;
     for (const [at, count] of batches().entries()) {
       expect(count - before[at]!).toBeLessThan(batchesMax);
     }
     const quiet = () => groups.filter((group) => group.status().quiet).length;
     await until('all to fall quiet', () => quiet() === groupsCount);
-    // One that is quiet still answers.
+    // A quiesced group still serves requests.
     expect(await groups[7]!.propose(bytes('x'))).toBe(2);
     for (const member of cluster.members) {
       expect(member.openConnections).toBe(cluster.members.length - 1);

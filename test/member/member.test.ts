@@ -54,14 +54,14 @@ async function leaderOf(groups: readonly Group<Journal>[]): Promise<Group<Journa
   return groups.find(({ leadership }) => leadership.isLeader)!;
 }
 
-/** The groups beside their leader. */
+/** The replicas other than the leader. */
 async function followersOf(groups: readonly Group<Journal>[]): Promise<Group<Journal>[]> {
   const leader = await leaderOf(groups);
   return groups.filter((group) => group !== leader);
 }
 
 describe('a cluster', () => {
-  test('founded by three at once: each takes proposals and reads what any has written', async () => {
+  test('bootstrapped by three members accepts writes on each and reads them on all', async () => {
     const dir = await folder();
     const ports = await freePorts(3);
     const peers = ports.map((port, i) => ({ name: `m${i}`, address: `127.0.0.1:${port}` }));
@@ -85,7 +85,7 @@ describe('a cluster', () => {
     ]);
   });
 
-  test('keeps its word when all members restart', async () => {
+  test('keeps its data when all members restart', async () => {
     const all = await cluster();
     const groups = await all.group('j', () => new Journal());
     await groups[2]!.propose(bytes('kept'));
@@ -96,7 +96,7 @@ describe('a cluster', () => {
     }
   });
 
-  test('a member that is removed ends, its successor takes part', async () => {
+  test('stops a removed member, and lets a replacement join', async () => {
     const all = await cluster();
     const [first, second, third] = all.members as [Member, Member, Member];
     const groups = await all.group('j', () => new Journal());
@@ -114,7 +114,7 @@ describe('a cluster', () => {
 });
 
 describe('requests', () => {
-  test('a signal gives up waiting; what was proposed may have taken effect', async () => {
+  test('a signal aborts the wait, and the proposal may have been applied', async () => {
     const all = await cluster();
     const groups = await all.group('j', () => new Journal());
     const [follower] = await followersOf(groups);
@@ -127,13 +127,13 @@ describe('requests', () => {
     expect(await follower!.read(({ lines }) => lines)).not.toContain('never');
   });
 
-  test('without a majority: in no log, or maybe applied; and reads time out', async () => {
+  test('without a quorum, writes fail with no-leader or an unknown outcome, and reads time out', async () => {
     const all = await cluster();
     const groups = await all.group('j', () => new Journal());
     const leader = await leaderOf(groups);
     const kept = groups.indexOf(leader);
     await Promise.all(all.members.filter((_, i) => i !== kept).map((member) => member.close()));
-    // Whether the leader has noticed already that it is alone decides which of the two it is.
+    // The outcome depends on whether the leader has already noticed that it is alone.
     const failed: { code: string; maybeApplied: boolean } = await leader
       .propose(bytes('lonely'), { timeoutMs: 300 })
       .then(
@@ -146,14 +146,14 @@ describe('requests', () => {
     await expect(leader.readIndex({ timeoutMs: 200 })).rejects.toMatchObject({ code: 'timeout' });
   });
 
-  test('a required term fences out who has led before', async () => {
+  test('requiredTerm fences out a former leader', async () => {
     const all = await cluster();
     const groups = await all.group('j', () => new Journal());
     const leader = await leaderOf(groups);
     const { term: requiredTerm } = leader.leadership;
     await leader.propose(bytes('mine'), { requiredTerm });
     await leader.transferLeadership();
-    // Together with one that requires nothing, and goes through.
+    // An unfenced proposal sent at the same time succeeds.
     const [fenced, free] = await Promise.allSettled([
       leader.propose(bytes('stale'), { requiredTerm }),
       leader.propose(bytes('free')),
@@ -163,13 +163,13 @@ describe('requests', () => {
     expect(await leader.read(({ lines }) => lines)).toEqual(['mine', 'free']);
   });
 
-  test('calls go to the leader, whoever asks, outside the log', async () => {
+  test('callLeader() reaches the leader from any member, bypassing the log', async () => {
     const all = await cluster();
     const groups = await all.group('j', () => new Journal());
     for (const [i, group] of groups.entries()) {
       group.onLeaderCall((payload) => bytes(`${text(payload)} to ${i}`));
     }
-    // On a machine that is busy another may be elected at any time.
+    // On a busy machine, another leader may be elected at any time.
     for (const group of groups) {
       await until('the leader to answer', async () => {
         const answer = await group.callLeader(bytes('hello')).then(text, () => 'nobody');
@@ -191,7 +191,7 @@ describe('requests', () => {
 });
 
 describe('leadership', () => {
-  test('is told as it changes, and handed to who is named', async () => {
+  test('changes are reported, and it can be transferred to a given member', async () => {
     const all = await cluster();
     const groups = await all.group('j', () => new Journal());
     const leader = await leaderOf(groups);
@@ -208,7 +208,7 @@ describe('leadership', () => {
     await expect(target!.transferLeadership(99)).rejects.toMatchObject({ code: 'not-a-voter' });
   });
 
-  test('is handed over by a member that closes, before it ends', async () => {
+  test('is transferred before a closing member stops', async () => {
     const all = await cluster();
     const groups = await all.group('j', () => new Journal());
     const leader = await leaderOf(groups);
@@ -221,7 +221,7 @@ describe('leadership', () => {
 });
 
 describe('the listener', () => {
-  test('also serves what is not a member', async () => {
+  test('passes connections from non-members to the service', async () => {
     const dataDir = await folder();
     const member = await open({
       name: 'a',
@@ -250,7 +250,7 @@ describe('the listener', () => {
     expect(heard).toBe('echo {}\n');
   });
 
-  test('lets nobody in who does not know the secret, or whose name is taken', async () => {
+  test('rejects a wrong secret or a name that is taken', async () => {
     const dir = await folder();
     const a = await open({ name: 'a', dataDir: `${dir}/a`, secret: 'open sesame' });
     const join = [addressOf(a)];
@@ -275,7 +275,7 @@ describe('a directory', () => {
     await open({ name: 'a', dataDir });
   });
 
-  test('that was wiped does not come back under the old id', async () => {
+  test('that was wiped cannot rejoin under the old id', async () => {
     const dir = await folder();
     const ports = await freePorts(3);
     const peers = ports.map((port, i) => ({ name: `m${i}`, address: `127.0.0.1:${port}` }));
@@ -294,15 +294,15 @@ describe('a directory', () => {
     const wiped = await open({ name: 'm2', peers, dataDir: `${dir}/wiped`, logger });
     await until('the refusal', () => JSON.stringify(refusals).includes('wrong-incarnation'));
     await groups[1]!.propose(bytes('without it'));
-    // It must not vote: it has forgotten what it once told the others.
+    // It must not vote, because it has forgotten its earlier promises.
     expect(await wiped.closed).toMatchObject({ code: 'wrong-incarnation' });
-    // Its own directory is still welcome.
+    // Its original directory is still accepted.
     const back = await open({ name: 'm2', peers, dataDir: `${dir}/m2` });
     const group = await back.group('j', new Journal());
     expect(await group.read(({ lines }) => lines)).toEqual(['kept', 'without it']);
   });
 
-  test('is let go when opening is given up', async () => {
+  test('is released when opening is aborted', async () => {
     const dataDir = await folder();
     const [port] = await freePorts(1);
     const controller = new AbortController();
@@ -315,7 +315,7 @@ describe('a directory', () => {
 });
 
 describe('a snapshot', () => {
-  test('is made, and sent to a member that was away for longer than the log is kept', async () => {
+  test('is sent to a member that has fallen behind the retained log', async () => {
     const all = await cluster({
       settings: { ...quick.settings, snapshotAfterBytes: 50_000, keptEntries: 10 },
     });

@@ -1,4 +1,4 @@
-/** What a member tells Prometheus, and what it writes into its log of itself. */
+/** A member's Prometheus metrics and its log output about itself. */
 import { afterEach, expect, test } from 'vitest';
 import { type Logger, type TestCluster, testCluster } from '../../src/index.ts';
 import { until } from '../processes/waiting.ts';
@@ -10,7 +10,7 @@ afterEach(async () => {
   cluster = undefined;
 });
 
-/** The lines of a text for Prometheus, by name and labels. */
+/** Parses Prometheus text into values by name and labels. */
 function valuesOf(metrics: string): Map<string, number> {
   const lines = metrics.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
   return new Map(
@@ -30,7 +30,7 @@ const logger: Logger = {
   child: () => logger,
 };
 
-test('metrics say what groups, peers, log and requests do', async () => {
+test('metrics cover groups, peers, the log and requests', async () => {
   cluster = await testCluster({ options: { logger } });
   const groups = await cluster.group('things', () => new Journal());
   for (let n = 0; n < 5; n++) await groups[0]!.propose(bytes(`${n}`));
@@ -57,13 +57,14 @@ test('metrics say what groups, peers, log and requests do', async () => {
   expect(values.get('quorate_request_seconds_count{kind="propose"}')).toBe(6);
   expect(values.get('quorate_request_seconds_bucket{kind="propose",le="+Inf"}')).toBe(6);
   expect(values.get('quorate_requests_pending')).toBe(0);
+  expect(values.get('quorate_longest_turn_seconds')).toBeGreaterThan(0);
 
   const all = await Promise.all(cluster.members.map((member) => member.metrics()));
   const leads = all.map((text) => valuesOf(text).get(`quorate_group_is_leader${group}`));
   expect(leads.sort()).toEqual([0, 0, 1]);
 });
 
-test('a slow request leaves a warning, with what it was and how it ended', async () => {
+test('a slow request logs a warning with its kind and outcome', async () => {
   warnings.length = 0;
   cluster = await testCluster({ members: 1, options: { logger, slowRequestMs: 0 } });
   const [group] = await cluster.group('slow', () => new Journal());
@@ -74,7 +75,7 @@ test('a slow request leaves a warning, with what it was and how it ended', async
   expect(valuesOf(await cluster.members[0]!.metrics()).get('quorate_requests_slow_total')).toBe(1);
 });
 
-test('more proposals on their way than the limit are refused, to be tried again', async () => {
+test('proposals above the pending limit are rejected as retryable', async () => {
   const settings = {
     replica: {
       pendingProposalsMax: 8,
@@ -92,6 +93,6 @@ test('more proposals on their way than the limit are refused, to be tried again'
   expect(refused.map(({ reason }) => [reason.code, reason.retryable, reason.maybeApplied])).toEqual(
     Array.from({ length: 4 }, () => ['over-quota', true, false]),
   );
-  // There is room again.
+  // Capacity is available again.
   expect(await group!.propose(bytes('again'))).toBeDefined();
 });

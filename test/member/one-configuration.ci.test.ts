@@ -1,6 +1,6 @@
 /**
- * The life of a cluster whose members are all opened with the same options each time: it begins, grows,
- * shrinks and loses disks, under load, and nothing that was acknowledged is lost.
+ * The lifecycle of a cluster whose members always start with the same options: it bootstraps,
+ * grows, shrinks and loses disks under load, without losing acknowledged writes.
  */
 import { rm } from 'node:fs/promises';
 import path from 'node:path';
@@ -30,7 +30,7 @@ const counters = machine({
   queries: { get: ({ values }, key: string) => values.get(key) ?? 0 },
 });
 
-/** One process, as a service manager would start it again and again. */
+/** One process, restarted with the same options as a service manager would. */
 class Instance {
   readonly name: string;
   log = '';
@@ -77,7 +77,7 @@ afterAll(async () => {
   await directory.remove();
 });
 
-test('it begins, grows, shrinks, and survives lost disks', async () => {
+test('bootstraps, grows, shrinks, and survives lost disks', async () => {
   const ports = await freePorts(all.length);
   const peers = all.map(({ name }, at) => ({ name, address: `127.0.0.1:${ports[at]}` }));
   const three = peers.slice(0, 3);
@@ -85,7 +85,7 @@ test('it begins, grows, shrinks, and survives lost disks', async () => {
   const untilVoters = (...instances: Instance[]): Promise<void> =>
     until('all to vote', () => instances.every(({ isVoter }) => isVoter));
 
-  // Each is started when the one before says whom it waits for.
+  // Start each member once the previous one logs that it is waiting for it.
   await start(a);
   await until('a to wait for b', () => /waiting.* b at /.test(a.log));
   await start(b);

@@ -1,7 +1,7 @@
 /**
- * A large snapshot on its way to a member over real sockets: no faster than the rate, and after its
- * connection was broken it goes on where it was. Every member is reached through a proxy, which
- * counts what passes and can break the connection over which the most has passed.
+ * A large snapshot transfer over real sockets is rate-limited and resumes after a broken
+ * connection. Each member is reached through a proxy that counts bytes and can break the busiest
+ * connection.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
@@ -14,7 +14,7 @@ import { bytes } from './journal.ts';
 const chunks = 96;
 const chunkBytes = 64 * 2 ** 10;
 const stateBytes = chunks * chunkBytes;
-/** Enough for one snapshot, and not for another that would replace it on its way. */
+/** Enough to trigger one snapshot, but not a second that would replace it in transit. */
 const commands = 44;
 const bytesPerSecondMax = 3 * 2 ** 20;
 
@@ -62,15 +62,18 @@ function chunkOf(chunk: number, applied: number): Uint8Array {
   return content;
 }
 
-/** Connections through here, and what has passed over each. */
+/** A proxy that counts the bytes of each connection. */
 class CountingProxy {
   readonly connections = new Map<Socket, { readonly to: Socket; bytes: number }>();
-  /** All that ever passed. */
+  /** The total over all connections. */
   bytes = 0;
+  /** Drops new connections. */
+  isBlocked = false;
   readonly #server: Server;
 
   constructor(port: number, to: number) {
     this.#server = createServer((socket) => {
+      if (this.isBlocked) return void socket.destroy();
       const through = { to: connect(to, '127.0.0.1'), bytes: 0 };
       this.connections.set(socket, through);
       const count = (data: Buffer): void => {
@@ -128,16 +131,20 @@ async function trio() {
   };
   const all = await Promise.all(names.map((_, at) => open(at)));
   const passed = (): number => proxies.reduce((sum, proxy) => sum + proxy.bytes, 0);
-  /** Breaks the connection over which the most has passed. */
-  const cut = (): void => {
+  /** Breaks the connection that has carried the most bytes. */
+  const cut = async (): Promise<void> => {
     const connections = proxies.flatMap((proxy) => [...proxy.connections]);
     connections.sort(([, one], [, other]) => other.bytes - one.bytes);
+    // A follower redials at once, and could be back before the next chunk is sent.
+    for (const proxy of proxies) proxy.isBlocked = true;
     connections[0]![0].destroy();
+    await until('the transfer to fail', () => said.includes('sending a snapshot failed'));
+    for (const proxy of proxies) proxy.isBlocked = false;
   };
   return { all, open, said, passed, cut };
 }
 
-test('is sent at a rate, and goes on where a broken connection left it', async () => {
+test('a snapshot is rate-limited, and resumes after a broken connection', async () => {
   const { all, open, said, passed, cut } = await trio();
   const [a, , c] = all;
   await c!.member.close();
@@ -151,15 +158,14 @@ test('is sent at a rate, and goes on where a broken connection left it', async (
   await until('most of the snapshot to be there', () => passed() - before > 0.6 * stateBytes);
   expect(said).not.toContain('sending a snapshot failed');
   const cutAt = passed() - before;
-  cut();
+  await cut();
   const { machine, group } = await again;
   await until('all of it to be there', () => machine.restored);
   const tookMs = performance.now() - beganMs;
   const allBytes = passed() - before;
-  expect(said).toContain('sending a snapshot failed');
   expect(machine.restoredChunks).toBe(chunks);
   expect(machine.wrongChunks).toBe(0);
-  // From the start once more it would be as much again as had passed before.
+  // Restarting from the beginning would resend all `cutAt` bytes.
   expect(allBytes).toBeLessThan(stateBytes + cutAt / 2);
   expect(tookMs).toBeGreaterThan((700 * stateBytes) / bytesPerSecondMax);
   expect(await group.propose(bytes('y'))).toBe(commands + 1);

@@ -1,4 +1,4 @@
-/** Leaders of many groups spread over the members, unless they shall not. */
+/** Leadership of many groups is balanced across members. */
 import { afterEach, expect, test } from 'vitest';
 import { type TestCluster, testCluster } from '../../src/index.ts';
 import { until } from '../processes/waiting.ts';
@@ -26,7 +26,7 @@ test('each of three members leads its share of thirty groups, and nothing is los
   const names = Array.from({ length: groupCount }, (_, at) => `group-${at}`);
   const groups = await Promise.all(names.map((name) => opened.group(name, () => new Journal())));
   await Promise.all(groups.map(([group]) => group!.propose(bytes('before'))));
-  // A member that closes has handed all of its groups over, and comes back leading none.
+  // A closing member transfers all its groups, so it returns leading none.
   const back = await opened.restart(2);
   await Promise.all(names.map((name) => back.group(name, new Journal())));
   await until('an even spread', () => {

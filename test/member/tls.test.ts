@@ -1,4 +1,4 @@
-/** Members that speak TLS with each other, with certificates of both sides, on real ports. */
+/** Members with mutual TLS, on real ports. */
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { type Logger, openMember, type TestCluster, testCluster } from '../../src/index.ts';
@@ -38,12 +38,12 @@ async function cluster(): Promise<TestCluster> {
   return opened;
 }
 
-test('members work together, and go on with new certificates without a restart', async () => {
+test('members replicate over TLS, and reload certificates without a restart', async () => {
   const trio = await cluster();
   const groups = await trio.group('things', () => new Journal());
   for (const group of groups) await group.propose(bytes('before'));
   for (const member of trio.members) member.reload(identity('renewed'));
-  // Whoever comes back is greeted with the new ones.
+  // A restarted member's handshakes use the new certificates.
   const restarted = await trio.restart(2);
   restarted.reload(identity('renewed'));
   const group = await restarted.group('things', new Journal());
@@ -52,7 +52,7 @@ test('members work together, and go on with new certificates without a restart',
   expect(await group.propose(bytes('still'))).toBe(5);
 });
 
-test('whoever has no certificate of theirs is turned away, and disturbs nobody', async () => {
+test('a peer with an untrusted certificate is rejected without affecting the cluster', async () => {
   const trio = await cluster();
   const [group] = await trio.group('things', () => new Journal());
   const directory = await temporaryDirectory();

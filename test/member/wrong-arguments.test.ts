@@ -1,6 +1,6 @@
 /**
- * What a program without a compiler gets wrong with a member, its groups, their clients, a gossip agent
- * and a server: refused by name at the call, and nothing that runs is harmed.
+ * Invalid arguments from untyped callers to a member, its groups, their clients, a gossip agent and
+ * a server are rejected at the call with an error code, and harm nothing that is running.
  */
 
 import { join } from 'node:path';
@@ -71,7 +71,7 @@ afterAll(async () => {
   await temporary.remove();
 });
 
-/** Each call with what its refusal says; the types are told to look away. */
+/** Each call with its expected error text. `never` bypasses the type checker. */
 const calls: readonly (readonly [
   refusal: string,
   call: (wrong: never) => unknown,
@@ -231,7 +231,7 @@ it('rejects an unusable `join` only for a new directory', async () => {
   );
 });
 
-it('has harmed nothing', async () => {
+it('still works after all the invalid calls', async () => {
   await group.commands.inc(undefined, { signal: null } as never);
   expect(await group.queries.get()).toBe(1);
   expect(gossip.members.size).toBe(1);

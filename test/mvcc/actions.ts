@@ -1,4 +1,4 @@
-/** What tests do with a model. */
+/** Helpers for tests of the key-value model. */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { KvCommand } from '../../src/mvcc/command.ts';
 import type { Model, ModelOptions } from '../../src/mvcc/model.ts';
@@ -10,7 +10,7 @@ export const fresh = (options?: ModelOptions): Model => new ModelWorld(1, option
 export const found = (model: Model, request: RangeRequest): string[] =>
   model.range(request).kvs.map(show);
 
-/** The code that something is refused with. */
+/** Returns the error code that `action` throws. */
 export function refusal(action: () => unknown): string {
   try {
     action();

@@ -1,4 +1,4 @@
-/** The hash over keys and revisions, compared with that of a real etcd which did the same. */
+/** Compares the hash of keys and revisions with that of a real etcd after the same commands. */
 import { spawnSync } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
 import type { KvCommand } from '../../src/mvcc/command.ts';
@@ -18,7 +18,7 @@ async function ask(etcd: EtcdProcess, path: string, body: object): Promise<void>
   if (!response.ok) throw new Error(`${path}: ${await response.text()}`);
 }
 
-/** The gateway of this etcd has another hash; only its client asks for this one. */
+/** This etcd's gateway exposes a different hash, so etcdctl is needed for this one. */
 function hashOf(etcd: EtcdProcess, revision: number): [hash: number, compactRevision: number] {
   const { stdout, stderr } = spawnSync(
     'etcdctl',
@@ -71,7 +71,7 @@ function forEtcd(command: KvCommand): [path: string, body: object] {
   }
 }
 
-test('is etcd’s own, before and after compactions', async (context) => {
+test("the hash matches etcd's before and after compactions", async (context) => {
   context.skip(!hasEtcd(), 'needs etcd-server and etcd-client');
   const etcd = await EtcdProcess.start();
   etcds.push(etcd);

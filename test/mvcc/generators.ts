@@ -1,4 +1,7 @@
-/** Generated requests of the key-value model: few keys, so that they meet, and long ones among them. */
+/**
+ * Request generators for the key-value model. They use few keys, so that requests interact,
+ * including long ones.
+ */
 import fc from 'fast-check';
 import type {
   Compare,
@@ -16,7 +19,7 @@ const long = (ends: readonly number[]): Uint8Array => {
   return key;
 };
 
-/** Keys around the length at which they are cut, and longer ones that share their beginnings. */
+/** Keys around the truncation length, and longer ones with a common prefix. */
 export const keys: readonly Uint8Array[] = [
   ...[[0x61], [0x61, 0], [0x61, 0x61], [0x62], [0x63], [0x63, 0xff], [0xff], [0xff, 0xff]].map(
     (key) => Uint8Array.from(key),

@@ -11,7 +11,7 @@ export class ModelWorld {
   model!: Model;
   readonly #options: ModelOptions;
 
-  // Pages as small as these come and go all the time, and serve every range.
+  // Such small pages are evicted constantly, and are used for every range.
   constructor(seed = 1, options: ModelOptions = { pages: { bytesMax: 4000, keysMin: 1 } }) {
     this.#options = options;
     this.world = new World({ seed });
@@ -30,7 +30,7 @@ export class ModelWorld {
     this.model = new Model(this.store, this.#options);
   }
 
-  /** Begins to write behind what was applied, saying that it is the state at `index`. */
+  /** Starts flushing the applied state, labelled as the state at `index`. */
   startFlush(index: number, done: () => void = () => {}): void {
     this.model.save();
     const mark = { position: { index, term: 1 }, state: new Uint8Array(0) };
@@ -48,7 +48,7 @@ export class ModelWorld {
     this.world.runUntil(() => done, { limitMs: 1000 });
   }
 
-  /** A power loss and a new process; answers the index that its state is of. */
+  /** Simulates a power loss and a restart, and returns the index of the recovered state. */
   crash(): number {
     this.node.crash();
     this.node.restart();

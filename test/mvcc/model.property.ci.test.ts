@@ -37,7 +37,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constant('crash' as const) },
 );
 
-/** What an action answered, or the code that it was refused with. */
+/** An action's result, or its error code. */
 function result(action: () => unknown): unknown {
   try {
     return action();
@@ -71,7 +71,7 @@ function applyNaively(naive: NaiveModel, does: KvCommand): unknown {
 /** The number of a generated key: comparing the keys themselves takes long. */
 const name = (bytes: Uint8Array): string => `key ${keys.findIndex((of) => equalBytes(of, bytes))}`;
 
-/** The same with all bytes as words. */
+/** Replaces all byte arrays in a value with readable strings. */
 function words(value: unknown): unknown {
   if (value instanceof Uint8Array) return value.length < 5 ? [...value].join() : name(value);
   if (Array.isArray(value)) return value.map(words);
@@ -110,7 +110,7 @@ function checkHistory({ model }: ModelWorld, naive: NaiveModel): void {
 
 const everything = rangeRequest('\0', { end: '\0' });
 
-test('answers as the naive model does, through crashes and compactions', () => {
+test('matches the naive model through crashes and compactions', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 120, size: 'max' }), fc.nat(), (steps, seed) => {
       const world = new ModelWorld(seed);
@@ -121,7 +121,7 @@ test('answers as the naive model does, through crashes and compactions', () => {
         if (does === 'crash') {
           const index = world.crash();
           flushing = false;
-          // The engine applies again what the store does not hold.
+          // The engine replays the entries that the store does not hold.
           for (const again of log.slice(index)) result(() => world.model.apply(again));
         } else if ('command' in does) {
           const bytes = encodeCommand(does.command);
@@ -186,7 +186,7 @@ test.each([1, 2])('replicas with the same commands have the same hashes (%i)', (
     const { model } = new ModelWorld(which);
     for (const does of commands) {
       result(() => model.apply(does));
-      // How far the removal has come is each replica's own affair.
+      // Replicas may differ in how far their compaction has progressed.
       if (which > 1) model.compactionStep(which * 7);
     }
     const hashing = model.hashKv(0);

@@ -1,6 +1,6 @@
 /**
- * The key-value model in its plainest form, to compare the real one with: every state of every key
- * is kept in a list, and every question is answered by looking at all of them.
+ * A naive key-value model to compare the real one with. It keeps every version of every key in a
+ * list, and scans them all for each request.
  */
 import { compareBytes, equalBytes } from '../../src/base/compare-bytes.ts';
 import { QuorateError } from '../../src/base/errors.ts';
@@ -25,7 +25,7 @@ interface State {
 /** Keys by their number among the generated ones, which is quicker than by their bytes. */
 const name = (key: Uint8Array): string => `key ${keys.findIndex((of) => equalBytes(of, key))}`;
 
-/** A change, told as tests compare it. */
+/** A change, in the form that tests compare. */
 export interface NaiveEvent {
   readonly revision: number;
   readonly key: string;
@@ -67,7 +67,7 @@ export class NaiveModel {
     }[request.sortTarget];
     const sign = request.sortOrder === 'descend' ? -1 : 1;
     const bounded = bounds.some(([bound]) => bound !== 0);
-    // Without an order etcd takes what it needs for `more`, and sorts that.
+    // Without a sort order, etcd fetches only enough keys to compute `more`, and sorts those.
     if (request.sortOrder === 'none' && !bounded && request.limit > 0) {
       kvs = kvs.slice(0, request.limit + 1);
     }
@@ -121,7 +121,7 @@ export class NaiveModel {
     this.compactRevision = revision;
   }
 
-  /** What a key was at a revision. */
+  /** A key's state at a revision. */
   at(key: Uint8Array, revision: number): KeyValue | undefined {
     return this.#states(key).findLast((state) => state.revision <= revision)?.kv;
   }
@@ -140,7 +140,7 @@ export class NaiveModel {
     return { succeeded, steps };
   }
 
-  /** All puts before all ranges. */
+  /** Checks all puts before any range. */
   #check(path: Path): void {
     const steps = leaves(path);
     for (const step of steps) {

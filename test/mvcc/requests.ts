@@ -1,4 +1,4 @@
-/** Requests as tests write them: texts for bytes, and only what matters. */
+/** Shorthands for requests in tests, with strings for bytes and defaults for other fields. */
 import type { KvCommand } from '../../src/mvcc/command.ts';
 import {
   compareOf,

@@ -1,4 +1,4 @@
-/** The applications in examples/, installed, started and asked as their readers would. */
+/** Installs, starts and calls the applications in examples/ as their readers would. */
 import { cpSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -17,7 +17,7 @@ const timeoutMs = 600_000;
 
 /** One installation serves all of them. */
 beforeAll(() => {
-  // What is built here is nobody's business.
+  // Disable Next.js telemetry.
   vi.stubEnv('NEXT_TELEMETRY_DISABLED', '1');
   // reloads.soak.test.ts runs the PM2 example, and demo.ci.test.ts the shop.
   const names = readdirSync(examples, { withFileTypes: true }).filter(
@@ -40,7 +40,7 @@ beforeAll(() => {
   cpSync(examples, join(project.folder, 'examples'), { recursive: true });
 }, timeoutMs);
 
-/** Starts an example on a free port, hands over its address, and ends it. */
+/** Starts an example on a free port, passes its address to the callback, and stops it. */
 async function running(
   name: string,
   program: readonly [script: string, ...args: string[]],
@@ -50,7 +50,7 @@ async function running(
   project.run('npm', ['run', '--if-present', 'prestart'], { cwd });
   const [script, ...args] = program;
   const address = /listening on port (\d+)|http:\/\/127\.0\.0\.1:(\d+)/;
-  const env = { PORT: '0', HOST: '127.0.0.1' };
+  const env = { PORT: '0', HOST: '127.0.0.1', CONSOLE: 'read' };
   const application = new Program(name, join(cwd, script), args, undefined, { cwd, env });
   try {
     await until(`${name} to listen`, () => {
@@ -89,6 +89,11 @@ test('fastify', { timeout: timeoutMs }, () =>
 test('nest', { timeout: timeoutMs }, () =>
   running('nest', [join('dist', 'main.js')], async (url) => {
     expect(await textOf(url)).toBe('reports: 1\n');
+    // This stream stays open, so the application only exits if it closes the console.
+    const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' };
+    const live = await fetch(`${url}console/api/live`, init);
+    expect(live.status).toBe(200);
+    live.text().catch(() => {});
   }),
 );
 

@@ -1,7 +1,7 @@
 /**
- * The package where users have it: installed by npm into an empty project, once from the tarball and
- * once from a git address. There the examples of the README run as they stand, as ES modules and as
- * CommonJS; its links lead somewhere; old compilers take its types, and esbuild bundles it.
+ * The package as users install it into an empty project, from the tarball and from a git URL. The
+ * README's examples run unchanged as ES modules and as CommonJS, its links resolve, old compilers
+ * accept its types, and esbuild bundles it.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,14 +20,14 @@ import { RuntimeProcesses, type Started } from './runtime-processes.ts';
 
 /** The packages that docs/platforms.md says to leave out of a bundle. */
 const external = ['--external:lmdb', '--external:prom-client'];
-/** The oldest compiler that the types are promised for, and the settings. */
+/** The oldest supported compiler, and the module settings to test. */
 const typescript = 'typescript@5.4.5';
 const settings = [
   ['nodenext', 'nodenext'],
   ['esnext', 'bundler'],
 ] as const;
 
-/** An example in the older form of modules, in which `await` needs a function around it. */
+/** Converts an example to CommonJS, where `await` needs an enclosing function. */
 function asCommonJs(code: string): string {
   const body = code.replace(
     /^import (?:type )?\{([^}]*)\} from ("[^"]+"|'[^']+');?$/gm,
@@ -47,7 +47,7 @@ describe.each(Object.entries(sources))('installed from %s', (_, sourceFor) => {
   beforeAll(() => {
     project.npm('init', '-y');
     project.npm('install', '--no-audit', '--no-fund', '--prefer-offline', sourceFor(project));
-    // From a git address npm installs and builds everything once more.
+    // For a git URL, npm installs and builds everything again.
   }, 900_000);
 
   it.each(firstExamples)('runs the example at $place', async ({ code }) => {
@@ -76,7 +76,7 @@ describe('installed in a project with tools', () => {
       .map((name) => `quorate${name.slice(1)}`);
   };
 
-  it('gives CommonJS every door', () => {
+  it('exposes every entry point to CommonJS', () => {
     const program = doors().map((door) => `console.log(Object.keys(require('${door}')).length);`);
     const counts = project.runFile('doors.cjs', program.join('\n')).trim().split('\n');
     expect(counts).toHaveLength(doors().length);
@@ -140,7 +140,7 @@ describe('installed in a project with tools', () => {
     await allReceiveAfter(count);
   });
 
-  it('has a README whose links lead to what was installed', () => {
+  it('has a README whose links resolve in the installed package', () => {
     const home = project.tool('quorate');
     const text = readFileSync(join(home, 'README.md'), 'utf8');
     const links = [...text.matchAll(/\]\((?!https?:)([^)#]+)[^)]*\)/g)].map(

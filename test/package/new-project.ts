@@ -10,7 +10,7 @@ import { sharedDirectory } from './shared-files.ts';
 export class NewProject {
   readonly folder = mkdtempSync(join(tmpdir(), 'quorate-project-'));
 
-  /** npm in this project; gives what it printed, and fails as it fails. */
+  /** Runs npm in this project and returns its output. Throws if it fails. */
   npm(...args: string[]): string {
     const { command, args: first, shell } = npmCommand(process.env, process.platform);
     return this.run(command, [...first, ...args], { shell });
@@ -47,20 +47,20 @@ export class NewProject {
     });
   }
 
-  /** A program that an installed package brings. */
+  /** The path of a program in an installed package. */
   tool(...path: string[]): string {
     return join(this.folder, 'node_modules', ...path);
   }
 
-  /** Runs a module that is written into the project first. */
+  /** Writes a module into the project and runs it. */
   runFile(name: string, code: string): string {
     writeFileSync(join(this.folder, name), code);
     return this.run(process.execPath, [name]);
   }
 
-  /** What a program printed, both streams, if it ended with 0. */
+  /** Runs a program and returns its stdout and stderr. Throws unless it exits with 0. */
   run(command: string, args: readonly string[], { cwd = this.folder, shell = false } = {}): string {
-    // npm tells its children what it was called for: here nobody called it.
+    // npm passes its command to child processes, but a user's shell would not have it set.
     const { npm_command: _, ...env } = process.env;
     const options = { cwd, shell, env, encoding: 'utf8', timeout: 300_000 } as const;
     const { stdout, stderr, status, signal } = spawnSync(command, args, options);

@@ -1,7 +1,7 @@
 /**
- * Other versions of Node than the one that runs all tests: the oldest that package.json promises, the
- * LTS lines, and the newest. What differs between them is Node itself, so there the quick
- * tests are run that touch it: those of src/platform, and all that import its sockets and servers.
+ * Tests on other Node versions: the oldest that package.json supports, the LTS lines and the
+ * newest. Only the quick tests that depend on Node itself are run: those of src/platform, and those
+ * that import its sockets and servers.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -29,7 +29,7 @@ const files = [...readProject(root, []).files]
 const project = new NewProject();
 afterAll(() => project.remove());
 
-/** Runs the files with that Node, programs that they start included; gives what came of it. */
+/** Runs the test files, and any programs they start, with the given Node. Returns the results. */
 function run(node: string, results: string) {
   const script = join(root, 'node_modules', 'vitest', 'vitest.mjs');
   const reporter = join(root, 'scripts', 'test-runner', 'vitest-reporter.mjs');
@@ -48,8 +48,8 @@ function run(node: string, results: string) {
   });
 }
 
-describe('the tests that touch Node', () => {
-  it('are there', () => {
+describe('the tests that depend on Node', () => {
+  it('are found', () => {
     expect(files.length).toBeGreaterThan(20);
   });
 

@@ -1,6 +1,6 @@
 /**
- * The package as users get it: packed by npm, judged by publint and attw, and then installed beside
- * a small program of a user, which must compile without skipping library checks, and run.
+ * The packed package is checked by publint and attw, and then installed with a small user program
+ * that must compile without `skipLibCheck` and run.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -18,7 +18,7 @@ const project = new NewProject();
 const { folder } = project;
 afterAll(() => project.remove());
 
-/** Runs a program and gives what it printed, both streams, if it ended with 0. */
+/** Runs a program and returns its stdout and stderr. Throws unless it exits with 0. */
 function run(command: string, args: string[], { cwd = folder } = {}): string {
   const result = spawnSync(command, args, { cwd, encoding: 'utf8' });
   const output = `${result.stdout}${result.stderr}`;
@@ -43,7 +43,7 @@ describe('the package', () => {
     run(process.execPath, [attw, tarball, '--profile', 'esm-only']);
   });
 
-  it('holds sources for its source maps, and no tests', () => {
+  it('contains the sources for its source maps, and no tests', () => {
     const files = run('tar', ['-tzf', tarball]).split(/\r?\n/);
     expect(files).toContain('package/LICENSE');
     expect(files.filter((path) => /\.test\.|package\/(test|bench|scripts)\//.test(path))).toEqual(
@@ -58,7 +58,7 @@ describe('the package', () => {
     }
   });
 
-  it('compiles and runs in the hands of a user, through every door', () => {
+  it("compiles and runs in a user's project through every entry point", () => {
     expect(doors.length).toBeGreaterThan(0);
     const user = join(folder, 'user');
     mkdirSync(join(user, 'node_modules', 'quorate'), { recursive: true });
@@ -69,7 +69,7 @@ describe('the package', () => {
       '-C',
       join(user, 'node_modules', 'quorate'),
     ]);
-    // What npm would install with it: what the package declares, and nothing else.
+    // Provide only the declared dependencies, as npm would.
     for (const name of Object.keys(manifest.dependencies ?? {})) {
       const place = join(user, 'node_modules', name);
       mkdirSync(dirname(place), { recursive: true });

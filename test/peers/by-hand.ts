@@ -1,4 +1,4 @@
-/** Handshakes by hand: what strangers say to a member, and what they hear. */
+/** Helpers for scripting a handshake with a member and inspecting its responses. */
 import { type Frame, FrameReader, type FrameType, Outbox } from '../../src/engine/peers/frame.ts';
 import { encodeHello, type Hello } from '../../src/engine/peers/hello.ts';
 import { joined } from './messages.ts';
@@ -10,11 +10,11 @@ import {
   type WiredProcess,
 } from './wired-peers.ts';
 
-/** Who refused, by which names. */
+/** The distinct rejection codes, each with the side that rejected. */
 export const codes = (process: WiredProcess): string[] =>
   [...new Set(process.told.refusals.map(({ code, origin }) => `${code} by ${origin.by}`))].sort();
 
-/** Frames and plain bytes as one piece. */
+/** Concatenates frames and raw bytes into one buffer. */
 export function say(...parts: (Uint8Array | readonly [FrameType, Uint8Array])[]): Uint8Array {
   const outbox = new Outbox();
   for (const part of parts) {
@@ -32,7 +32,7 @@ export function framesIn(bytes: Uint8Array): Frame[] {
   return frames;
 }
 
-/** A hello of member 2 to member 1. */
+/** A hello from member 2 to member 1. */
 export const helloOf = (changes: Partial<Hello> = {}): Uint8Array =>
   encodeHello({
     oldest: 1,
@@ -49,7 +49,7 @@ export const helloOf = (changes: Partial<Hello> = {}): Uint8Array =>
     ...changes,
   });
 
-/** Member 1, which knows of member 2. */
+/** Starts member 1, with member 2 in its configuration. */
 export function listener(options: ProcessOptions = {}): { network: WiredNetwork; a: WiredProcess } {
   const network = new WiredNetwork();
   const a = network.start('m1:1', { member: 1, ...options });

@@ -1,4 +1,4 @@
-/** Any message of Raft, for property tests. */
+/** Generators of arbitrary Raft messages, for property tests. */
 import fc from 'fast-check';
 import type { Entry, Proposal } from '../../src/raft/entry.ts';
 import type { Message } from '../../src/raft/message.ts';
@@ -11,7 +11,7 @@ const data = fc.uint8Array({ maxLength: 40 });
 const entryType = fc.constantFrom('normal' as const, 'configuration' as const);
 const proposal: fc.Arbitrary<Proposal> = fc.record({ type: entryType, data });
 
-/** Entries that follow each other, with terms that rise now and then. */
+/** Consecutive entries whose terms occasionally increase. */
 export function entriesFrom(firstIndex: number, least = 0): fc.Arbitrary<Entry[]> {
   return fc
     .array(fc.record({ type: entryType, data, rise: fc.constantFrom(0, 0, 0, 1, 300) }), {
@@ -112,7 +112,7 @@ export function anyMessage(from: number, to: number): fc.Arbitrary<Message> {
   );
 }
 
-/** Buffers as one. */
+/** Concatenates buffers. */
 export function joined(buffers: readonly Uint8Array[]): Uint8Array {
   const all = new Uint8Array(buffers.reduce((sum, { length }) => sum + length, 0));
   let at = 0;

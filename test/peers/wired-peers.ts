@@ -1,6 +1,6 @@
 /**
- * Several {@link Peers} wired together in memory, with time that a test moves, streams that may be
- * cut into pieces anywhere, stall, break, or stay half open.
+ * Several {@link Peers} connected in memory, with a manual clock. Their streams can be split at any
+ * byte, stall, break or stay half open.
  */
 
 import type { QuorateError } from '../../src/base/errors.ts';
@@ -20,21 +20,21 @@ import { keyedHash } from './keyed-hash.ts';
 
 export const CLUSTER = 77;
 
-/** How a process is started. */
+/** The options of a simulated process. */
 export interface ProcessOptions {
   readonly clusterId?: number;
   readonly member?: number;
   readonly incarnation?: number;
-  readonly secret?: string;
+  readonly secret?: string | readonly string[];
   readonly features?: readonly string[];
   readonly settings?: Partial<PeerSettings>;
-  /** What its certificate names; undefined without TLS. */
+  /** The names in its certificate; undefined without TLS. */
   readonly certificate?: readonly string[];
-  /** What is done about members that are newer than all it knows; they are refused otherwise. */
+  /** Handles members that are newer than any it knows. By default they are rejected. */
   readonly newcomer?: (link: number, refuse: () => void) => void;
 }
 
-/** What a process heard of its links, for a test to look at. */
+/** The events that a process received from its links, for assertions. */
 export interface Told {
   readonly messages: { from: number; group: number; message: Message }[];
   readonly calls: { from: number; kind: number; payload: Uint8Array }[];
@@ -49,12 +49,12 @@ interface End {
   readonly process: WiredProcess;
   readonly link: number;
   other: End | undefined;
-  /** Bytes on their way to this end. */
+  /** Bytes in flight to this end. */
   arriving: Uint8Array[];
-  /** The other side has closed: this comes behind the bytes. */
+  /** The other side has closed. The close is delivered after the pending bytes. */
   closing: boolean;
   over: boolean;
-  /** Nothing arrives, and nobody is told. */
+  /** Drops all traffic without notifying either side. */
   mute: boolean;
 }
 
@@ -65,7 +65,7 @@ export class WiredProcess implements PeerHandler {
   readonly handedOver: Uint8Array[] = [];
   readonly address: string;
   readonly certificate: readonly string[] | undefined;
-  /** How a question is answered. */
+  /** Handles an incoming call. */
   onCall: (kind: number, payload: Uint8Array, answer: (result: CallResult) => void) => void = (
     _kind,
     payload,
@@ -81,7 +81,7 @@ export class WiredProcess implements PeerHandler {
       member,
       incarnation,
       features: options.features ?? [],
-      mac: secret === undefined ? undefined : keyedHash(secret),
+      mac: secret === undefined ? undefined : [secret].flat().map((each) => keyedHash(each)),
     };
     this.#network = network;
     this.address = address;
@@ -131,11 +131,11 @@ export class WiredNetwork {
   nowMs = 0;
   readonly processes: WiredProcess[] = [];
   readonly random: SeededRandom;
-  /** Streams arrive in pieces of at most this many bytes. */
+  /** Streams deliver chunks of at most this many bytes. */
   pieceBytesMax = Number.POSITIVE_INFINITY;
-  /** Dials from … to … that do not come through, as `a>b`. */
+  /** Dials that fail, as `a>b` for a dial from a to b. */
   readonly blockedDials = new Set<string>();
-  /** Dials neither come through nor fail. */
+  /** While true, dials neither succeed nor fail. */
   holdDials = false;
   readonly #dials: { from: WiredProcess; effect: PeerEffect & { type: 'dial' } }[] = [];
   #nextLink = 2;
@@ -151,7 +151,7 @@ export class WiredNetwork {
     return process;
   }
 
-  /** The process is gone. `silently`: nobody hears of it. */
+  /** Kills the process. With `silently`, its peers are not notified. */
   kill(process: WiredProcess, how: 'aloud' | 'silently' = 'aloud'): void {
     this.processes.splice(this.processes.indexOf(process), 1);
     for (const end of process.ends.values()) {
@@ -163,7 +163,7 @@ export class WiredNetwork {
     }
   }
 
-  /** Each stream that is open, by one of its ends. */
+  /** Yields one end of each open stream. */
   *streams(): Generator<End> {
     for (const process of this.processes) {
       for (const end of process.ends.values()) {
@@ -172,7 +172,7 @@ export class WiredNetwork {
     }
   }
 
-  /** Lets time pass in steps of 10 ms, and everything arrive. */
+  /** Advances time in steps of 10 ms, delivering everything in flight. */
   run(durationMs: number): void {
     for (const endMs = this.nowMs + durationMs; this.nowMs < endMs; ) {
       this.nowMs += 10;
@@ -184,7 +184,7 @@ export class WiredNetwork {
     }
   }
 
-  /** Lets everything arrive that is on its way, in a drawn order of streams. */
+  /** Delivers everything in flight, visiting the streams in random order. */
   settle(): void {
     for (let moved = true; moved; ) {
       moved = this.#connect();
@@ -199,7 +199,7 @@ export class WiredNetwork {
     }
   }
 
-  /** Lets the dials come through that are under way. */
+  /** Completes the pending dials. */
   #connect(): boolean {
     const dials = this.holdDials ? [] : this.#dials.splice(0);
     for (const { from, effect } of dials) {
@@ -231,7 +231,7 @@ export class WiredNetwork {
     if (first !== undefined) {
       const bytes = first.subarray(0, this.#pieceOf(first.length));
       if (bytes.length < first.length) end.arriving.unshift(first.subarray(bytes.length));
-      // The receiver's own: nobody may see it change what was sent.
+      // The receiver gets a copy, so that it cannot modify the sender's bytes.
       process.peers.handle({ type: 'link-received', link, bytes: bytes.slice() });
       process.run();
       return true;
@@ -254,7 +254,7 @@ export class WiredNetwork {
     end.process.run();
   }
 
-  /** Breaks a stream: what is on its way is lost. */
+  /** Resets a stream, dropping the bytes in flight. */
   reset(end: End): void {
     for (const each of [end, end.other!]) {
       each.arriving = [];
@@ -262,7 +262,7 @@ export class WiredNetwork {
     }
   }
 
-  /** From now on nothing arrives on a stream, and nobody is told. */
+  /** Makes a stream drop all traffic without notifying either side. */
   halfOpen(end: End): void {
     end.mute = true;
     end.other!.mute = true;
@@ -294,13 +294,13 @@ export class WiredNetwork {
     return this.#nextLink;
   }
 
-  /** Somebody who is no member connects, and says something. */
+  /** Opens a connection from a non-member. */
   stranger(to: WiredProcess): Stranger {
     return new Stranger(this, to, this.#newLink());
   }
 }
 
-/** A stream whose other end is in the test's own hands. */
+/** A stream whose other end the test controls. */
 export class Stranger {
   readonly link: number;
   readonly #network: WiredNetwork;
@@ -326,7 +326,7 @@ export class Stranger {
     this.#network.settle();
   }
 
-  /** All that came so far. */
+  /** All bytes received so far. */
   get heard(): Uint8Array {
     const { arriving } = this.#own;
     const all = new Uint8Array(arriving.reduce((sum, { length }) => sum + length, 0));
@@ -356,7 +356,7 @@ function newEnd(process: WiredProcess, link: number): End {
   };
 }
 
-/** Members 1 … `count` of one cluster, each knowing the others, at addresses `m1:1` … */
+/** Starts members 1 … `count` of one cluster at addresses `m1:1` …, all known to each other. */
 export function startMembers(
   network: WiredNetwork,
   count: number,
@@ -368,7 +368,7 @@ export function startMembers(
   return made;
 }
 
-/** What a cluster knows of members at `m1:1` … */
+/** Membership records for members at `m1:1` … */
 export function recordsOf(
   members: readonly number[],
   changes: Readonly<Record<number, Partial<PeerRecord>>> = {},

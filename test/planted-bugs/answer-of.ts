@@ -1,7 +1,10 @@
-/** A bug is planted before anything is loaded: each hunt has a process of its own, and answers in JSON. */
+/**
+ * A bug must be planted before any module loads, so each hunt runs in its own process and reports
+ * JSON.
+ */
 import { spawn } from 'node:child_process';
 
-/** @param args the script, and what it is told: the bug's name first */
+/** @param args the script's arguments, starting with the bug's name */
 export function answerOf<Answer>(script: string, args: readonly string[]): Promise<Answer> {
   const stdio = ['ignore', 'pipe', 'inherit'] as const;
   const child = spawn(process.execPath, [script, ...args], { stdio: [...stdio] });

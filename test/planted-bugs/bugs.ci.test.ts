@@ -1,4 +1,4 @@
-/** Every planted bug is caught, each by a program of its own: what `npm run sim -- --bugs` prints. */
+/** Every planted bug is caught, each in its own process, as `npm run sim -- --bugs` reports. */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,4 @@
-/** The catalogue fits what is built, and some bugs that are quick to find are found. */
+/** The catalogue matches the built code, and a few easy bugs are found. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -10,12 +10,12 @@ const built = (path: string): string =>
   fileURLToPath(new URL(`../../dist/${path}`, import.meta.url));
 
 describe('the catalogue of planted bugs', () => {
-  it('has at least 24, each with a name of its own', () => {
+  it('has at least 24 bugs with unique names', () => {
     expect(new Set(plantedBugs.map(({ name }) => name)).size).toBe(plantedBugs.length);
     expect(plantedBugs.length).toBeGreaterThanOrEqual(24);
   });
 
-  it.each(plantedBugs)('$name: there is one place for each part of it', ({ plants }) => {
+  it.each(plantedBugs)('$name: each patch matches exactly once', ({ plants }) => {
     for (const { module, find, replace } of plants) {
       const text = readFileSync(built(`src/${module}.js`), 'utf8');
       expect(text.split(find).length - 1).toBe(1);

@@ -1,9 +1,10 @@
 /**
- * Bugs that are planted into what was built, one at a time, to see that the simulator finds them.
- * Production code has no switches for them: a loader replaces one place of one module's text, which
- * must stand there exactly once, as a program of its own is loaded.
+ * Bugs that are planted in the built code one at a time, to check that the simulator finds them.
+ * Production code has no switches for them: a loader hook in a separate process replaces a piece of
+ * a module's source, which must occur exactly once.
  */
 import type { FaultKind } from '../../src/sim/run/plan.ts';
+import { clusterBugs } from './cluster-bugs.ts';
 import type { PlantedBug } from './planted-bug.ts';
 import { storageBugs } from './storage-bugs.ts';
 
@@ -11,7 +12,10 @@ const power: readonly FaultKind[] = ['power-cut', 'crash', 'crash-at-step', 'par
 const network: readonly FaultKind[] = ['isolate-leader', 'partition', 'bad-network', 'crash'];
 const elections: readonly FaultKind[] = ['crash', 'isolate-leader', 'pause', 'partition', 'clog'];
 
-/** Clients of a leader that is cut off soon all wait for a write: who asks rarely may still read from it. */
+/**
+ * Busy clients of a partitioned leader soon all block on a write. Infrequent ones may still read
+ * from it.
+ */
 const rareRequests = { clientsPerMember: 12, thinkMs: 400 };
 
 const others: readonly PlantedBug[] = [
@@ -105,7 +109,7 @@ const others: readonly PlantedBug[] = [
         replace: 'const granted = upToDate',
       },
     ],
-    firstSeed: 18,
+    firstSeed: 24,
     seedsMax: 40,
     faults: elections,
   },
@@ -376,7 +380,72 @@ const others: readonly PlantedBug[] = [
     seedsMax: 3,
     faults: ['clone'],
   },
+  {
+    name: 'fail over on a reset, without a refusal',
+    plants: [
+      {
+        module: 'engine/cluster/failover',
+        find: "if (code === 'connection-refused')",
+        replace: 'if (true)',
+      },
+    ],
+    seedsMax: 2,
+    subject: 'broken links',
+  },
+  {
+    name: 'fail over on the word of another member',
+    plants: [
+      {
+        module: 'engine/cluster/failover',
+        find: 'takes(replica, request) {',
+        replace: "takes(replica, request) { replica.step({ type: 'forget-leader' });",
+      },
+    ],
+    seedsMax: 2,
+    subject: 'broken links',
+  },
+  {
+    name: 'fail over because a quiesced leader is not woken',
+    plants: [
+      {
+        module: 'raft/quiescence',
+        find: 'acceptUpTo(core, core.leader, core.log.committed);',
+        replace: '',
+      },
+    ],
+    firstSeed: 2,
+    seedsMax: 6,
+    subject: 'broken links',
+  },
+  {
+    name: 'never resume a follower after a cache miss',
+    plants: [
+      {
+        module: 'raft/sending',
+        find: 'return to.next < core.log.firstIndex() && sendSnapshot(core, to);',
+        replace:
+          'if (to.next < core.log.firstIndex()) return sendSnapshot(core, to);\n' +
+          'to.becomeSnapshot(to.next - 1);\n' +
+          'return false;',
+      },
+    ],
+    seedsMax: 2,
+    subject: 'cache miss',
+  },
+  {
+    name: 'skip entries for a follower after a cache miss',
+    plants: [
+      {
+        module: 'raft/sending',
+        find: 'const found = log.entriesFrom(to.next, settings.messageBytesMax);',
+        replace:
+          'const found = log.entriesFrom(to.next, settings.messageBytesMax) ??\n' +
+          'log.entriesFrom(log.lastIndex(), settings.messageBytesMax);',
+      },
+    ],
+    seedsMax: 2,
+    subject: 'cache miss',
+  },
 ];
 
-/** All of them. */
-export const plantedBugs: readonly PlantedBug[] = [...others, ...storageBugs];
+export const plantedBugs: readonly PlantedBug[] = [...others, ...storageBugs, ...clusterBugs];

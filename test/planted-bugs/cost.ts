@@ -1,7 +1,7 @@
 /**
- * The simulator's yardstick: how much processor time passes until each planted bug is caught by the plans
- * that `quorate sim` runs, made for none of them. `npm run sim -- --cost [WORD] [SEED]` prints the table; a
- * word selects some bugs, and another first seed looks elsewhere.
+ * Benchmarks the simulator: the CPU time until each planted bug is caught by the generic plans of
+ * `quorate sim`. `npm run sim -- --cost [WORD] [SEED]` prints the table. WORD filters the bugs, and
+ * SEED sets the first seed.
  */
 import { register } from 'node:module';
 import { fileURLToPath } from 'node:url';
@@ -9,10 +9,10 @@ import { answerOf } from './answer-of.ts';
 import { plantedBugs } from './catalogue.ts';
 import type { PlantedBug } from './planted-bug.ts';
 
-/** So often a bug is caught, unless that takes longer than the time for each. */
+/** Each bug is caught this many times, unless its CPU budget runs out first. */
 const catchesMax = 8;
 const cpuMsMax = 20_000;
-/** What is compiled on the way shall not count: `quorate sim` runs many seeds in one process. */
+/** Exclude JIT warm-up, because `quorate sim` runs many seeds in one process. */
 const warmUpMs = 3_000;
 
 const script = fileURLToPath(import.meta.url);
@@ -23,12 +23,14 @@ interface Cost {
   readonly cpuMs: number;
 }
 
-/** Those that ordinary runs can meet: no world of their own, and no commands that only one subject has. */
+/**
+ * Whether ordinary runs can hit the bug, without a dedicated world or subject-specific commands.
+ */
 function isOrdinary({ subject, name }: PlantedBug): boolean {
   return subject !== 'lost copy' && subject !== 'turned bit' && !name.includes('fencing');
 }
 
-/** In a process of its own: plants the bug before anything is loaded, and counts. */
+/** Runs in its own process: plants the bug before anything is loaded, and counts the catches. */
 async function hunt(name: string, firstSeed: number): Promise<Cost> {
   register('./hook.js', import.meta.url, { data: name });
   const { registerRunFor } = await import('../../src/sim/registers/register-run.ts');
@@ -53,7 +55,7 @@ async function table(word = '', firstSeed = '1'): Promise<void> {
   console.log(`${'bug'.padEnd(54)} CPU until caught  caught in runs`);
   for (const bug of plantedBugs.filter((each) => isOrdinary(each) && each.name.includes(word))) {
     const { runs, caught, cpuMs } = await answerOf<Cost>(script, ['--hunt', bug.name, firstSeed]);
-    // One that was not caught counts as if it had been at once afterwards.
+    // A bug that was never caught counts as caught just after the budget ran out.
     const seconds = cpuMs / 1000 / Math.max(1, caught);
     logs.push(Math.log(seconds));
     const shown = `${caught === 0 ? '> ' : ''}${seconds.toFixed(2)} s`;

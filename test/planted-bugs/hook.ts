@@ -1,4 +1,4 @@
-/** Node's hook for loading modules: plants one bug into the text of its module. */
+/** A Node loader hook that plants one bug in its module's source. */
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { plantedBugs } from './catalogue.ts';

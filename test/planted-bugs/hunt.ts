@@ -1,15 +1,16 @@
-/** Plants the bug that is named, and runs seeds until it is found: prints what came of it as JSON. */
+/** Plants the named bug, runs seeds until it is found, and prints the result as JSON. */
 import { register } from 'node:module';
 import type { Plan } from '../../src/sim/run/plan.ts';
 import type { RunResult } from '../../src/sim/run/run.ts';
 import { plantedBugs } from './catalogue.ts';
+import type { SubjectName } from './planted-bug.ts';
 
-/** What a hunt came to. */
+/** The result of a hunt. */
 export interface Hunt {
   /** The seed that has found it. */
   readonly seed: number | undefined;
   readonly rule: string | undefined;
-  /** What was wrong, for people. */
+  /** A human-readable description of the violation. */
   readonly message: string | undefined;
 }
 
@@ -17,13 +18,14 @@ const bug = plantedBugs.find(({ name }) => name === process.argv[2]);
 if (bug === undefined) throw new Error(`there is no bug "${process.argv[2]}"`);
 register('./hook.js', import.meta.url, { data: bug.name });
 
-// Only what is loaded from now on passes the hook.
+// Only modules loaded from now on go through the hook.
 const { registerRun } = await import('../../src/sim/registers/register-run.ts');
 const { drawPlan, quickHardware } = await import('../../src/sim/run/plan.ts');
 const { run } = await import('../../src/sim/run/run.ts');
 
 const { ledgerSubject, Told } = await import('../member-world/ledger.ts');
 const { runLostCopy, runTurnedBit } = await import('../member-world/repairs.ts');
+const { runBrokenLinks, runCacheMiss } = await import('../member-world/failover.ts');
 const { storedSubject } = await import('./stored.ts');
 
 const { firstSeed = 1, seedsMax, faults, wishes, subject } = bug;
@@ -33,9 +35,18 @@ const runWith = (plan: Plan): Promise<RunResult> => {
   return run(plan, registerRun().subject);
 };
 let found: Hunt = { seed: undefined, rule: undefined, message: undefined };
-/** Worlds of the members' own tests: they throw what is wrong. */
-const worlds = { 'lost copy': runLostCopy, 'turned bit': runTurnedBit };
-const hunted = async (seed: number, runs: (seed: number) => Promise<void>) => {
+/** Worlds from the member tests, which throw on a violation. */
+const worlds: Partial<Record<SubjectName, (seed: number) => Promise<unknown>>> = {
+  // Loaded only if needed, because it takes the whole store.
+  ...(subject === 'deploys' && {
+    deploys: (await import('../cluster/random-deploys.ts')).runForViolations,
+  }),
+  'lost copy': runLostCopy,
+  'turned bit': runTurnedBit,
+  'broken links': runBrokenLinks,
+  'cache miss': runCacheMiss,
+};
+const hunted = async (seed: number, runs: (seed: number) => Promise<unknown>) => {
   try {
     await runs(seed);
     return undefined;
@@ -44,11 +55,11 @@ const hunted = async (seed: number, runs: (seed: number) => Promise<void>) => {
   }
 };
 for (let seed = firstSeed; seed < firstSeed + seedsMax && found.seed === undefined; seed++) {
-  // Quick machines: more happens in a virtual second, and the seeds that find a bug stay the same.
+  // Fast hardware does more per virtual second, and keeps the seeds that find each bug stable.
   const hardware = quickHardware;
   const plan = drawPlan(seed, { faultyMs: 8_000, thinkMs: 30, hardware, ...wishes, faults });
-  const isWorld = subject === 'lost copy' || subject === 'turned bit';
-  const finding = isWorld ? await hunted(seed, worlds[subject]) : (await runWith(plan)).finding;
+  const world = worlds[subject ?? 'registers'];
+  const finding = world ? await hunted(seed, world) : (await runWith(plan)).finding;
   if (finding !== undefined) found = { seed, rule: finding.rule, message: finding.message };
 }
 process.stdout.write(`${JSON.stringify(found)}\n`, () => process.exit(0));

@@ -1,4 +1,6 @@
-/** `npm run sim -- --bugs`: plants each bug, hunts it, and prints the table. A word selects some. */
+/**
+ * `npm run sim -- --bugs` plants and hunts each bug, and prints a table. A word filters the bugs.
+ */
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { answerOf } from './answer-of.ts';

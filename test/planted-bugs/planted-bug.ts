@@ -1,17 +1,28 @@
-/** What a planted bug is; the catalogue of them is in `catalogue.ts`. */
+/** The types that describe a planted bug. The bugs are listed in `catalogue.ts`. */
 import type { FaultKind, PlanWishes } from '../../src/sim/run/plan.ts';
 
 /**
- * Registers; commands in sessions; a machine whose state is in a store; or registers of which one
- * member loses what only it and a dead leader have, or has a bit of its log turned (`member-world/repairs.ts`).
+ * The workload: registers, commands in sessions, or a machine with on-disk state. There are also
+ * register worlds in which a member loses entries that only it and a dead leader have, or has a bit
+ * flipped in its log (`member-world/repairs.ts`), and in which a healthy leader loses connections
+ * or has no entry cache (`member-world/failover.ts`).
  */
-export type SubjectName = 'registers' | 'sessions' | 'stored' | 'lost copy' | 'turned bit';
+export type SubjectName =
+  | 'registers'
+  | 'sessions'
+  | 'stored'
+  | 'lost copy'
+  | 'turned bit'
+  | 'broken links'
+  | 'cache miss'
+  /** Self-managing clusters (`cluster/random-deploys.ts`). */
+  | 'deploys';
 
-/** A place in the code, and what is to stand there. */
+/** A piece of code and its replacement. */
 export interface Plant {
-  /** Below src/, without its ending. */
+  /** Relative to src/, without the extension. */
   readonly module: string;
-  /** In the JavaScript that is built. */
+  /** Matched against the built JavaScript. */
   readonly find: string;
   readonly replace: string;
 }
@@ -19,16 +30,16 @@ export interface Plant {
 /** A bug, and how to plant it. */
 export interface PlantedBug {
   readonly name: string;
-  /** Mostly one; more where something else would make up for it, or where one mistake takes two. */
+  /** Usually one. More if another safeguard would mask the bug, or if it spans two places. */
   readonly plants: readonly Plant[];
-  /** Seeds are counted from here: the first one that is known to find it; 1 by default. */
+  /** The first seed to try, which is the first one known to find the bug. Default 1. */
   readonly firstSeed?: number;
   /** Within how many seeds it must be found. */
   readonly seedsMax: number;
-  /** What runs: registers by default. */
+  /** The workload. Default: registers. */
   readonly subject?: SubjectName;
-  /** What else is wished of the runs, beside the usual. */
+  /** Additional options for the runs' plans. */
   readonly wishes?: Omit<PlanWishes, 'faults'>;
-  /** Faults that it takes; all by default. */
+  /** The faults needed to trigger it. Default: all. */
   readonly faults?: readonly FaultKind[];
 }

@@ -1,4 +1,4 @@
-/** Planted bugs of what is kept on disk: logs, snapshots, stores, and what stands in their place. */
+/** Planted bugs in the persistence of logs, snapshots and stores, and in their repair. */
 import type { FaultKind } from '../../src/sim/run/plan.ts';
 import type { PlantedBug } from './planted-bug.ts';
 
@@ -54,7 +54,7 @@ export const storageBugs: readonly PlantedBug[] = [
   {
     name: 'count at once after the tail of the log was cut',
     plants: [{ module: 'raft/core', find: 'if (suspect !== undefined)', replace: 'if (false)' }],
-    // Others must die in the very moment: it takes a world of its own.
+    // Other members must crash at just the right moment, which needs a dedicated world.
     firstSeed: 521,
     seedsMax: 3,
     subject: 'lost copy',
@@ -144,7 +144,7 @@ export const storageBugs: readonly PlantedBug[] = [
         replace: 'if (false)',
       },
     ],
-    firstSeed: 19,
+    firstSeed: 28,
     seedsMax: 20,
     subject: 'sessions',
     faults: ['transfer', 'isolate-leader', 'pause'],

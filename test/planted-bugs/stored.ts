@@ -1,4 +1,4 @@
-/** Counters whose state is in a store on disk, and what clients were told of them. */
+/** Counters with on-disk state, and the values that were acknowledged to clients. */
 import { machine } from '../../src/machine/definition.ts';
 import { orderedMap } from '../../src/machine/parts.ts';
 import type { TypedGroup } from '../../src/member/groups/typed-group.ts';
@@ -20,7 +20,7 @@ const counters = machine({
 
 const keyCount = 50;
 
-/** Clients that count, and the check that nothing they were told of was lost. */
+/** Clients that increment counters, and a check that no acknowledged increment was lost. */
 export function storedSubject(): Subject<TypedGroup<typeof counters>> {
   const told = new Map<number, number>();
   return {
@@ -33,7 +33,7 @@ export function storedSubject(): Subject<TypedGroup<typeof counters>> {
         told.set(key, Math.max(value, told.get(key) ?? 0));
       },
     },
-    // What is in a store is compared among the members; a fresh one would need a store.
+    // On-disk state is compared between members, because a fresh replica would need its own store.
     fresh: undefined,
     check({ machine: replica }) {
       for (const [key, value] of told) {

@@ -1,4 +1,4 @@
-/** What every {@link Clock} does. */
+/** The conformance suite for {@link Clock}. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { AssertionError } from '../../src/base/assert.ts';
 import { type Clock, timerDelayMsMax } from '../../src/ports/clock.ts';
@@ -15,7 +15,7 @@ export function clockSuite(name: string, make: MakeHarness<Clock>): void {
     });
     afterEach(() => world.close());
 
-    test('never goes back, and moves on', async () => {
+    test('is monotonic and advances', async () => {
       const startMs = clock.monotonicMs();
       expect(startMs).toBeGreaterThanOrEqual(0);
       let lastMs = startMs;
@@ -31,12 +31,12 @@ export function clockSuite(name: string, make: MakeHarness<Clock>): void {
       expect(lastMs).toBeGreaterThan(startMs);
     });
 
-    test('tells a time of day that an operator would believe', () => {
+    test('reports a plausible wall-clock time', () => {
       expect(clock.wallMs()).toBeGreaterThan(Date.UTC(2020, 0));
       expect(clock.wallMs()).toBeLessThan(Date.UTC(2200, 0));
     });
 
-    test('rings not before the delay has passed, and once', async () => {
+    test('fires a timer once, and never early', async () => {
       const delaysMs = [0, 0.4, 1, 1.5, 7, 20];
       const rung: number[] = [];
       for (const delayMs of delaysMs) {
@@ -55,7 +55,7 @@ export function clockSuite(name: string, make: MakeHarness<Clock>): void {
       expect(rung.sort((a, b) => a - b)).toEqual(delaysMs);
     });
 
-    test('does not ring when cancelled, whenever and however often', async () => {
+    test('does not fire a cancelled timer, whenever and however often it is cancelled', async () => {
       const rung: string[] = [];
       const cancelled = clock.after(1, () => rung.push('cancelled'));
       cancelled();
@@ -72,7 +72,7 @@ export function clockSuite(name: string, make: MakeHarness<Clock>): void {
       expect(rung).toEqual(['first', 'last']);
     });
 
-    test('ends a turn in order, and gives later work a turn of its own', async () => {
+    test('runs end-of-turn callbacks in order, and defers nested ones to the next turn', async () => {
       const order: string[] = [];
       clock.endOfTurn(() => {
         order.push('a');
@@ -84,7 +84,7 @@ export function clockSuite(name: string, make: MakeHarness<Clock>): void {
       expect(order).toEqual(['call', 'a', 'b', 'c']);
     });
 
-    test('takes misuse for a bug', () => {
+    test('throws an assertion error on misuse', () => {
       for (const delayMs of [-1, Number.NaN, Number.POSITIVE_INFINITY, timerDelayMsMax + 1]) {
         expect(() => clock.after(delayMs, () => {})).toThrow(AssertionError);
       }

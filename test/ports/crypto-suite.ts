@@ -1,4 +1,7 @@
-/** What every {@link Crypto} does. Known answers of the ciphers are tested on the real one alone. */
+/**
+ * The conformance suite for {@link Crypto}. Cipher test vectors apply only to the real
+ * implementation.
+ */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { AssertionError } from '../../src/base/assert.ts';
 import type { AesGcmInput, Crypto, ScryptInput } from '../../src/ports/crypto.ts';
@@ -18,7 +21,7 @@ export function cryptoSuite(name: string, make: MakeHarness<Crypto>): void {
     });
     afterEach(() => world.close());
 
-    test('gives random bytes, other ones each time', () => {
+    test('returns different random bytes each time', () => {
       for (const size of [0, 1, 33, 65_536]) expect(crypto.randomBytes(size).length).toBe(size);
       expect(isPlain(crypto.randomBytes(5))).toBe(true);
       const drawn = new Set(Array.from({ length: 100 }, () => hex(crypto.randomBytes(16))));
@@ -46,7 +49,7 @@ export function cryptoSuite(name: string, make: MakeHarness<Crypto>): void {
     });
 
     // RFC 4231, test cases 2 and 6 (a key longer than a block).
-    test('authenticates', () => {
+    test('computes the HMACs of RFC 4231', () => {
       expect(hex(crypto.hmacSha256(bytes('Jefe'), bytes('what do ya want for nothing?')))).toBe(
         '5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843',
       );
@@ -85,7 +88,7 @@ export function cryptoSuite(name: string, make: MakeHarness<Crypto>): void {
       },
     );
 
-    test('takes a wrong key or nonce for a bug', () => {
+    test('throws an assertion error for a wrong key or nonce size', () => {
       const key = new Uint8Array(16);
       const nonce = new Uint8Array(12);
       const nothing = new Uint8Array(0);
@@ -100,14 +103,14 @@ export function cryptoSuite(name: string, make: MakeHarness<Crypto>): void {
       );
     });
 
-    test('compares', () => {
+    test('compares bytes for equality', () => {
       expect(crypto.equal(bytes('same'), bytes('same'))).toBe(true);
       expect(crypto.equal(bytes('same'), bytes('sane'))).toBe(false);
       expect(crypto.equal(bytes('same'), bytes('same '))).toBe(false);
       expect(crypto.equal(bytes(''), bytes(''))).toBe(true);
     });
 
-    test('hashes passwords: same in, same out', async () => {
+    test('hashes passwords deterministically', async () => {
       const input: ScryptInput = {
         password: bytes('secret'),
         salt: bytes('salt'),

@@ -1,4 +1,4 @@
-/** What every {@link Disk} does, real or simulated, as long as nothing fails. */
+/** The conformance suite for {@link Disk}, real or simulated, without faults. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { AssertionError } from '../../src/base/assert.ts';
 import type { DirectoryLock, Disk, DiskFile, OpenMode, Space } from '../../src/ports/disk.ts';
@@ -7,7 +7,7 @@ import { act, ask, failure, type Harness, isPlain, type MakeHarness } from './ha
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (content: Uint8Array): string => new TextDecoder().decode(content);
 
-/** Registers the suite; the port's root must be there and empty in each test. */
+/** Registers the suite. The port's root must exist and be empty in each test. */
 export function diskSuite(name: string, make: MakeHarness<Disk>): void {
   describe(`disk port: ${name}`, () => {
     let world: Harness<Disk>;
@@ -33,7 +33,7 @@ export function diskSuite(name: string, make: MakeHarness<Disk>): void {
       return into.subarray(0, count);
     };
 
-    test('starts empty, and makes directories with those above them', async () => {
+    test('starts empty, and creates directories with their parents', async () => {
       expect(await list('')).toEqual([]);
       await act(world, (done) => disk.makeDirectory('log/group/7', done));
       await act(world, (done) => disk.makeDirectory('log', done));
@@ -50,7 +50,7 @@ export function diskSuite(name: string, make: MakeHarness<Disk>): void {
       expect(await list('')).toEqual(['10', '9', 'B', 'a', 'a.tmp2', 'b'].sort());
     });
 
-    test('names what is not there', async () => {
+    test('reports missing paths as file-not-found', async () => {
       const none = 'file-not-found';
       expect(await failure(world, (end) => disk.list('none', end))).toBe(none);
       expect(await failure(world, (end) => disk.stat('none', end))).toBe(none);
@@ -87,7 +87,7 @@ export function diskSuite(name: string, make: MakeHarness<Disk>): void {
       'ä',
       'a b',
       'x'.repeat(201),
-    ])('refuses the path %j', async (path) => {
+    ])('rejects the path %j', async (path) => {
       const refused = 'invalid-config';
       expect(await failure(world, (end) => disk.stat(path, end))).toBe(refused);
       expect(await failure(world, (end) => disk.open(path, 'create', end))).toBe(refused);
@@ -95,7 +95,7 @@ export function diskSuite(name: string, make: MakeHarness<Disk>): void {
       expect(await failure(world, (end) => disk.makeDirectory(path, end))).toBe(refused);
     });
 
-    test('replaces small files as a whole, and leaves nothing beside them', async () => {
+    test('replaces small files atomically, and leaves no temporary files', async () => {
       await put('identity', 'first');
       await put('identity', 'second, longer');
       expect(await get('identity')).toBe('second, longer');
@@ -112,7 +112,7 @@ export function diskSuite(name: string, make: MakeHarness<Disk>): void {
       expect(isPlain(content)).toBe(true);
     });
 
-    test('creates a file once', async () => {
+    test('creates a file only if it does not exist', async () => {
       const file = await open('f', 'create');
       expect(file.path).toBe('f');
       await close(file);
@@ -133,7 +133,7 @@ export function diskSuite(name: string, make: MakeHarness<Disk>): void {
       await close(file);
     });
 
-    test('writes durably in between other writes', async () => {
+    test('mixes durable writes with ordinary writes', async () => {
       const file = await open('f', 'create');
       await act(world, (done) => file.writeAndSync([bytes('one'), bytes('two')], 0, done));
       await act(world, (done) => file.write([bytes('three')], 6, done));
@@ -146,7 +146,7 @@ export function diskSuite(name: string, make: MakeHarness<Disk>): void {
       await close(again);
     });
 
-    test('keeps overlapping operations apart', async () => {
+    test('handles concurrent operations independently', async () => {
       const file = await open('f', 'create');
       let done = 0;
       for (let at = 0; at < 20; at++) {
@@ -162,7 +162,7 @@ export function diskSuite(name: string, make: MakeHarness<Disk>): void {
       await close(file);
     });
 
-    test('reads fewer bytes only at the end', async () => {
+    test('returns a short read only at the end of the file', async () => {
       await put('f', '0123456789');
       const file = await open('f', 'read');
       const into = new Uint8Array(4);
@@ -187,7 +187,7 @@ export function diskSuite(name: string, make: MakeHarness<Disk>): void {
       await close(file);
     });
 
-    test('truncates both ways', async () => {
+    test('truncates to a smaller or larger size', async () => {
       const file = await open('f', 'create');
       await act(world, (done) => file.write([bytes('0123456789')], 0, done));
       await act(world, (done) => file.truncate(4, done));
@@ -229,7 +229,7 @@ export function diskSuite(name: string, make: MakeHarness<Disk>): void {
       await act(world, (done) => disk.syncDirectory('', done));
     });
 
-    test('tells the space of the volume', async () => {
+    test("reports the volume's space", async () => {
       const space = await ask<Space>(world, (answer) => disk.space(answer));
       expect(space.totalBytes).toBeGreaterThan(0);
       expect(space.freeBytes).toBeGreaterThanOrEqual(0);
@@ -247,7 +247,7 @@ export function diskSuite(name: string, make: MakeHarness<Disk>): void {
       await act(world, (done) => root.release(done));
     });
 
-    test('lets one of several have a lock', async () => {
+    test('grants a lock to only one of several contenders', async () => {
       const answers: string[] = [];
       for (let contender = 0; contender < 5; contender++) {
         disk.lock('', (answer) => answers.push('release' in answer ? 'mine' : answer.code));
@@ -256,7 +256,7 @@ export function diskSuite(name: string, make: MakeHarness<Disk>): void {
       expect(answers.sort()).toEqual([...Array(4).fill('directory-locked'), 'mine']);
     });
 
-    test('takes misuse for a bug', async () => {
+    test('throws an assertion error on misuse', async () => {
       const file = await open('f', 'create');
       expect(() => file.write([bytes('x')], -1, () => {})).toThrow(AssertionError);
       expect(() => file.write([bytes('x')], 0.5, () => {})).toThrow(AssertionError);

@@ -1,6 +1,6 @@
 /**
- * What a conformance suite needs of an implementation. Suites never know whether time is real: they
- * start something, and let the world go on until a condition holds.
+ * What a conformance suite needs from an implementation. Suites work with real or virtual time:
+ * they start an operation, and run the world until a condition holds.
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { Answer, Done } from '../../src/ports/callbacks.ts';
@@ -9,7 +9,7 @@ import { Limit, patienceMs } from '../processes/waiting.ts';
 /** A world around the port under test. */
 export interface Harness<Port> {
   readonly port: Port;
-  /** Lets the world go on until `condition` holds; fails after `limitMs` of its time. */
+  /** Runs the world until `condition` holds. Fails after `limitMs` of the world's time. */
   until(condition: () => boolean, limitMs?: number): Promise<void>;
   close(): Promise<void>;
 }
@@ -19,7 +19,7 @@ export type MakeHarness<Port> = () => Promise<Harness<Port>>;
 
 type Waits = Pick<Harness<unknown>, 'until'>;
 
-/** The answer of an operation, or the error that it answered. */
+/** Returns the result or the error of an operation. */
 export async function outcome<T>(
   world: Waits,
   start: (answer: Answer<T>) => void,
@@ -32,19 +32,19 @@ export async function outcome<T>(
   return answers[0]!;
 }
 
-/** The answer of an operation that must succeed. */
+/** Returns the result of an operation that must succeed. */
 export async function ask<T>(world: Waits, start: (answer: Answer<T>) => void): Promise<T> {
   const answer = await outcome(world, start);
   if (answer instanceof QuorateError) throw answer;
   return answer;
 }
 
-/** The end of an operation without a result, which must succeed. */
+/** Waits for an operation that has no result and must succeed. */
 export async function act(world: Waits, start: (done: Done) => void): Promise<void> {
   await ask<null>(world, (answer) => start((error) => answer(error ?? null)));
 }
 
-/** The code that an operation must fail with. */
+/** Returns the error code of an operation that must fail. */
 export async function failure(
   world: Waits,
   start: (end: (answer: unknown) => void) => void,
@@ -63,7 +63,7 @@ export async function untilReal(condition: () => boolean, limitMs = patienceMs):
   }
 }
 
-/** Whether bytes are a Uint8Array and nothing more: a Buffer's `slice` would share its memory. */
+/** Whether the bytes are a plain Uint8Array. A Buffer's `slice` would share its memory. */
 export function isPlain(bytes: Uint8Array): boolean {
   return Object.getPrototypeOf(bytes) === Uint8Array.prototype;
 }

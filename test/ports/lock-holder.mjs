@@ -1,6 +1,6 @@
-// A process that locks the directory it is given, says how that went, and then waits to be killed.
-// With a number as second argument it locks and releases that often instead, and appends a byte to
-// the file `turns` inside each lock, checking that nobody else is inside.
+// Locks the given directory, reports the result, and waits to be killed. With a count as the second
+// argument, it instead locks and releases that many times. While holding the lock, it checks that
+// no other process holds it, and appends a byte to the file `turns`.
 import fs from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { runnerImport } from 'vite';

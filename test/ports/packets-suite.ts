@@ -1,4 +1,4 @@
-/** What every {@link Packets} does on a network that loses nothing. */
+/** The conformance suite for {@link Packets} on a lossless network. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { AssertionError } from '../../src/base/assert.ts';
 import { type PacketSocket, type Packets, packetBytesMax } from '../../src/ports/packets.ts';
@@ -40,7 +40,7 @@ export function packetsSuite(name: string, make: MakeHarness<Packets>): void {
       return socket;
     }
 
-    test('carries packets both ways, and says from where', async () => {
+    test('carries packets both ways, and reports the sender', async () => {
       const atA: Received = [];
       const atB: Received = [];
       const a = await bind(atA);
@@ -57,7 +57,7 @@ export function packetsSuite(name: string, make: MakeHarness<Packets>): void {
       expect(text(atA[0]!.bytes)).toBe('pong');
     });
 
-    test('keeps packets apart, also empty and the largest', async () => {
+    test('preserves packet boundaries, including empty and maximum-size packets', async () => {
       const received: Received = [];
       const a = await bind();
       const b = await bind(received);
@@ -71,7 +71,7 @@ export function packetsSuite(name: string, make: MakeHarness<Packets>): void {
       expect(Buffer.compare(whole.bytes, largest)).toBe(0);
     });
 
-    test('refuses a packet that is too large', async () => {
+    test('rejects a packet that is too large', async () => {
       const a = await bind();
       const b = await bind();
       const large = new Uint8Array(packetBytesMax + 1);
@@ -79,7 +79,7 @@ export function packetsSuite(name: string, make: MakeHarness<Packets>): void {
       a.send(large, b.address);
     });
 
-    test('gives the receiver bytes of its own', async () => {
+    test('gives the receiver its own copy of the bytes', async () => {
       const received: Received = [];
       const a = await bind();
       const b = await bind(received);
@@ -90,7 +90,7 @@ export function packetsSuite(name: string, make: MakeHarness<Packets>): void {
       expect(text(sent)).toBe('mine');
     });
 
-    test('sends to where nobody listens without an error that matters', async () => {
+    test('tolerates sending to a closed port', async () => {
       const gone = await bind();
       await act(world, (done) => gone.close(done));
       const received: Received = [];
@@ -103,7 +103,7 @@ export function packetsSuite(name: string, make: MakeHarness<Packets>): void {
       await world.until(() => received.length === 1);
     });
 
-    test('names an address that is taken, or not here', async () => {
+    test('reports an address that is in use or not local', async () => {
       const a = await bind();
       const events = { received: () => {} };
       expect(await failure(world, (end) => packets.bind(a.address, events, end))).toBe(
@@ -126,7 +126,7 @@ export function packetsSuite(name: string, make: MakeHarness<Packets>): void {
       await act(world, (done) => a.send(bytes('late'), again.address, done));
     });
 
-    test('takes a name for a bug', async () => {
+    test('throws an assertion error for a host name', async () => {
       const a = await bind();
       const named = { host: 'localhost', port: 1 };
       expect(() => a.send(bytes('x'), named)).toThrow(AssertionError);

@@ -1,11 +1,14 @@
-/** What every {@link Random} does: enough to notice one that is broken, not to judge a good one. */
+/**
+ * The conformance suite for {@link Random}. It detects a broken generator, but does not measure
+ * quality.
+ */
 import { describe, expect, test } from 'vitest';
 import type { Random } from '../../src/ports/random.ts';
 
 /** Registers the suite. */
 export function randomSuite(name: string, make: () => Random): void {
   describe(`random port: ${name}`, () => {
-    test('gives whole numbers of 32 bits in which every bit moves', () => {
+    test('returns 32-bit integers in which every bit varies', () => {
       const random = make();
       let ones = 0;
       let zeros = 0;
@@ -18,7 +21,7 @@ export function randomSuite(name: string, make: () => Random): void {
       expect([ones >>> 0, zeros >>> 0]).toEqual([0xffffffff, 0xffffffff]);
     });
 
-    test('spreads evenly below a limit', () => {
+    test('is uniform below a limit', () => {
       const random = make();
       const counts = new Array<number>(10).fill(0);
       for (let draw = 0; draw < 10_000; draw++) counts[random.below(10)]!++;
@@ -27,7 +30,7 @@ export function randomSuite(name: string, make: () => Random): void {
       expect(random.below(2 ** 32)).toBeLessThan(2 ** 32);
     });
 
-    test('gives fractions from zero to below one', () => {
+    test('returns fractions in [0, 1)', () => {
       const random = make();
       let sum = 0;
       for (let draw = 0; draw < 10_000; draw++) {

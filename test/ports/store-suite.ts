@@ -1,4 +1,4 @@
-/** What every {@link Stores} does, real or simulated, as long as nothing fails. */
+/** The conformance suite for {@link Stores}, real or simulated, without faults. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { AssertionError } from '../../src/base/assert.ts';
 import { equalBytes } from '../../src/base/compare-bytes.ts';
@@ -17,7 +17,7 @@ const text = (content: Uint8Array): string => new TextDecoder().decode(content);
 const put = (key: string, value: string): StoreWrite => ({ key: bytes(key), value: bytes(value) });
 const drop = (key: string): StoreWrite => ({ key: bytes(key), value: undefined });
 
-/** Registers the suite; no store may be there in the beginning of each test. */
+/** Registers the suite. No store may exist at the start of a test. */
 export function storeSuite(name: string, make: MakeHarness<Stores>): void {
   describe(`store port: ${name}`, () => {
     let world: Harness<Stores>;
@@ -54,7 +54,7 @@ export function storeSuite(name: string, make: MakeHarness<Stores>): void {
       await close();
     });
 
-    test('keeps what was written, also over a restart', async () => {
+    test('persists writes across a restart', async () => {
       await write(put('a', '1'), put('b', ''), put('c', '3'));
       await write(put('a', '2'), drop('c'), drop('none'));
       const look = (): unknown[] => [get('a'), get('b'), get('c'), keys()];
@@ -65,13 +65,13 @@ export function storeSuite(name: string, make: MakeHarness<Stores>): void {
       await close();
     });
 
-    test('of two changes to a key in one batch the later counts', async () => {
+    test('applies the later of two changes to a key in one batch', async () => {
       await write(put('a', '1'), drop('a'), put('b', '1'), put('b', '2'));
       expect([get('a'), get('b')]).toEqual([undefined, '2']);
       await close();
     });
 
-    test('walks both ways, the lower bound in, the upper not', async () => {
+    test('iterates in both directions, with an inclusive lower and exclusive upper bound', async () => {
       await write(...['b', 'a', 'aa', 'c', 'ab', 'd'].map((key) => put(key, key)));
       expect(keys()).toBe('a aa ab b c d');
       expect(keys('aa')).toBe('aa ab b c d');
@@ -89,7 +89,7 @@ export function storeSuite(name: string, make: MakeHarness<Stores>): void {
       await close();
     });
 
-    test('compares keys byte by byte, the longest too', async () => {
+    test('orders keys bytewise, including keys of maximum length', async () => {
       const long = new Uint8Array(storeKeyBytesMax).fill(0xff);
       const made = [[0], [0, 0], [0, 1], [1], [0x7f, 0xff], [0x80], [0xff], [0xff, 0]].map((key) =>
         Uint8Array.from(key),
@@ -101,7 +101,7 @@ export function storeSuite(name: string, make: MakeHarness<Stores>): void {
       await close();
     });
 
-    test('refuses a key that is empty or too long', async () => {
+    test('rejects a key that is empty or too long', async () => {
       for (const length of [0, storeKeyBytesMax + 1]) {
         const key = new Uint8Array(length);
         expect(() => store.write([{ key, value: key }], () => {})).toThrow(AssertionError);
@@ -110,7 +110,7 @@ export function storeSuite(name: string, make: MakeHarness<Stores>): void {
       await close();
     });
 
-    test('takes large values, and gives plain bytes that stay', async () => {
+    test('stores large values, and returns plain bytes that stay valid', async () => {
       const large = new Uint8Array(300_000).map((_, at) => at % 251);
       await write({ key: bytes('large'), value: large }, put('small', 'x'));
       const read = [...store.range({})].flatMap(({ key, value }) => [key, value]);
@@ -123,7 +123,7 @@ export function storeSuite(name: string, make: MakeHarness<Stores>): void {
       await close();
     });
 
-    test('a snapshot stays as it was', async () => {
+    test('a snapshot is unaffected by later writes', async () => {
       await write(put('a', '1'), put('b', '1'));
       const snapshot = store.snapshot();
       const walk = snapshot.range({});
@@ -143,7 +143,7 @@ export function storeSuite(name: string, make: MakeHarness<Stores>): void {
       await close();
     });
 
-    test('a walk may be given up', async () => {
+    test('an iteration can be abandoned early', async () => {
       await write(put('a', '1'), put('b', '1'));
       for (const { key } of store.range({})) {
         expect(text(key)).toBe('a');
@@ -167,12 +167,12 @@ export function storeSuite(name: string, make: MakeHarness<Stores>): void {
       await close();
     });
 
-    test('an empty batch is answered', async () => {
+    test('completes an empty batch', async () => {
       await write();
       await close();
     });
 
-    test('is cleared in the order of the batches', async () => {
+    test('orders a clear after earlier batches', async () => {
       store.write([put('a', '1')], () => {});
       const cleared = act(world, (done) => store.clear(done));
       store.write([put('b', '1')], () => {});
@@ -183,7 +183,7 @@ export function storeSuite(name: string, make: MakeHarness<Stores>): void {
       await close();
     });
 
-    test('what comes after a clearing is read as it was written', async () => {
+    test('reads back writes made after a clear', async () => {
       store.write([put('a', '1')], () => {});
       await act(world, (done) => store.clear(done));
       await write(put('b', '2'));
@@ -193,7 +193,7 @@ export function storeSuite(name: string, make: MakeHarness<Stores>): void {
       await close();
     });
 
-    test('knows how much it occupies', async () => {
+    test('reports its size', async () => {
       await write({ key: bytes('a'), value: new Uint8Array(100_000) });
       const { fileBytes, usedBytes } = store.size();
       expect(usedBytes).toBeGreaterThanOrEqual(100_000);
@@ -202,7 +202,7 @@ export function storeSuite(name: string, make: MakeHarness<Stores>): void {
       await close();
     });
 
-    test('stores do not know each other, and can be removed', async () => {
+    test('stores are independent, and can be removed', async () => {
       const other = await open('kv/2');
       await write(put('a', '1'));
       expect(get('a', other)).toBeUndefined();
@@ -215,7 +215,7 @@ export function storeSuite(name: string, make: MakeHarness<Stores>): void {
       await close();
     });
 
-    test('a path that leaves the root is refused', async () => {
+    test('rejects a path outside the root', async () => {
       expect(await failure(world, (end) => world.port.open('../x', end))).toBe('invalid-config');
       expect(await failure(world, (end) => world.port.remove('a//b', end))).toBe('invalid-config');
       await close();

@@ -1,4 +1,4 @@
-/** What every {@link Streams} does without TLS, on a network that is well. */
+/** The conformance suite for {@link Streams} without TLS, on a healthy network. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { AssertionError } from '../../src/base/assert.ts';
 import type { QuorateError } from '../../src/base/errors.ts';
@@ -15,7 +15,7 @@ import { act, ask, failure, type Harness, isPlain, type MakeHarness, outcome } f
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const anyPort: Address = { host: '127.0.0.1', port: 0 };
 
-/** A stream with all that was heard from it. */
+/** A stream and everything received from it. */
 export interface Heard {
   readonly stream: Stream;
   text: string;
@@ -25,7 +25,7 @@ export interface Heard {
   closed: QuorateError | null | undefined;
 }
 
-/** Subscribes to a stream and notes what comes. */
+/** Subscribes to a stream and records what it receives. */
 export function hear(stream: Stream): Heard {
   const heard: Heard = {
     stream,
@@ -128,7 +128,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       return [client, accepted[0]!];
     }
 
-    test('connects, and tells the addresses of both ends', async () => {
+    test('connects, and reports the addresses of both ends', async () => {
       const [client, server] = await pair();
       expect(client.stream.remote).toEqual(server.stream.local);
       expect(client.stream.local).toEqual(server.stream.remote);
@@ -147,7 +147,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       expect([server.text, client.text]).toEqual(['one two three', 'answer']);
     });
 
-    test('gives the receiver bytes of its own', async () => {
+    test('gives the receiver its own copy of the bytes', async () => {
       const { listener } = await listen();
       const sent = bytes('mine');
       await close(listener);
@@ -175,7 +175,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       expect(sent).toEqual(bytes('mine'));
     });
 
-    test('ends one direction and goes on in the other', async () => {
+    test('supports half-close', async () => {
       const [client, server] = await pair();
       client.stream.write([bytes('question')]);
       client.stream.end();
@@ -194,7 +194,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       server.stream.destroy();
     });
 
-    test('destroys: null on this side, and the other side notices', async () => {
+    test('destroy closes this side without an error, and the other side notices', async () => {
       const [client, server] = await pair();
       client.stream.write([bytes('x')]);
       await world.until(() => server.text === 'x');
@@ -203,7 +203,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       await world.until(() => client.closed !== undefined);
       expect(client.closed).toBeNull();
       await world.until(() => server.ended || server.closed !== undefined);
-      // What is sent into a destroyed connection breaks it.
+      // Writing to a destroyed connection resets it.
       const send = (): boolean => {
         server.stream.write([bytes('anyone?')]);
         return server.closed !== undefined;
@@ -212,7 +212,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       expect(server.closed === null || server.closed?.code === 'connection-reset').toBe(true);
     });
 
-    test('backs up when the reader pauses, says so, and drains', async () => {
+    test('signals backpressure when the reader pauses, and drains when it resumes', async () => {
       const [client, server] = await pair();
       server.stream.pause();
       const piece = new Uint8Array(64 * 1024).fill(97);
@@ -242,7 +242,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       expect(client.closed?.code).toBe('send-buffer-full');
     });
 
-    test('delivers what was written before the end to a reader that comes late', async () => {
+    test('delivers data written before the end to a late reader', async () => {
       const [client, server] = await pair();
       server.stream.pause();
       const much = new Uint8Array(1024 * 1024).fill(98);
@@ -254,7 +254,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       expect(server.receivedBytes).toBe(much.length);
     });
 
-    test('names why it cannot connect', async () => {
+    test('reports why it cannot connect', async () => {
       const { listener } = await listen();
       const { address } = listener;
       await close(listener);
@@ -269,7 +269,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       ).toBe('name-not-resolved');
     });
 
-    test('does not answer after being cancelled', async () => {
+    test('does not call back after a connect is cancelled', async () => {
       const { listener, accepted } = await listen();
       let answered = false;
       const options = { address: listener.address, timeoutMs: 30_000 };
@@ -284,7 +284,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       expect(answered).toBe(false);
     });
 
-    test('lets connections live on when the listener closes, and frees its port', async () => {
+    test('keeps connections open when the listener closes, and frees its port', async () => {
       const { listener, accepted } = await listen();
       const client = await connect(listener.address);
       await world.until(() => accepted.length === 1);
@@ -295,7 +295,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       expect(again.listener.address).toEqual(listener.address);
     });
 
-    test('names an address that is taken, or not here', async () => {
+    test('reports an address that is in use or not local', async () => {
       const { listener } = await listen();
       const events = { accepted: () => {} };
       const listenOn = (address: Address): Promise<string> =>
@@ -304,7 +304,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       expect(await listenOn({ host: '203.0.113.1', port: 0 })).toBe('address-unavailable');
     });
 
-    test('turns connections away beyond the most that it may have', async () => {
+    test('rejects connections beyond its limit', async () => {
       const { listener, accepted, refused } = await listen({ connectionsMax: 2 });
       const first = await connect(listener.address);
       await connect(listener.address);
@@ -313,7 +313,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       await world.until(() => third.closed !== undefined || third.ended);
       expect(accepted.length).toBe(2);
       expect(refused).toEqual(['too-many-connections']);
-      // One that ends makes room for another.
+      // Closing one connection frees a slot.
       first.stream.destroy();
       accepted[0]!.stream.destroy();
       await world.until(() => accepted[0]!.closed !== undefined);
@@ -332,7 +332,7 @@ export function streamsSuite(name: string, make: MakeHarness<Streams>): void {
       await world.until(() => accepted.length === 1);
     });
 
-    test('takes misuse for a bug', async () => {
+    test('throws an assertion error on misuse', async () => {
       const [client] = await pair();
       expect(() => client.stream.subscribe({ received() {}, closed() {} })).toThrow(AssertionError);
       const address = { host: '127.0.0.1', port: 1 };

@@ -1,4 +1,4 @@
-/** A member of systems/kv-rest in a process of its own, from what was built. */
+/** Runs a member of the built systems/kv-rest in its own process. */
 import { Program } from './program.ts';
 
 const script = 'dist/systems/kv-rest/main.js';
@@ -8,7 +8,7 @@ export interface Answer {
   readonly text: string;
 }
 
-/** What `GET /mgmt/nodes` says of a member. */
+/** A member as `GET /mgmt/nodes` reports it. */
 export interface Node {
   readonly ID: string;
   readonly Address: string;
@@ -17,9 +17,9 @@ export interface Node {
   readonly Leader: boolean;
 }
 
-/** Sends what curl would, and says what came back. */
+/** Sends a request as curl would, and returns the response. */
 export async function request(url: string, method = 'GET', body?: unknown): Promise<Answer> {
-  // The content type that curl sends, which is not JSON's.
+  // curl's default content type, which is not JSON.
   const headers = { 'content-type': 'application/x-www-form-urlencoded' };
   const text = typeof body === 'string' ? body : JSON.stringify(body);
   const init = { method, headers, signal: AbortSignal.timeout(8000) };

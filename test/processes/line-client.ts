@@ -12,7 +12,7 @@ export class LineClient {
   readonly #waiting = new Map<number, (answer: Answer) => void>();
   #next = 1;
   #rest = '';
-  /** What was answered before `result` was asked for: streams. */
+  /** The results received so far for each streaming request. */
   readonly #streams = new Map<number, unknown[]>();
 
   private constructor(socket: Socket) {
@@ -33,7 +33,7 @@ export class LineClient {
     });
   }
 
-  /** The result, or throws the error. */
+  /** Returns the result, or throws the error. */
   async call(method: string, params: object = {}): Promise<unknown> {
     const id = this.#next++;
     const answer = await new Promise<Answer>((resolve) => {
@@ -44,7 +44,7 @@ export class LineClient {
     return answer.result;
   }
 
-  /** All results so far of a request that is answered again and again; the array grows. */
+  /** Starts a streaming request. The returned array grows as results arrive. */
   stream(method: string): readonly unknown[] {
     const id = this.#next++;
     const results: unknown[] = [];

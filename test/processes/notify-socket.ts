@@ -1,4 +1,4 @@
-/** A service manager's ear: the socket that `NOTIFY_SOCKET` names, on Linux. */
+/** A fake service manager that listens on the `NOTIFY_SOCKET` socket. Linux only. */
 import koffi from 'koffi';
 
 const unixFamily = 1;
@@ -10,7 +10,7 @@ export class NotifySocket {
   readonly #file: number;
   readonly #told: string[] = [];
 
-  /** @param name of a socket without a file, as `@…` */
+  /** @param name an abstract socket name, as `@…` */
   constructor(name: string) {
     this.name = name;
     const address = Buffer.concat([Uint8Array.of(unixFamily, 0, 0), Buffer.from(name.slice(1))]);
@@ -20,7 +20,7 @@ export class NotifySocket {
     if (bind(this.#file, address, address.length) !== 0) throw new Error(`cannot bind ${name}`);
   }
 
-  /** All that was told so far. */
+  /** All notifications received so far. */
   get told(): readonly string[] {
     const bytes = Buffer.alloc(4096);
     for (;;) {

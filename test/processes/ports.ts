@@ -1,22 +1,22 @@
 /**
- * Ports for programs that may end and come back on them.
+ * Allocates ports for programs that restart on the same port.
  *
- * The system gives the ports of its own range to whoever connects to anything: while a program is away
- * its port may be gone. So these lie below that range. Each process of tests has a block of them to
- * itself for as long as it lives, by listening on the first.
+ * The OS assigns ephemeral ports to outgoing connections, and could reuse one while the program is
+ * down. So these ports are below the ephemeral range. Each test process reserves a block of them
+ * for its lifetime by listening on the block's first port.
  */
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 
 const rangeStart = 10_240;
-/** Where Linux begins with its own; others begin higher. */
+/** The start of Linux's ephemeral range. Other systems start higher. */
 const rangeEnd = 32_768;
 const blockSize = 64;
 
-/** What this process has left of its block; test files in one process share it. */
+/** The unused ports of this process's block, shared by all test files in the process. */
 const shared = globalThis as { quorateTestPorts?: number[] | undefined };
 
-/** Ports of the loopback interface that are free, all different. */
+/** Returns distinct free loopback ports. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) ports.push(await freePort());

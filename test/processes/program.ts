@@ -1,15 +1,15 @@
-/** A program of this repository in a process of its own, from what was built. */
+/** Runs a built program of this repository in its own process. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import path from 'node:path';
 import { until } from './waiting.ts';
 
 const root = path.resolve(import.meta.dirname, '../..');
 
-/** Where a program runs. */
+/** The working directory and environment of a program. */
 interface ProgramOptions {
   /** By default the root of the repository. */
   readonly cwd?: string;
-  /** Beside what this process has. */
+  /** Added to this process's environment. */
   readonly env?: Readonly<Record<string, string>>;
 }
 
@@ -23,7 +23,7 @@ export class Program {
   #log = '';
   #from = 0;
 
-  /** @param script absolute, or below the root; `readyText` is what it prints once it serves */
+  /** @param script absolute, or relative to the root; `readyText` is printed once it is serving */
   constructor(
     name: string,
     script: string,
@@ -39,7 +39,7 @@ export class Program {
     this.#process = this.#spawn();
   }
 
-  /** All that it and its earlier lives have written. */
+  /** The program's output, across restarts. */
   get log(): string {
     return this.#log;
   }
@@ -48,7 +48,7 @@ export class Program {
     return this.#process.exitCode === null && this.#process.signalCode === null;
   }
 
-  /** The same command line once more. */
+  /** Restarts the program with the same command line. */
   restart(): Promise<this> {
     if (this.running) throw new Error('it runs already');
     this.#from = this.#log.length;
@@ -56,7 +56,7 @@ export class Program {
     return this.ready();
   }
 
-  /** Waits until it says that it serves. */
+  /** Waits until the program prints its ready text. */
   async ready(): Promise<this> {
     await until(`${this.name} to serve`, () => {
       if (!this.running) throw new Error(`it has ended:\n${this.#log}`);
@@ -65,7 +65,7 @@ export class Program {
     return this;
   }
 
-  /** Waits for the end that comes by itself; answers the exit code. */
+  /** Waits for the program to exit by itself, and returns the exit code. */
   async ended(): Promise<number | null> {
     await until(`${this.name} to end`, () => !this.running);
     return this.#process.exitCode;
@@ -75,7 +75,7 @@ export class Program {
     this.#process.kill(signal);
   }
 
-  /** Sends a signal and waits for the end; answers the exit code. */
+  /** Sends a signal, waits for the program to exit, and returns the exit code. */
   end(signal: NodeJS.Signals): Promise<number | null> {
     if (this.running) this.#process.kill(signal);
     return this.ended();

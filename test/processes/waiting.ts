@@ -1,12 +1,12 @@
-/** Waiting for what is to come, with a limit; nothing here sleeps longer than a look takes. */
+/** Polls for a condition with a timeout, so that tests need no fixed sleeps. */
 
-/** Far more than anything takes that succeeds, on a machine that is busy with much else. */
+/** Far longer than any successful wait takes, even on a busy machine. */
 export const patienceMs = 60_000;
 
-/** A look that comes later than this found the whole machine standing still. */
+/** A longer gap between polls means that the host was paused. */
 const lookMsMax = 1_000;
 
-/** Waits until `condition` holds, looking again and again; throws what it was waiting for. */
+/** Polls until `condition` holds. On timeout, throws an error that names `what`. */
 export async function until(
   what: string,
   condition: () => boolean | Promise<boolean>,
@@ -19,7 +19,7 @@ export async function until(
   }
 }
 
-/** Time that passes from look to look, without that in which nobody could have done anything. */
+/** A timeout that does not count the time during which the host was paused. */
 export class Limit {
   #leftMs: number;
   #lookedMs = performance.now();

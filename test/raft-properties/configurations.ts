@@ -1,11 +1,11 @@
 /**
- * What a configuration means, worked out by trying everything: slower than the core's arithmetic
- * and independent of it.
+ * Quorum rules computed by brute force. This is slower than the core's arithmetic, and independent
+ * of it.
  */
 import type { ConfigurationState } from '../../src/raft/configuration.ts';
 import type { MemberId } from '../../src/raft/entry.ts';
 
-/** Whether `members` decide: a majority of each half that there is. Learners never matter. */
+/** Whether `members` are a quorum: a majority of each non-empty voter set. Learners never count. */
 export function decides(
   { voters, votersOutgoing }: ConfigurationState,
   members: ReadonlySet<MemberId>,
@@ -21,7 +21,7 @@ export function quorumsIntersect(one: ConfigurationState, other: ConfigurationSt
   const all = [
     ...new Set([...one.voters, ...one.votersOutgoing, ...other.voters, ...other.votersOutgoing]),
   ];
-  // If two quorums can be apart, then so can one quorum and all that it leaves out.
+  // If two quorums are disjoint, then some quorum's complement is a quorum too.
   for (let subset = 0; subset < 2 ** all.length; subset++) {
     const inside = new Set(all.filter((_, i) => (subset >> i) & 1));
     const outside = new Set(all.filter((_, i) => !((subset >> i) & 1)));

@@ -1,9 +1,8 @@
 /**
- * What of a member survives a crash, and the log storage that its instance reads.
+ * A member's durable state, and the log storage that its Raft instance reads.
  *
- * A write is all or nothing, as a log whose batches end in a commit mark makes it; but where it
- * was not asked to be synced, a crash may take it back. Reads of entries and snapshots may say
- * "not at hand" for a while.
+ * Writes are atomic, as in a log whose batches end with a commit mark, but a crash may discard an
+ * unsynced one. Reads of entries and snapshots may be temporarily unavailable.
  */
 import { type ConfigurationState, emptyConfiguration } from '../../src/raft/configuration.ts';
 import { type Entry, type HardState, NOBODY, type Snapshot } from '../../src/raft/entry.ts';
@@ -22,9 +21,9 @@ export class Disk implements LogStorage {
   readonly #memory = new MemoryStorage();
   /** What the hard state falls back to if the power fails now. */
   #synced: HardState = { term: 0, vote: 0, commit: 0 };
-  /** The machine's state as it was saved last, beside the log's snapshots. */
+  /** The machine's last saved state, which is separate from the log's snapshots. */
   #saved: MachineState = { index: 0, hash: 0, configuration: emptyConfiguration };
-  /** Asked before each read that may have to wait; says whether it must. */
+  /** Called before each read that may be unavailable, and returns whether it is. */
   readonly #isAway: () => boolean;
 
   constructor(foundation: Snapshot | undefined, isAway: () => boolean) {
@@ -35,7 +34,7 @@ export class Disk implements LogStorage {
     this.write({ hardState, entries: [], snapshot: foundation, mustSync: true });
   }
 
-  // What the instance reads.
+  // Called by the Raft instance.
 
   initialState(): { hardState: HardState; configuration: ConfigurationState } {
     const { hardState } = this.#memory.initialState();
@@ -62,7 +61,7 @@ export class Disk implements LogStorage {
     return this.#isAway() ? undefined : this.#memory.snapshot();
   }
 
-  // What the host does.
+  // Called by the host.
 
   write({ hardState, entries, snapshot, mustSync }: Write): void {
     if (snapshot !== undefined) {
@@ -74,7 +73,7 @@ export class Disk implements LogStorage {
     if (mustSync || snapshot !== undefined) this.#synced = this.#memory.initialState().hardState;
   }
 
-  /** The power failed in the middle of a write: its term and vote are there, the rest is not. */
+  /** Simulates a power loss during a write: the term and vote are persisted, but nothing else. */
   writeTorn({ hardState }: Write): void {
     if (hardState === undefined) return;
     const { commit } = this.#memory.initialState().hardState;
@@ -82,13 +81,13 @@ export class Disk implements LogStorage {
     this.#memory.setHardState(this.#synced);
   }
 
-  /** The power fails; `loses` says whether what was not synced is lost. */
+  /** Simulates a crash. With `loses`, unsynced state is discarded. */
   crash(loses: boolean): void {
     if (loses) this.#memory.setHardState(this.#synced);
     else this.#synced = this.#memory.initialState().hardState;
   }
 
-  /** Where a machine restarts: the later of the state saved and the snapshot. */
+  /** The state that a machine restarts from: the later of the saved state and the snapshot. */
   machine(): MachineState {
     const snapshot = this.#memory.snapshot();
     if (snapshot === undefined || snapshot.index <= this.#saved.index) return this.#saved;
@@ -99,7 +98,9 @@ export class Disk implements LogStorage {
     this.#saved = machine;
   }
 
-  /** Makes a snapshot of `machine` and forgets the log up to `trailing` entries before it. */
+  /**
+   * Snapshots `machine`, and compacts the log except for `trailing` entries before the snapshot.
+   */
   compact(machine: MachineState, trailing: number): void {
     const { index, configuration } = machine;
     const latest = this.#memory.snapshot()?.index ?? 0;
@@ -110,14 +111,14 @@ export class Disk implements LogStorage {
     if (until >= this.#memory.firstIndex()) this.#memory.compact(until);
   }
 
-  // What the checks look at, without waiting.
+  // Used by the checks, and always available.
 
   peek(index: number): Entry | undefined {
     if (index < this.firstIndex() || index > this.lastIndex()) return undefined;
     return this.#memory.entries(index, index + 1, Number.POSITIVE_INFINITY)[0];
   }
 
-  /** Whether the entry at `index` is here with `term`, or a state that stands for it. */
+  /** Whether the entry at `index` has `term`, or is covered by the snapshot. */
   holds(index: number, term: number): boolean {
     if (index < this.firstIndex()) return true;
     return this.peek(index)?.term === term;

@@ -1,7 +1,4 @@
-/**
- * Virtual time: what is to happen, in order of time and then of scheduling, so that the same
- * schedule happens the same way each time.
- */
+/** Virtual time: events ordered by time and then by scheduling order, so runs are deterministic. */
 interface Event {
   readonly at: number;
   readonly sequence: number;
@@ -16,7 +13,7 @@ export class EventQueue {
   #scheduled = 0;
   readonly #heap: Event[] = [];
 
-  /** Has `action` happen `delay` units from now. */
+  /** Schedules `action` for `delay` units from now. */
   after(delay: number, action: () => void): void {
     const event = { at: this.now + delay, sequence: this.#scheduled++, action };
     const heap = this.#heap;
@@ -31,7 +28,7 @@ export class EventQueue {
     heap[slot] = event;
   }
 
-  /** Lets everything happen that is due up to `time`, and time pass to there. */
+  /** Runs all events due up to `time`, and advances the clock to it. */
   runUntil(time: number): void {
     while (this.#heap.length > 0 && this.#heap[0]!.at <= time) {
       const event = this.#pop();

@@ -1,7 +1,7 @@
 /**
- * The end of a run: the faults are over, at least a majority runs, and within a bounded time a
- * proposal is committed and applied everywhere, a joint configuration is left, and an idle group
- * falls quiet and wakes again, also when its leader dies.
+ * The liveness phase of a run. The faults have ended and at least a majority is running. Within a
+ * bounded time, a proposal must be committed and applied everywhere, a joint configuration must be
+ * left, and an idle group must quiesce and wake again, also when its leader dies.
  */
 import { applyChange, leaveJoint, restoreMembership } from '../../src/raft/change.ts';
 import type { ConfigurationState } from '../../src/raft/configuration.ts';
@@ -13,7 +13,7 @@ import { encodeCommand } from './machine.ts';
 import { PAUSE_MAX, TICK } from './plan.ts';
 import type { World } from './world.ts';
 
-/** Election timeouts within which a healed group must be of use again. */
+/** The number of election timeouts within which a healed group must make progress. */
 const timeoutsMax = 40;
 
 const context = { lastIndex: 0, inflightMessagesMax: 1, inflightBytesMax: 1 };
@@ -21,7 +21,8 @@ const context = { lastIndex: 0, inflightMessagesMax: 1, inflightBytesMax: 1 };
 /** @returns ticks until the first proposal was applied everywhere */
 export function finish(world: World): number {
   endFaults(world);
-  // What took a detour, or waited for a paused process, arrives before all is to be quiet.
+  // Let delayed messages, and those waiting for a paused process, arrive before expecting
+  // quiescence.
   world.events.runUntil(world.events.now + world.plan.group.detourMax + PAUSE_MAX);
   chooseSurvivors(world);
   const started = world.events.now;
@@ -37,7 +38,7 @@ function endFaults(world: World): void {
   world.loss = 0;
   world.duplication = 0;
   world.detour = 0;
-  // In order, too: what overtakes the last word of a group that falls quiet would wake it.
+  // Deliver in order too: reordering around the quiesce message would wake the group.
   world.delayMax = TICK / 4;
   world.away = 0;
   world.diskMax = 1;
@@ -49,8 +50,8 @@ function endFaults(world: World): void {
 }
 
 /**
- * Half of the time as many stay down as there may, else none. Who was removed is stopped where the
- * settings do not keep it from disturbing the others.
+ * In half of the runs, as many members as possible stay down; otherwise none. Removed members are
+ * stopped unless the settings prevent them from disrupting the others.
  */
 function chooseSurvivors(world: World): void {
   const { preVote, checkQuorum, quiesceAfterTicks } = world.plan.group;
@@ -77,13 +78,13 @@ function chooseSurvivors(world: World): void {
 }
 
 /**
- * Every configuration that may be in force in somebody's view: those that a member may not have
- * got beyond, for it may not know yet what is committed, and those that may still come.
+ * Every configuration that some member may consider active: earlier ones, because it may not know
+ * yet what is committed, and those that may still take effect.
  */
 function possibleConfigurations(world: World): ConfigurationState[] {
   const { latest, history } = world.oracle;
   const members = [...world.hosts.values()].filter(({ id }) => isMember(latest.configuration, id));
-  // A member without a state has no view yet: it gets one from a leader.
+  // A member without state has no configuration until a leader sends it one.
   const restarts = members.map(({ disk }) => disk.machine().index).filter((index) => index > 0);
   const earliest = Math.min(...restarts);
   const current = history.findLastIndex(({ index }) => index <= earliest);
@@ -97,7 +98,7 @@ function possibleConfigurations(world: World): ConfigurationState[] {
         possible.push(leaveJoint(next).configuration);
       }
     } catch {
-      // Refused there, it changes nothing.
+      // A change that is invalid in that configuration has no effect.
     }
   }
   if (latest.configuration.votersOutgoing.length > 0) {
@@ -120,7 +121,7 @@ function unappliedChanges(world: World, applied: number): Entry[] {
   return found;
 }
 
-/** Whoever is of the group and runs. */
+/** The running members of the group. */
 function participants(world: World): Host[] {
   return world.running.filter(({ id }) => isMember(world.oracle.latest.configuration, id));
 }
@@ -169,8 +170,8 @@ function proposeSomewhere(world: World): void {
 }
 
 /**
- * What a host owes its instance: a quiet follower is woken when the leader's process seems gone,
- * and a leader that was removed and asked not to step down by itself is stopped.
+ * Performs the host's duties: wakes a quiesced follower when the leader's process seems gone, and
+ * stops a removed leader that is configured not to step down.
  */
 function attend(world: World): void {
   for (const host of world.running) {
@@ -183,14 +184,14 @@ function attend(world: World): void {
 function fallQuietAndWake(world: World): void {
   const { voters, learners } = world.oracle.latest.configuration;
   const everyone = participants(world);
-  // A member that is down keeps the others awake: it may need something.
+  // A member that is down may need entries, which prevents quiescence.
   if (everyone.length < voters.length + learners.length) return;
-  // Nor may who was removed speak: all know by now that it was.
+  // Removed members must not send either. By now all members know of their removal.
   for (const host of world.hosts.values()) {
     if (!everyone.includes(host)) stop(host);
   }
   waitUntilQuiet(world, everyone);
-  // What is still on its way is answered, but wakes nobody.
+  // Messages still in flight get replies, but wake no member.
   world.events.runUntil(world.events.now + 5 * TICK);
   const sent = world.messagesSent;
   world.events.runUntil(world.events.now + 2 * world.plan.group.electionTicks * TICK);

@@ -1,6 +1,6 @@
 /**
- * What the random schedules found, each told by hand in a few steps: that outlives the runs, whose
- * meaning changes with what is drawn from a seed.
+ * Bugs found by random schedules, each reduced to a short handwritten test. Unlike seeds, these
+ * stay valid when the generator changes.
  */
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../src/base/seeded-random.ts';
@@ -31,7 +31,7 @@ function tick(raft: Raft, ticks: number): void {
   for (let left = ticks; left > 0; left--) raft.step({ type: 'tick', nowMs: 0 });
 }
 
-/** What the member says now; whatever it asks for is done. */
+/** Processes all of the member's pending work, and returns the messages that it sends. */
 function said(raft: Raft): Message[] {
   const messages: Message[] = [];
   const storage = raft.core.settings.storage as MemoryStorage;
@@ -53,7 +53,7 @@ function voteRequest(from: number, term: number) {
 const heartbeat = { type: 'heartbeat', from: 2, to: 1, term: 1, commit: 0, round: 0 } as const;
 const lease = { reads: 'lease', lease: { tickMs: 10, driftRatioMax: 0.1 } } as const;
 
-it('lets no later reply slip into an append task that was handed out before', () => {
+it('does not add a later reply to an append task that was already issued', () => {
   const raft = member({ asyncStorageWrites: true, checkQuorum: false });
   raft.step(heartbeat);
   const first = raft.ready();
@@ -65,7 +65,7 @@ it('lets no later reply slip into an append task that was handed out before', ()
   expect(second.append?.replies).toMatchObject([{ type: 'vote-reply', to: 3, granted: true }]);
 });
 
-it('starts where more is applied, or compacted away, than the stored commit index says', () => {
+it('starts when the applied or compacted index is above the stored commit index', () => {
   expect(member({ applied: 3 }, [1, 1, 1]).status()).toMatchObject({ commit: 3, applied: 3 });
   const storage = new MemoryStorage();
   storage.append([normal(1, 1), normal(2, 1)]);
@@ -74,7 +74,7 @@ it('starts where more is applied, or compacted away, than the stored commit inde
   expect(member({ storage }).status()).toMatchObject({ commit: 2, applied: 2 });
 });
 
-it('stands for election under leases too once the leader is gone', () => {
+it('campaigns after losing the leader even with leases enabled', () => {
   const raft = member(lease);
   raft.step(heartbeat);
   tick(raft, 3);
@@ -83,11 +83,11 @@ it('stands for election under leases too once the leader is gone', () => {
   expect(raft.status().role).toBe('pre-candidate');
 });
 
-it('keeps its promise to a leader with a lease in whatever term it comes to', () => {
+it("honors a leader's lease even after moving to a later term", () => {
   const raft = member(lease);
   tick(raft, 3);
   raft.step(heartbeat);
-  // An answer to something that this member sent long ago, from one that is in a later term.
+  // A late reply to an old message, from a member in a later term.
   const late = { index: 0, rejected: true, hintIndex: 0, hintTerm: 0 };
   raft.step({ type: 'append-reply', from: 3, to: 1, term: 5, ...late });
   expect(raft.status()).toMatchObject({ term: 5, leader: 0 });
@@ -101,7 +101,7 @@ it('keeps its promise to a leader with a lease in whatever term it comes to', ()
   expect(raft.status()).toMatchObject({ term: 6, vote: 3 });
 });
 
-it('takes a snapshot that does not name it yet: the entry that adds it comes behind', () => {
+it('accepts a snapshot that predates the entry that adds it', () => {
   const storage = new MemoryStorage();
   const raft = member({ storage });
   const configuration = { ...emptyConfiguration, voters: [2, 3] };
@@ -115,8 +115,8 @@ it('takes a snapshot that does not name it yet: the entry that adds it comes beh
   expect(raft.applyChange({ ...change, context: emptyBytes }).learners).toEqual([1]);
 });
 
-it('is not stranded by a leader that removed itself with more in its log', () => {
-  // Member 2 removed itself with entry 1, which both have, and appended entry 2 before it knew.
+it('is not stranded by a leader that removed itself and has a longer log', () => {
+  // Member 2 removed itself in entry 1, which both have, and appended entry 2 before applying it.
   const steps = [{ type: 'remove-member', member: 2 }] as const;
   const data = encodeChange({ transition: 'auto', steps, context: emptyBytes });
   const storage = new MemoryStorage();
@@ -129,7 +129,7 @@ it('is not stranded by a leader that removed itself with more in its log', () =>
   expect(request).toMatchObject({ type: 'vote', to: 2, term: 2 });
   const refusal = { granted: false, incarnation: raft.core.incarnation };
   const refused = { type: 'vote-reply', from: 2, to: 1, term: 2, ...refusal } as const;
-  // What is committed elsewhere in another term's log means nothing here.
+  // A commit position from a log with a different term is ignored.
   raft.step({ ...refused, commit: noPosition });
   raft.step({ type: 'campaign' });
   raft.step({ ...refused, term: 3, commit: { term: 2, index: 1 } });
@@ -137,7 +137,7 @@ it('is not stranded by a leader that removed itself with more in its log', () =>
   raft.step({ type: 'campaign' });
   raft.step({ ...refused, term: 4, commit: { term: 1, index: 1 } });
   expect(raft.status()).toMatchObject({ commit: 1, role: 'follower' });
-  // It may not stand before it has applied that; then it is alone and leads.
+  // It may not campaign until it has applied the removal. Then it is the only voter, and leads.
   raft.step({ type: 'campaign' });
   expect(raft.status().role).toBe('follower');
   expect(raft.ready().committed).toHaveLength(1);
@@ -148,7 +148,7 @@ it('is not stranded by a leader that removed itself with more in its log', () =>
   expect(raft.status().role).toBe('leader');
 });
 
-it('is not woken by late news of what it sent before', () => {
+it('is not woken by late reports about its earlier messages', () => {
   const raft = member();
   raft.step({ type: 'quiesce', from: 2, to: 1, term: 1, commit: 0 });
   expect(raft.status().quiet).toBe(true);
@@ -157,7 +157,7 @@ it('is not woken by late news of what it sent before', () => {
   expect(raft.status().quiet).toBe(true);
 });
 
-it('tells a leader of its later term where it may not stand itself', () => {
+it('reports its higher term to a leader when it cannot campaign itself', () => {
   const storage = new MemoryStorage();
   storage.setConfiguration({ ...emptyConfiguration, voters: [2, 3], learners: [1] });
   storage.setHardState({ term: 5, vote: 0, commit: 0 });
@@ -166,12 +166,12 @@ it('tells a leader of its later term where it may not stand itself', () => {
   expect(said(raft)).toMatchObject([{ type: 'append-reply', to: 2, term: 5 }]);
 });
 
-it('tells its later term to a candidate that it does not know of yet', () => {
+it('reports its higher term to an unknown candidate', () => {
   const raft = member({ preVote: false }, [5]);
-  // Member 4 took the place of one that this member still believes in, and asks for a vote.
+  // Member 4 has replaced a member that is still in this configuration, and requests a vote.
   raft.step(voteRequest(4, 3));
   expect(said(raft)).toMatchObject([{ type: 'vote-reply', to: 4, term: 5, granted: false }]);
-  // One that it knows will hear of the term when this member stands itself.
+  // A known candidate learns the term when this member campaigns.
   raft.step(voteRequest(3, 3));
   expect(said(raft)).toEqual([]);
 });

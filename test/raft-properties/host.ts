@@ -1,6 +1,6 @@
 /**
- * A host: one member's process, which drives the shipping core by the rules of `Ready`, in simple
- * or in asynchronous mode. It may die between any two of its steps.
+ * A host is one member's process. It drives the production core by the rules of `Ready`, in simple
+ * or asynchronous mode, and may crash between any two steps.
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
@@ -16,7 +16,7 @@ import { applyEntry, decodeState, type MachineState } from './machine.ts';
 import { TICK } from './plan.ts';
 import type { Surroundings } from './surroundings.ts';
 
-/** Thrown where the process dies, and caught where the world called it. */
+/** Thrown at a crash point, and caught where the world called into the host. */
 class Death extends Error {}
 
 export class Host {
@@ -27,14 +27,14 @@ export class Host {
   raft: Raft | undefined;
   /** Whether the world allows it to be started. */
   mayStart = true;
-  /** Counts the process's lives: what was meant for an earlier one is void. */
+  /** The incarnation number. Callbacks scheduled by an earlier incarnation are ignored. */
   life = 0;
   machine: MachineState;
   /** Nothing is handled until then; ticks are missed. */
   pausedUntil = 0;
-  /** The disk takes this many units more for each task until then. */
+  /** Each disk task takes `by` extra units until the time `until`. */
   slowness = { by: 0, until: 0 };
-  /** The process dies at the n-th point from now. */
+  /** The process crashes at the n-th crash point from now. */
   dieAt: number | undefined;
   readonly #random: SeededRandom;
   #appends: AppendTask[] = [];
@@ -105,7 +105,7 @@ export class Host {
     this.#scheduleWork();
   }
 
-  /** The process dies, and perhaps the power fails. */
+  /** Crashes the process, possibly with a power loss. */
   crash(): void {
     if (!this.up) return;
     this.raft = undefined;
@@ -121,7 +121,7 @@ export class Host {
     this.world.oracle.crashed(this);
   }
 
-  /** Steps an input; returns the refusal's code if it was refused. */
+  /** Steps an input, and returns the error code if it was rejected. */
   step(input: Input): { proposed?: Proposed | undefined; refused?: string } {
     const { raft } = this;
     if (raft === undefined) return { refused: 'down' };
@@ -132,7 +132,7 @@ export class Host {
       return { proposed };
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      // Whatever else honest members say to each other is well-formed.
+      // Correct members never send each other malformed messages.
       const expected = error.code !== 'malformed-message' && error.code !== 'out-of-range';
       this.world.oracle.hold(expected, () => `member ${this.id} refuses ${input.type}: ${error}`);
       this.world.oracle.observe(this);
@@ -141,7 +141,7 @@ export class Host {
     }
   }
 
-  /** Has something happen in this life, when the process is not paused. */
+  /** Schedules an action for this incarnation, deferred while the process is paused. */
   #later(delay: number, action: () => void): void {
     const { life } = this;
     const attempt = () => {
@@ -157,7 +157,7 @@ export class Host {
     this.#later(0, () => this.step(message));
   }
 
-  /** For reports that the host owes its own instance. */
+  /** For reports that the host must deliver to its own Raft instance. */
   stepLater(delay: number, input: Input): void {
     this.#later(delay, () => this.step(input));
   }
@@ -172,7 +172,7 @@ export class Host {
     }
   }
 
-  /** A point at which the process may die. */
+  /** A crash point. */
   #point(): void {
     if (this.dieAt !== undefined && this.dieAt-- <= 0) throw new Death();
   }
@@ -181,7 +181,7 @@ export class Host {
     return TICK / this.#rate;
   }
 
-  /** Ticks stand at fixed times of the member's own clock; those that a pause covers are missed. */
+  /** Ticks occur at fixed times on the member's own clock. Those during a pause are missed. */
   #tick(): void {
     const { life } = this;
     const again = () => {

@@ -1,6 +1,6 @@
 /**
- * The state machine that the members replicate: a hash over all that was applied, so that two
- * states are equal just where their histories are.
+ * The replicated state machine: a hash of all applied entries, so two states are equal exactly when
+ * their histories are.
  */
 import type { ConfigurationState } from '../../src/raft/configuration.ts';
 import type { Entry } from '../../src/raft/entry.ts';
@@ -12,7 +12,7 @@ export interface MachineState {
   readonly configuration: ConfigurationState;
 }
 
-/** A command: what it is, and the term that it requires (0: any). */
+/** A command's id, and the term that it requires (0 for any). */
 export interface Command {
   readonly id: number;
   readonly requiredTerm: number;
@@ -26,7 +26,7 @@ export function encodeCommand({ id, requiredTerm }: Command, padding: number): U
   return bytes;
 }
 
-/** Undefined for an entry without a command: a leader's first, or a refused change. */
+/** Undefined for an entry without a command: a leader's initial no-op, or a rejected change. */
 export function decodeCommand({ type, data }: Entry): Command | undefined {
   if (type !== 'normal' || data.length < 8) return undefined;
   const view = new DataView(data.buffer, data.byteOffset, data.length);

@@ -1,17 +1,17 @@
 /**
- * What must hold at every event, told by somebody who sees all members at once. The numbers are
- * those of the properties that the group promises:
+ * The invariants checked after every event, with a global view of all members. They are numbered
+ * like the group's guarantees:
  *
  * 1. At most one leader a term; term and vote never go back, not across a restart either.
- * 2. Log matching; a leader never rewrites its own log; what a log says does not depend on how far
- *    the disk is.
+ * 2. Log matching; a leader never rewrites its own log; a log's content does not depend on the
+ *    disk's progress.
  * 3. A committed entry never changes and is durable on a quorum of voters when a leader commits
  *    it; every new leader holds all of them and was elected by durable votes of a quorum.
  * 4. The same applied index means the same state and the same configuration.
  * 5. Applied ≤ committed, and neither goes back while a process runs.
  * 7. Quorums of consecutive configurations intersect; one change is in flight; learners never
- *    count; nobody campaigns with a committed configuration unapplied.
- * And reads: none is answered with less than was committed anywhere when it began.
+ *    count; no member campaigns with a committed configuration unapplied.
+ * Reads: each sees at least what was committed anywhere when it began.
  */
 import type { ConfigurationState } from '../../src/raft/configuration.ts';
 import type { Entry, MemberId } from '../../src/raft/entry.ts';
@@ -24,7 +24,7 @@ import { decodeCommand, hashEntry, type MachineState } from './machine.ts';
 /** A property does not hold. */
 export class Violation extends Error {}
 
-/** A host, as far as it is watched. */
+/** The part of a host that the oracle observes. */
 export interface Watched {
   readonly id: MemberId;
   readonly up: boolean;
@@ -40,16 +40,16 @@ interface Slot {
   readonly since: number;
 }
 
-/** What is remembered of one host from one look to the next. */
+/** What the oracle remembers about a host between checks. */
 interface Seen {
   /** The log by index, as it was. */
   readonly log: Entry[];
   lastIndex: number;
-  /** The term that it led at the last look, or 0. */
+  /** The term that it led at the last check, or 0. */
   ledTerm: number;
   committed: number;
   applied: number;
-  /** The term and role of the last candidacy that was judged. */
+  /** The term and role of the last candidacy that was checked. */
   candidacy: string;
   // These outlive the process.
   durableTerm: number;
@@ -57,11 +57,11 @@ interface Seen {
 }
 
 export class Oracle {
-  /** All hosts that ever were. */
+  /** All hosts ever created. */
   readonly #hosts: ReadonlyMap<MemberId, Watched>;
   readonly #seen = new Map<MemberId, Seen>();
   readonly #leaders = new Map<number, MemberId>();
-  /** Who stood in a term. */
+  /** The candidates of each term. */
   readonly #candidates = new Map<number, Set<MemberId>>();
   /** Durable votes: by term, by voter. */
   readonly #votes = new Map<number, Map<MemberId, MemberId>>();
@@ -70,17 +70,17 @@ export class Oracle {
   readonly #committed: Slot[] = [];
   readonly #states = new Map<number, { readonly hash: number; readonly configuration: string }>();
   readonly #reads = new Map<number, number>();
-  /** The largest index that anybody knows to be committed. */
+  /** The highest index that any member knows to be committed. */
   committedMax = 0;
   /** The configuration in force after the largest applied index that was seen, and that index. */
   latest: { index: number; configuration: ConfigurationState };
-  /** All configurations there were, each with the index from which on it was in force. */
+  /** Every configuration so far, with the index at which it took effect. */
   readonly history: { readonly index: number; readonly configuration: ConfigurationState }[];
   /** Changes of configuration that were applied somewhere, each counted once. */
   changes = 0;
   elections = 0;
   readsAnswered = 0;
-  /** Snapshots that members took over from leaders. */
+  /** Snapshots that members installed from leaders. */
   installed = 0;
 
   constructor(hosts: ReadonlyMap<MemberId, Watched>, configuration: ConfigurationState) {
@@ -161,7 +161,7 @@ export class Oracle {
     if (host.up) this.#compareLog(host, seen, 'by writing to its disk');
   }
 
-  /** To be called after everything that a host's instance was told. */
+  /** Call it after every input to a host's Raft instance. */
   observe(host: Watched): void {
     if (host.raft === undefined) return;
     const seen = this.#seenOf(host);
@@ -178,7 +178,10 @@ export class Oracle {
     seen.applied = applied;
   }
 
-  /** Compares the log with how it was; `unchanging` says why nothing of that may have changed. */
+  /**
+   * Compares the log with the previous check. `unchanging` is the reason why it must not have
+   * changed.
+   */
   #compareLog(host: Watched, seen: Seen, unchanging: string | undefined): void {
     const { log } = host.raft!.core;
     const last = log.lastIndex();
@@ -272,7 +275,7 @@ export class Oracle {
     seen.ledTerm = term;
   }
 
-  /** Whether a vote is durable, or at least that it cannot be given to another any more. */
+  /** Whether a vote is durable, or at least can no longer go to another candidate. */
   #gaveVote(voter: MemberId, term: number, to: MemberId): boolean {
     const vote = this.#votes.get(term)?.get(voter);
     if (vote !== undefined) return vote === to;
@@ -312,7 +315,7 @@ export class Oracle {
     );
   }
 
-  /** Behind what is committed no log holds more than one change (thesis §4.1). */
+  /** No log holds more than one uncommitted configuration change (thesis §4.1). */
   #oneInFlight(host: Watched, seen: Seen): void {
     let changes = 0;
     for (let index = this.committedMax + 1; index <= seen.lastIndex; index++) {

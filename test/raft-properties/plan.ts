@@ -1,20 +1,20 @@
 /**
- * A plan: the group, its world and its schedule, all drawn from one seed. Each plan draws its own
- * weights (swarm testing), so that some are all elections and others never see one.
+ * A plan holds the group, its world and its schedule, all generated from one seed. Each plan has
+ * its own weights (swarm testing), so some consist of elections and others have none.
  *
- * The numbers in a step are interpreted when it happens, so that a schedule with steps left out is
- * a schedule too, and a failing one can be shrunk.
+ * A step's numbers are interpreted when it runs. Any subset of a schedule is therefore valid, which
+ * lets a failing one be shrunk.
  */
 import { SeededRandom } from '../../src/base/seeded-random.ts';
 
 /** Units of virtual time in a tick of a clock that runs at rate 1. */
 export const TICK = 10;
 
-/** Units that a process is paused for, or a disk slowed down by, at most. */
+/** The maximum units for which a process is paused or a disk is slowed. */
 export const PAUSE_MAX = 25 * TICK;
 
 export const profiles = ['mixed', 'elections', 'members', 'reads', 'storage', 'quiet'] as const;
-/** What a plan dwells on. */
+/** The area that a plan focuses on. */
 export type Profile = (typeof profiles)[number];
 
 const weights = {
@@ -40,7 +40,7 @@ const weights = {
   funnel: { mixed: 2, elections: 8, members: 2, reads: 2, storage: 2, quiet: 1 },
   oneWay: { mixed: 3, elections: 4, members: 3, reads: 4, storage: 2, quiet: 2 },
   heal: { mixed: 8, elections: 12, members: 8, reads: 10, storage: 6, quiet: 6 },
-  // Plays in several acts.
+  // Multi-step scenarios.
   flipFlop: { mixed: 1, elections: 6, members: 0, reads: 0, storage: 6, quiet: 0 },
   figureEight: { mixed: 2, elections: 25, members: 1, reads: 0, storage: 2, quiet: 0 },
   relapse: { mixed: 2, elections: 15, members: 1, reads: 0, storage: 4, quiet: 0 },
@@ -54,7 +54,7 @@ export interface Step {
   /** Units of time since the step before. */
   readonly wait: number;
   readonly kind: StepKind;
-  /** Whole numbers in 0 … 2^32 − 1: who, how many, how long. */
+  /** Integers in 0 … 2^32 − 1 that select a member, a count or a duration. */
   readonly a: number;
   readonly b: number;
 }
@@ -84,11 +84,11 @@ export interface GroupPlan {
   readonly inflightBytesMax: number;
   readonly applyingBytesMax: number;
   readonly uncommittedBytesMax: number;
-  /** Chances of a message, 0 … 1. */
+  /** Probabilities per message, 0 … 1. */
   readonly loss: number;
   readonly duplication: number;
   readonly detour: number;
-  /** Units that a message takes at most, on the straight way and on a detour. */
+  /** The maximum latency in units of a normal message, and of a delayed one. */
   readonly delayMax: number;
   readonly detourMax: number;
   /** Units that a disk takes for a task, at most. */
@@ -99,7 +99,7 @@ export interface GroupPlan {
   readonly save: number;
   /** The chance that a host works in simple mode with time passing in the middle of a Ready. */
   readonly slowReady: number;
-  /** All messages go through their wire form. */
+  /** All messages are encoded and decoded. */
   readonly wire: boolean;
 }
 
@@ -164,7 +164,7 @@ function groupFrom(profile: Profile, random: SeededRandom): GroupPlan {
 function stepsFrom(profile: Profile, random: SeededRandom): Step[] {
   const kinds = Object.keys(weights) as StepKind[];
   const chances = kinds.map((kind) => weights[kind][profile] * [0, 0.5, 1, 3][random.below(4)]!);
-  // Something must happen whatever was drawn.
+  // Guarantee a minimum of activity, whatever weights were drawn.
   chances[0] = Math.max(chances[0]!, 5);
   const sum = chances.reduce((total, chance) => total + chance, 0);
   const waitMax = [TICK / 2, 2 * TICK, 6 * TICK][random.below(3)]!;

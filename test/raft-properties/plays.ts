@@ -1,8 +1,7 @@
 /**
- * Plays in several acts: the rare coincidences that the protocol's finer rules are for, which
- * random steps alone meet once in a hundred thousand runs. A play sets the stage and cues the
- * actors; whether they follow is up to the plan's other faults, and the group must survive any
- * outcome.
+ * Multi-step scenarios ("plays") for the rare interleavings that the protocol's subtle rules exist
+ * for, which random steps reach once in a hundred thousand runs. The plan's other faults may derail
+ * a scenario, and the group must survive any outcome.
  */
 import type { MemberId } from '../../src/raft/entry.ts';
 import type { Append, Message, MessageType } from '../../src/raft/message.ts';
@@ -13,7 +12,7 @@ import type { World } from './world.ts';
 
 export type Play = (world: World, step: Step) => void;
 
-/** Long enough for a message to arrive and its answer to come back, most of the time. */
+/** Usually long enough for one round trip. */
 function act(world: World): number {
   return 2 * world.delayMax + 4;
 }
@@ -26,10 +25,10 @@ function cue(world: World, acts: readonly (() => void)[]): void {
   world.whileFaulty(acts.length * wait, () => world.heal());
 }
 
-/** No play has more acts. */
+/** The maximum number of phases in a scenario. */
 const actsMax = 7;
 
-/** Half of the time a play has the stage for itself: no other step is taken before it ends. */
+/** In half of the cases, no other step runs until the scenario has ended. */
 function staged(play: Play): Play {
   return (world, step) => {
     play(world, step);
@@ -42,7 +41,7 @@ function write(world: World, host: Host): void {
   host.step({ type: 'propose', entries: [{ type: 'normal', data }] });
 }
 
-/** Has a member stand, with nobody sticking to the leader there was. */
+/** Makes a member campaign, after the others have forgotten the previous leader. */
 function elect(world: World, candidate: Host): void {
   for (const host of world.running) if (host !== candidate) host.step({ type: 'forget-leader' });
   candidate.step({ type: 'campaign' });
@@ -52,7 +51,7 @@ function isAppend({ type }: Message): boolean {
   return type === 'append' || type === 'snapshot';
 }
 
-/** A leader and two more voters of those running, if there are. */
+/** Picks the leader and two other running voters, if they exist. */
 function cast(
   world: World,
   { a, b }: Step,
@@ -68,8 +67,8 @@ function cast(
 }
 
 /**
- * Two leaders take turns to rewrite one follower's log while its disk lags behind: what the disk
- * reports at the end is about a log that has changed and changed back.
+ * Two leaders alternately overwrite one follower's log while its disk lags, so the disk finally
+ * acknowledges a log that has changed and changed back.
  */
 function flipFlop(world: World, step: Step): void {
   const actors = cast(world, step);
@@ -89,8 +88,8 @@ function flipFlop(world: World, step: Step): void {
 }
 
 /**
- * Figure 8 of the paper: an entry of an earlier term reaches a majority, and a leader with a later
- * entry in its place is still to come.
+ * Figure 8 of the paper: an entry from an earlier term reaches a majority, but a future leader has
+ * a later entry at the same index.
  */
 function figureEight(world: World, step: Step): void {
   const actors = cast(world, step);
@@ -103,7 +102,7 @@ function figureEight(world: World, step: Step): void {
     () => write(world, leader),
     () => elect(world, second),
     () => {
-      // Now earlier terms' entries pass; the new term's own are held back where they would fit.
+      // Deliver entries from earlier terms, but hold back the new term's entries that would match.
       passing = (message) =>
         !isAppend(message) ||
         (message.type === 'append' && message.to !== second.id && !addsOwnTerm(world, message));
@@ -125,8 +124,8 @@ function addsOwnTerm(world: World, { to, term, previousIndex, previousTerm, entr
 }
 
 /**
- * A candidate dies before its disk has what it told its voters, and stands again at once, for the
- * same term, while their answers are still on their way.
+ * A candidate crashes before its vote is durable, and immediately campaigns again in the same term
+ * while the replies to its first campaign are in flight.
  */
 function relapse(world: World, step: Step): void {
   const actors = cast(world, step);
@@ -156,8 +155,8 @@ function delay(world: World, type: MessageType, by: number): void {
 }
 
 /**
- * A leader that was cut off and replaced is asked to read, with answers to its earlier heartbeats
- * still on their way.
+ * A partitioned, deposed leader receives a read while replies to its earlier heartbeats are in
+ * flight.
  */
 function staleRead(world: World, step: Step): void {
   const actors = cast(world, step);
@@ -182,8 +181,8 @@ function staleRead(world: World, step: Step): void {
 }
 
 /**
- * A leader is cut off and knows nothing of the one that follows it: for as long as it takes to lose
- * its lease it is asked to read, while the other writes.
+ * A partitioned leader is unaware of its successor. It receives reads until its lease expires,
+ * while the successor writes.
  */
 function staleLease(world: World, step: Step): void {
   const actors = cast(world, step);

@@ -1,6 +1,6 @@
 /**
- * Random schedules against the properties of a group; see `oracle.ts` for what is held, `plan.ts`
- * for what is drawn, `finish.ts` for what must happen in the end.
+ * Property tests of a Raft group under random schedules. See `oracle.ts` for the invariants,
+ * `plan.ts` for the generator, and `finish.ts` for the liveness checks.
  *
  *     QUORATE_RUNS=5000 npx vitest run test/raft-properties       more runs of each profile
  *     QUORATE_SEED=7 npx vitest run test/raft-properties          other runs
@@ -14,7 +14,7 @@ import { run } from './run.ts';
 import { World } from './world.ts';
 
 const runs = Number(process.env.QUORATE_RUNS ?? '100');
-/** The same runs each time, lest a change be blamed for what it did not do. */
+/** A fixed seed, so that a failure can be attributed to a code change. */
 const seed = Number(process.env.QUORATE_SEED ?? '1');
 const replay = process.env.QUORATE_REPLAY;
 
@@ -27,7 +27,7 @@ if (replay !== undefined) {
   });
 } else {
   it.each(profiles)(
-    'keeps its properties through random schedules of %s',
+    'upholds its invariants under random schedules of %s',
     (profile) => {
       const seeds = fc.nat({ max: 2 ** 31 - 1 });
       const property = fc.property(seeds, (planSeed) => {
@@ -41,13 +41,13 @@ if (replay !== undefined) {
 }
 
 /**
- * Runs that showed a bug once: a vote that left before it was durable, a stored commit index
- * behind what was applied, elections under leases, a snapshot that did not name its receiver, a
- * candidate that was not told why it was ignored.
+ * Runs that once exposed bugs: a vote sent before it was durable, a stored commit index below the
+ * applied index, elections under leases, a snapshot that did not include its receiver, and a
+ * candidate that never learned why it was ignored.
  */
 const found = ['storage:2', 'mixed:1', 'storage:0', 'members:0', 'members:29', 'reads:4001002'];
 
-it.each(found)('gets through %s, in which a bug showed once', (name) => {
+it.each(found)('passes %s, which once exposed a bug', (name) => {
   runOrExplain(planNamed(name));
 });
 
@@ -63,7 +63,7 @@ it('runs the same plan the same way twice, event by event', () => {
   }
 });
 
-it('reaches what it claims to: elections, commits, changes, reads, snapshots', () => {
+it('exercises elections, commits, changes, reads and snapshots', () => {
   const sums = { elections: 0, committed: 0, changes: 0, reads: 0 };
   let snapshots = 0;
   for (let planSeed = 0; planSeed < 15; planSeed++) {
@@ -83,8 +83,8 @@ it('reaches what it claims to: elections, commits, changes, reads, snapshots', (
   expect(snapshots).toBeGreaterThan(15);
 });
 
-it('shrinks a failing schedule to what matters', () => {
-  // A plan whose core refuses its settings, whatever the steps.
+it('shrinks a failing schedule to the relevant steps', () => {
+  // A plan whose settings the core rejects, whatever the steps.
   const plan = planFrom('mixed', 3);
   const broken = { ...plan, group: { ...plan.group, voters: 3, electionTicks: 0 } };
   expect(() => run(broken)).toThrow();

@@ -1,10 +1,12 @@
-/** The random schedules of `raft-properties.ci.test.ts`, from new seeds and for as long as told. */
+/**
+ * The random schedules of `raft-properties.ci.test.ts`, with new seeds, for the soak's duration.
+ */
 import { it } from 'vitest';
 import { soakDurationMs } from '../soak/duration.ts';
 import { planFrom, profiles } from './plan.ts';
 import { runOrExplain } from './replay.ts';
 
-it('keeps its properties through random schedules, for long', () => {
+it('upholds its invariants under random schedules throughout the soak', () => {
   const end = Date.now() + soakDurationMs;
   const first = Math.floor(Math.random() * 2 ** 40);
   const sums = { runs: 0, events: 0, elections: 0, committed: 0, changes: 0, reads: 0 };

@@ -1,6 +1,6 @@
 /**
- * Names of runs, so that a failure is one line to repeat: `profile:seed`, or with the steps that
- * shrinking left over `profile:seed:1,4,7`.
+ * Run names, which make a failure reproducible with one line: `profile:seed`, or
+ * `profile:seed:1,4,7` with the steps that remain after shrinking.
  */
 import { type Plan, planFrom, profiles } from './plan.ts';
 import { type Figures, run } from './run.ts';
@@ -14,7 +14,7 @@ export function nameOf(plan: Plan, kept?: readonly number[]): string {
   return kept === undefined ? name : `${name}:${kept.join(',')}`;
 }
 
-/** The plan of a name. */
+/** Rebuilds the plan for a run name. */
 export function planNamed(name: string): Plan {
   const [profileName, seed, kept] = name.split(':');
   const profile = profiles.find((known) => known === profileName);
@@ -24,7 +24,7 @@ export function planNamed(name: string): Plan {
   return keeping(plan, kept === '' ? [] : kept.split(',').map(Number));
 }
 
-/** The plan with only these of its steps; the time that the others waited passes all the same. */
+/** The plan with only these steps. The waits of the omitted steps still elapse. */
 function keeping(plan: Plan, kept: readonly number[]): Plan {
   const stays = new Set(kept);
   const steps = plan.steps.map((step, i) => {
@@ -43,7 +43,7 @@ function failureOf(plan: Plan): unknown {
 }
 
 /**
- * Leaves out steps as long as the run still fails, in ever smaller pieces (delta debugging).
+ * Removes ever smaller groups of steps as long as the run still fails (delta debugging).
  * @returns the indexes of the steps that matter
  */
 export function shrink(plan: Plan): number[] {

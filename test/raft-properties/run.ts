@@ -1,6 +1,6 @@
 /**
- * A run of a plan: a phase of faults, in which nothing bad may happen, and then, with the faults
- * over and a majority running, a phase in which something good must.
+ * Runs a plan: a fault phase that checks safety, and then a phase without faults and with a
+ * majority running that checks liveness.
  */
 import { finish } from './finish.ts';
 import { type Plan, TICK } from './plan.ts';
@@ -18,7 +18,7 @@ export interface Figures {
   recoveryTicks: number;
 }
 
-/** Runs a plan to its end. Throws what it finds wrong. */
+/** Runs a plan to its end, and throws on a violation. */
 export function run(plan: Plan, world = new World(plan)): Figures {
   electSomebody(world);
   for (const step of plan.steps) {
@@ -38,7 +38,7 @@ export function run(plan: Plan, world = new World(plan)): Figures {
   };
 }
 
-/** Most of what may go wrong needs a leader first; with the world's faults there may be none. */
+/** Most bugs need a leader first, although the world's faults may prevent one. */
 function electSomebody(world: World): void {
   const { electionTicks } = world.plan.group;
   for (let tick = 0; tick < 4 * electionTicks && world.leader === undefined; tick++) {

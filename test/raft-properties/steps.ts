@@ -61,7 +61,7 @@ const actions: Readonly<Record<StepKind, Action>> = {
     if (host !== undefined) isolate(world, host.id);
   },
   funnel(world, { a, b }) {
-    // Others hear nothing of this one but the chosen one does.
+    // This member's messages reach only the chosen one.
     const host = somebody(world, a);
     const only = 1 + (b % world.hosts.size);
     for (const to of world.hosts.keys()) {
@@ -75,7 +75,7 @@ const actions: Readonly<Record<StepKind, Action>> = {
   ...plays,
 };
 
-/** Half of the time the leader, for there is where the trouble is. */
+/** Picks the leader half of the time, because most bugs involve it. */
 function somebody(world: World, a: number): Host | undefined {
   const { leader, running } = world;
   if (leader !== undefined && a % 2 === 0) return leader;
@@ -115,7 +115,7 @@ function change(world: World, { a, b }: Step): void {
   somebody(world, a)?.step({ type: 'propose', entries: [{ type: 'configuration', data }] });
 }
 
-/** A change of any kind that leaves some voters; mostly a sensible one. */
+/** A random change that leaves at least one voter, and is usually valid. */
 function changeFrom(world: World, b: number): ConfigurationChange {
   const { configuration } = world.oracle.latest;
   const joint = configuration.votersOutgoing.length > 0;
@@ -132,7 +132,7 @@ function changeStep(world: World, b: number): ChangeStep {
   const types = ['add-voter', 'add-learner', 'remove-member', 'add-voter'] as const;
   const type = voters.length <= 2 && b % 4 === 2 ? 'add-voter' : types[b % 4]!;
   const known = [...voters, ...learners];
-  // Somebody of the group, or, where one is added, perhaps a newcomer.
+  // An existing member or, for an addition, possibly a new one.
   const newcomer = type !== 'remove-member' && (b >>> 2) % 3 === 0 && known.length < 8;
   const free = world.plan.group.members.findIndex((_, i) => !world.hosts.has(i + 1)) + 1;
   if (newcomer && free > 0) {

@@ -6,9 +6,9 @@ import type { EventQueue } from './event-queue.ts';
 import type { Oracle, Watched } from './oracle.ts';
 import type { Plan } from './plan.ts';
 
-/** A host, as the world needs to know it to deliver and to restart. */
+/** The part of a host that the world needs to deliver messages and restart it. */
 export interface Dweller extends Watched {
-  /** Counts the process's lives: what was sent in an earlier one may still arrive. */
+  /** The incarnation number. Messages from an earlier incarnation may still arrive. */
   readonly life: number;
   start(): void;
   stepLater(delay: number, input: Input): void;
@@ -20,7 +20,7 @@ export interface Surroundings {
   readonly oracle: Oracle;
   /** Counts commands, so that no two are the same. */
   commands: number;
-  /** How often a storage has something not at hand. */
+  /** The probability that a storage read is unavailable. */
   readonly away: number;
   /** The most units that a disk takes for a task. */
   readonly diskMax: number;

@@ -1,6 +1,6 @@
 /**
- * The world of a run: hosts, the network between them, and the clock of it all. What is random
- * here comes from the plan's seed; what is planned comes from its steps.
+ * The world of a run: the hosts, their network and the clock. Randomness comes from the plan's
+ * seed, and scripted events from its steps.
  */
 import { SeededRandom } from '../../src/base/seeded-random.ts';
 import { type ConfigurationState, emptyConfiguration } from '../../src/raft/configuration.ts';
@@ -23,10 +23,10 @@ export class World implements Surroundings {
   /** Pairs between which nothing passes: from × 1000 + to. */
   readonly #blocked = new Set<number>();
   faulty = true;
-  /** What a play lets onto the network, and what it has take longer. */
+  /** A scenario's message filter and extra delays. */
   passes: ((message: Message) => boolean) | undefined;
   delays: ((message: Message) => number) | undefined;
-  /** The plan's figures, which end with the faults. */
+  /** The plan's fault rates, which are reset when the faults end. */
   loss: number;
   duplication: number;
   detour: number;
@@ -34,10 +34,10 @@ export class World implements Surroundings {
   away: number;
   diskMax: number;
   messagesSent = 0;
-  /** How many reads were asked; each gets a number of its own. */
+  /** The number of reads requested, which gives each a unique id. */
   contexts = 0;
   commands = 0;
-  /** The last messages and steps, for whoever looks into a failure. */
+  /** The latest messages and steps, for debugging a failure. */
   readonly trace: string[] | undefined;
 
   constructor(plan: Plan, options: { readonly trace?: boolean } = {}) {
@@ -62,8 +62,8 @@ export class World implements Surroundings {
   }
 
   /**
-   * Founders begin with a snapshot that names them all; whoever comes later gets it, or a later
-   * one, from the leader, for the log alone would not tell who founded the group.
+   * Initial members start from a snapshot that lists them all. Later members get it, or a newer
+   * one, from the leader, because the log alone does not record the initial members.
    */
   foundation(id: MemberId): Snapshot | undefined {
     const configuration = this.#initial();
@@ -72,7 +72,7 @@ export class World implements Surroundings {
     return { term: 1, index: 1, configuration, data };
   }
 
-  /** The host of a member, made when it is first spoken of. */
+  /** The host of a member, created on first use. */
   host(id: MemberId): Host {
     const found = this.hosts.get(id);
     if (found !== undefined) return found;
@@ -85,7 +85,7 @@ export class World implements Surroundings {
     return [...this.hosts.values()].filter((host) => host.up);
   }
 
-  /** Who leads, in the latest term that anybody running leads. */
+  /** The running leader with the highest term. */
   get leader(): Host | undefined {
     let leader: Host | undefined;
     for (const host of this.hosts.values()) {
@@ -131,7 +131,7 @@ export class World implements Surroundings {
         target.deliver(message);
       });
     }
-    // The host learns what became of a snapshot that it sent, sooner or later.
+    // The host eventually learns the outcome of each snapshot that it sent.
     if (message.type !== 'snapshot') return;
     const { life } = from;
     this.events.after(this.plan.group.detourMax * random.fraction() + TICK, () => {
@@ -141,7 +141,7 @@ export class World implements Surroundings {
     });
   }
 
-  /** For the later acts of a play: none begins once the faults are over. */
+  /** Schedules a later phase of a scenario, which is skipped once the faults have ended. */
   whileFaulty(delay: number, action: () => void): void {
     this.events.after(delay, () => {
       if (this.faulty) action();

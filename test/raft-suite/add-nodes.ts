@@ -10,7 +10,7 @@ export const ELECTION_TICKS = 3;
 export const HEARTBEAT_TICKS = 1;
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
 
-/** A cluster as the scripts expect it: nothing is limited, and nothing extra is on. */
+/** The defaults that the scripts expect: no limits and no optional features. */
 const defaults: MemberOptions = {
   electionTicks: ELECTION_TICKS,
   heartbeatTicks: HEARTBEAT_TICKS,
@@ -37,7 +37,7 @@ const optionOfKey: ReadonlyMap<string, (value: string) => MemberOptions> = new M
   ['disable-conf-change-validation', (value) => ({ disableChangeValidation: truth(value) })],
   ['step-down-on-removal', (value) => ({ stepDownOnRemoval: truth(value) })],
   ['read-only', readOnly],
-  // Of our own, for what the suite leaves out.
+  // Our own extensions, for what the suite does not cover.
   ['inflight-bytes', (value) => byteWindow(wholeNumber(value))],
   ['message-bytes', (value) => ({ messageBytesMax: wholeNumber(value) })],
   ['quiesce-after', (value) => ({ quiesceAfterTicks: wholeNumber(value) })],

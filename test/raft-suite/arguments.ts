@@ -1,12 +1,12 @@
-/** Reading the arguments of a command; what does not fit is a broken script. */
+/** Parses a command's arguments. An invalid argument means that the script is broken. */
 import type { Argument, Command } from './script.ts';
 
-/** A command whose arguments do not fit. The script is wrong, not what it tests. */
+/** A command has invalid arguments. This is a bug in the script, not in the code under test. */
 export class CommandError extends Error {
   override readonly name = 'CommandError';
 }
 
-/** A whole number of at least 0. */
+/** Parses a non-negative integer. */
 export function wholeNumber(text: string): number {
   const value = Number(text);
   if (!/^\d+$/.test(text) || !Number.isSafeInteger(value)) {
@@ -35,7 +35,7 @@ export function plainAt(command: Command, position: number): string {
   return argument.key;
 }
 
-/** The member that the command begins with. */
+/** The member id in the command's first argument. */
 export function firstMember(command: Command): number {
   return wholeNumber(plainAt(command, 0));
 }
@@ -54,7 +54,7 @@ export function singleValue(argument: Argument): string {
   return argument.values[0]!;
 }
 
-/** Refuses keys that the command does not know: a misspelt one must not pass unseen. */
+/** Rejects unknown keys, so that a typo does not go unnoticed. */
 export function allowKeys(command: Command, ...known: readonly string[]): void {
   for (const argument of command.arguments) {
     if (!isPlain(argument) && !known.includes(argument.key)) {

@@ -1,10 +1,10 @@
 /**
- * How configuration changes are written: `v1 l2 r3 u4` makes 1 a voter and 2 a learner, removes 3
+ * The notation for configuration changes: `v1 l2 r3 u4` makes 1 a voter and 2 a learner, removes 3
  * and updates 4.
  *
- * The scripts know two kinds of entries for changes, an old one with a single step (`v1=true`) and
- * a new one; they mean the same and print differently. The core has one, so the kind is kept where
- * only the host looks: in the change's context.
+ * The scripts have two entry types for changes, a legacy one with a single step (`v1=true`) and a
+ * current one. They mean the same but print differently. The core has only one, so the type is
+ * stored in the change's context, which only the host reads.
  */
 import type { ChangeStep, ConfigurationChange, Transition } from '../../src/raft/configuration.ts';
 import { emptyBytes } from '../../src/raft/entry.ts';
@@ -19,7 +19,7 @@ const typeOfLetter: ReadonlyMap<string, ChangeStep['type']> = new Map([
 
 const letterOfType = new Map([...typeOfLetter].map(([letter, type]) => [type, letter]));
 
-/** A token that is no step; the message is what a script expects to read. */
+/** An invalid step token. The message is the text that scripts expect. */
 export class NotationError extends Error {
   override readonly name = 'NotationError';
 }

@@ -22,7 +22,7 @@ import { levelNames } from './output.ts';
 import type { Command } from './script.ts';
 import { StorageError } from './storage.ts';
 
-/** Runs a command; `input` is what stands below it. */
+/** Runs a command. `input` is the text below its line. */
 export type Handler = (environment: Environment, command: Command, input: string) => void;
 
 function propose(environment: Environment, command: Command): void {
@@ -65,7 +65,7 @@ function stepsFrom(input: string): ReturnType<typeof parseSteps> {
   }
 }
 
-/** For each member given; with a heading where there are several. */
+/** Runs an action for each given member, with a heading if there are several. */
 export function forEach(
   environment: Environment,
   command: Command,

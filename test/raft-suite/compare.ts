@@ -1,18 +1,18 @@
 /**
- * How an output is compared: line by line, without the log lines, and nothing reads `ok`.
+ * Outputs are compared line by line without log lines, and an empty output counts as `ok`.
  *
- * Log lines say how an implementation talks about what it does; all other lines say what it does.
+ * Log lines are specific to an implementation. All other lines describe its behavior.
  */
 
 const LOG_LINE = /^\s*(DEBUG|INFO|WARN|ERROR)( |$)/;
 
-/** The lines that count. */
+/** The lines that are compared. */
 export function comparable(lines: readonly string[]): string[] {
   const kept = lines.filter((line) => !LOG_LINE.test(line));
   return kept.length === 0 ? ['ok'] : kept;
 }
 
-/** An output as lines: a newline at its end opens no further line. */
+/** Splits an output into lines. A trailing newline does not start another line. */
 export function outputLines(output: string): string[] {
   if (output === '') return [];
   return (output.endsWith('\n') ? output.slice(0, -1) : output).split('\n');
@@ -22,9 +22,8 @@ export function outputLines(output: string): string[] {
 const CONTEXT_LINES = 3;
 
 /**
- * The difference between two outputs with a bit of what is around it: ` ` before lines that both
- * have, `-` before those only expected, `+` before those only given, `@@` where lines are left out.
- * Empty where they are equal.
+ * A unified diff of two outputs: ` ` marks common lines, `-` expected lines, `+` actual lines and
+ * `@@` omitted lines. Empty if the outputs are equal.
  */
 export function unifiedDiff(expected: readonly string[], actual: readonly string[]): string[] {
   const edits = editsBetween(expected, actual);
@@ -48,7 +47,10 @@ export function unifiedDiff(expected: readonly string[], actual: readonly string
   return shown;
 }
 
-/** A shortest list of edits, by the longest common subsequence of what is not equal at both ends. */
+/**
+ * A minimal edit list, from the longest common subsequence after trimming the common prefix and
+ * suffix.
+ */
 function editsBetween(expected: readonly string[], actual: readonly string[]): string[] {
   let head = 0;
   while (head < expected.length && head < actual.length && expected[head] === actual[head]) head++;

@@ -1,4 +1,4 @@
-/** How configurations and what is known of each member are written in the scripts. */
+/** Formats configurations and each member's progress as the scripts expect. */
 import type { ConfigurationState } from '../../src/raft/configuration.ts';
 import type { MemberProgress } from '../../src/raft/status.ts';
 

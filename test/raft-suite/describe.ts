@@ -1,8 +1,8 @@
 /**
- * How entries, messages, snapshots and Ready are written in the scripts.
+ * Formats entries, messages, snapshots and Ready as the scripts expect.
  *
- * The scripts have one shape for all messages: sender, receiver, type, term, a position `Log:`
- * and what else is not zero. Ours are of many types; each says here what it shows as what.
+ * The scripts use one shape for all messages: sender, receiver, type, term, a `Log:` position and
+ * any other non-zero fields. This module maps each of our message types to that shape.
  */
 import type { ConfigurationState } from '../../src/raft/configuration.ts';
 import type { Entry, HardState, Snapshot } from '../../src/raft/entry.ts';
@@ -26,12 +26,12 @@ export interface Drawn {
   readonly vote?: number;
   readonly entries?: readonly (Entry | ProposedEntry)[];
   readonly snapshot?: Snapshot | undefined;
-  /** Own words at the end of the line, which the suite's scripts do not have. */
+  /** An extra suffix, which the suite's own scripts do not use. */
   readonly more?: string | undefined;
   readonly responses?: readonly Drawn[];
 }
 
-/** An entry that no leader has given a place yet: its term and index show as 0. */
+/** An entry that no leader has appended yet. Its term and index print as 0. */
 type ProposedEntry = Pick<Entry, 'type' | 'data'>;
 
 export const APPEND_THREAD = 'AppendThread';
@@ -65,7 +65,7 @@ export const messageTypeNames: ReadonlySet<string> = new Set([
   'MsgStorageApplyResp',
 ]);
 
-/** What of our own may be shown beside what the suite's scripts show. */
+/** Optional details that the suite's own scripts do not show. */
 export interface Detail {
   /** Rounds of confirmation, and the ids of reads. */
   readonly rounds: boolean;
@@ -118,7 +118,7 @@ export function drawMessage(message: Message, detail: Detail): Drawn {
     case 'read-index-reply':
       return { ...drawn, logIndex: message.index, more: more(`Read:${message.readId}`) };
     case 'transfer':
-      // The scripts let the target itself speak.
+      // The scripts show the target as the sender.
       return { ...drawn, from: memberName(message.target) };
     case 'quiesce':
       return { ...drawn, commit: message.commit };

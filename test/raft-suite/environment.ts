@@ -1,9 +1,9 @@
 /**
- * A whole cluster that a script drives, command by command: nothing moves by itself.
+ * A cluster that a script drives command by command. Nothing happens automatically.
  *
  * Messages wait until they are delivered or dropped, and a member's Ready waits until it is
- * processed. `stabilize` does all of that in a fixed order until nothing is left to do: every
- * member's Ready, then every member's mail, then its log's work, then its state machine's.
+ * processed. `stabilize` does all of that in a fixed order until no work is left: every member's
+ * Ready, then its incoming messages, then its append tasks, then its apply tasks.
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { Snapshot } from '../../src/raft/entry.ts';
@@ -14,19 +14,19 @@ import { Member, type MemberOptions, type ReadyStep, readySteps } from './member
 import { Network, type Selection } from './network.ts';
 import { Output } from './output.ts';
 
-/** Something that a script may expect to be told. */
+/** An error whose message a script may expect as output. */
 export class CommandFailure extends Error {
   override readonly name = 'CommandFailure';
 }
 
-/** Rounds of `stabilize` after which a cluster is taken to never come to rest. */
+/** `stabilize` fails if the cluster has not settled after this many rounds. */
 const STABILIZE_ROUNDS_MAX = 10_000;
 
 export class Environment {
   readonly members: Member[] = [];
   readonly network = new Network();
   readonly output = new Output();
-  /** Changed by `show`: what is drawn beside what the suite's scripts have. */
+  /** Set by `show`: the extra details to print. */
   readonly detail = { rounds: false };
 
   /** @throws CommandError where there is no such member. */
@@ -43,8 +43,8 @@ export class Environment {
   }
 
   /**
-   * Steps what the script itself asks for. Where the core refuses what the script's language
-   * knows no answer to, that is a matter for the log.
+   * Steps an input that the script requested. If the core rejects it and the script format has no
+   * output for that, the rejection is only logged.
    */
   ask(id: number, input: Input): void {
     try {
@@ -55,7 +55,7 @@ export class Environment {
     }
   }
 
-  /** @throws CommandFailure with the text that the scripts have for a refused proposal. */
+  /** @throws CommandFailure with the text that the scripts expect for a rejected proposal */
   propose(id: number, input: Input): void {
     try {
       this.member(id).raft.step(input);
@@ -64,7 +64,7 @@ export class Environment {
     }
   }
 
-  /** Processes a Ready and stops before a step if told so; returns whether it came to the end. */
+  /** Processes a Ready, stopping before `stopBefore` if given. Returns whether it finished. */
   processReady(id: number, stopBefore?: ReadyStep): boolean {
     const member = this.member(id);
     const { raft } = member;
@@ -102,7 +102,7 @@ export class Environment {
     return true;
   }
 
-  /** Runs the log's next work; with `lost` what it would say when done is never said. */
+  /** Runs the next append task. With `lost`, its completion is never reported. */
   processAppend(id: number, lost = false): void {
     const member = this.member(id);
     const work = member.appendWork.shift();
@@ -115,7 +115,7 @@ export class Environment {
     this.#reply(lost ? [] : work.replies);
   }
 
-  /** Runs the state machine's next work. */
+  /** Runs the next apply task. */
   processApply(id: number, lost = false): void {
     const member = this.member(id);
     const work = member.applyWork.shift();
@@ -134,7 +134,7 @@ export class Environment {
     this.network.send(replies);
   }
 
-  /** Delivers or drops; returns how many messages that were. */
+  /** Delivers or drops the selected messages, and returns their number. */
   deliver(selection: Selection, drop: boolean): number {
     const parcels = this.network.take(selection, !drop);
     for (const { drawn, input } of parcels) {
@@ -198,8 +198,8 @@ export class Environment {
 }
 
 /**
- * The scripts' host knows one refusal more than our core: a member that is no longer part of its own
- * configuration gets none of its answers to itself.
+ * The scripts expect one rejection that our core lacks: a member that is no longer in its own
+ * configuration does not receive its replies to itself.
  */
 function refuseFromOutside(member: Member, input: Input): void {
   const own = 'from' in input && input.from === member.id && input.type.endsWith('-reply');
@@ -208,7 +208,7 @@ function refuseFromOutside(member: Member, input: Input): void {
   }
 }
 
-/** How the scripts put a refusal; what is no refusal is thrown on. */
+/** Formats a rejection as the scripts expect, and rethrows any other error. */
 function refusal(error: unknown): string {
   if (!(error instanceof QuorateError)) throw error;
   switch (error.code) {

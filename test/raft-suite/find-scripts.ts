@@ -10,7 +10,7 @@ export function scriptsIn(path: string): string[] {
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .flatMap((entry) => {
       const inside = join(path, entry.name);
-      // A link may lead to a folder or a script: ask what stands at its end.
+      // Follow symlinks, which may point to a folder or a script.
       if (statSync(inside).isDirectory()) return scriptsIn(inside);
       return entry.name.endsWith('.txt') ? [inside] : [];
     });

@@ -9,9 +9,9 @@ export class InteractionScript {
   readonly environment = new Environment();
 
   /**
-   * Runs a directive and gives what it prints. Lines below a command are commands of their own,
-   * but for a configuration change, whose steps they are.
-   * @throws CommandError where the script is wrong, and whatever an assertion of the core throws.
+   * Runs a directive and returns its output. Lines below a command are further commands, except
+   * below a configuration change, where they are its steps.
+   * @throws CommandError if the script is invalid, or an assertion error from the core
    */
   run(directive: Directive): string {
     const { output } = this.environment;
@@ -22,7 +22,7 @@ export class InteractionScript {
         : directive.input.split('\n').map((line, i) => parseCommand(line, directive.line + i + 1));
     for (const command of [directive, ...below]) {
       const failure = this.#runOne(command, directive.input);
-      // What fails is told however low the log level is, and ends a command alone in its block.
+      // Failures are printed at every log level. One in the directive's own command ends the block.
       if (failure === undefined) continue;
       if (output.quiet) return failure;
       output.write(failure);

@@ -1,8 +1,8 @@
 /**
- * One member of a script: a core, its log, its state machine, and the work that waits for them.
+ * One member in a script: a core, its log, its state machine, and their pending tasks.
  *
- * The state machine appends the data of every entry to what it has; each of its states is kept.
- * With asynchronous writes the two tasks of a Ready wait here until the script lets them run.
+ * The state machine appends each entry's data to its state, and all its states are retained. With
+ * asynchronous writes, the two tasks of a Ready wait here until the script runs them.
  */
 import { assert } from '../../src/base/assert.ts';
 import { QuorateError } from '../../src/base/errors.ts';
@@ -21,7 +21,7 @@ import { ScriptStorage, StorageError } from './storage.ts';
 /** What a script may choose for a member; the rest is the same for all. */
 export type MemberOptions = Omit<RaftOptions, 'id' | 'storage' | 'random' | 'applied'>;
 
-/** Work for the log or the state machine, as it is drawn, and what is said when it is done. */
+/** An append or apply task, with its printed form and the responses to send on completion. */
 export interface Work<Task> {
   readonly task: Task;
   readonly drawn: Drawn;
@@ -85,8 +85,8 @@ export class Member {
   }
 
   /**
-   * All that is not on disk is gone. The state machine's own disk may lag: then `applied` says how
-   * far it got, at least to its first state.
+   * Discards all volatile state. If the state machine's own disk lags, `applied` is the index that
+   * it had reached, but no lower than its initial state.
    */
   crash(loss: { readonly unsynced: boolean; readonly applied: number | undefined }): void {
     this.#raft = undefined;
@@ -193,7 +193,7 @@ export class Member {
     }
   }
 
-  /** A change that cannot be is refused by every host alike: the entry then changes nothing. */
+  /** Every host rejects an invalid change alike, so the entry has no effect. */
   #changed(change: ConfigurationChange): ConfigurationState | undefined {
     try {
       return this.raft.applyChange(change);

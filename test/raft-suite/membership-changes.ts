@@ -1,8 +1,8 @@
 /**
  * Runs the scripts about membership changes: `simple`, `enter-joint` and `leave-joint`.
  *
- * A script builds up one membership from nothing. Each command, refused or not, lets the log grow by
- * one entry: where a member's `next` begins tells in which command it was met.
+ * A script builds one configuration from scratch. Each command adds one log entry, even if it is
+ * rejected, so a member's initial `next` shows which command added it.
  */
 
 import { QuorateError } from '../../src/base/errors.ts';

@@ -1,20 +1,22 @@
-/** Messages on their way between the members of a script, in the order in which they were sent. */
+/** The messages in flight between a script's members, in the order in which they were sent. */
 import type { Input } from '../../src/raft/input.ts';
 import type { Message } from '../../src/raft/message.ts';
 import { APPEND_THREAD, APPLY_THREAD, type Detail, type Drawn, drawMessage } from './describe.ts';
 
-/** A message with its receiver. What a member's own disk and state machine say travels here too. */
+/**
+ * A message and its receiver. Responses from a member's own disk and state machine are included.
+ */
 export interface Parcel {
   readonly to: number;
   readonly drawn: Drawn;
   readonly input: Input;
 }
 
-/** Which parcels a command speaks of; what is absent does not matter. */
+/** The parcels that a command selects. An absent field matches any value. */
 export interface Selection {
   readonly to: number;
   readonly type?: string | undefined;
-  /** The sender as it is drawn. */
+  /** The sender's printed name. */
   readonly from?: string | undefined;
 }
 
@@ -29,7 +31,10 @@ export class Network {
     return this.#parcels.some((parcel) => matches(parcel, selection));
   }
 
-  /** Takes the parcels of a selection out; messages that never leave a member only if `local`. */
+  /**
+   * Removes and returns the selected parcels. A member's internal messages are included only if
+   * `local`.
+   */
   take(selection: Selection, local: boolean): Parcel[] {
     const taken: Parcel[] = [];
     const left: Parcel[] = [];
@@ -41,12 +46,12 @@ export class Network {
     return taken;
   }
 
-  /** What a selection holds, left where it is. */
+  /** Returns the selected parcels without removing them. */
   peek(selection: Selection): Parcel[] {
     return this.#parcels.filter((parcel) => matches(parcel, selection) && !isLocal(parcel));
   }
 
-  /** A crash of `member`: what it said to itself is gone. */
+  /** Drops the internal messages of a crashed member. */
   forgetLocal(member: number): void {
     this.#parcels = this.#parcels.filter((parcel) => parcel.to !== member || !isLocal(parcel));
   }

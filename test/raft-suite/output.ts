@@ -1,4 +1,4 @@
-/** What a directive prints: with indented parts, and silent while the log level is `none`. */
+/** Collects a directive's output, with indentation. It is silent while the log level is `none`. */
 
 const levels = ['debug', 'info', 'warn', 'error', 'fatal', 'none'] as const;
 type Level = (typeof levels)[number];
@@ -30,7 +30,7 @@ export class Output {
     this.write(`${text}\n`);
   }
 
-  /** Puts two spaces before each line that `write` writes, and ends the last one. */
+  /** Indents each line that `write` writes by two spaces, and terminates the last one. */
   indented(write: () => void): void {
     const before = this.#text;
     this.#text = '';

@@ -1,24 +1,23 @@
 /**
  * Commands for what the suite's scripts leave out: reads, crashes, duplicates, quiescence.
  *
- * A crash drops the core and all that waits for its log, its state machine and its Ready; what was
- * persisted stays, and what it sent stays on its way. With `unsynced=lost` what was written
- * without an fsync goes too (the commit index may); with `applied=` the state machine's own disk
- * had got no further than that.
+ * A crash drops the core, its pending append and apply tasks, and its Ready. Persisted state
+ * survives, and sent messages stay in flight. With `unsynced=lost`, writes without an fsync (such
+ * as the commit index) are lost too. `applied=` is the index that the state machine had persisted.
  *
  *     crash 1 [unsynced=lost] [applied=12]
- *     crash-in-ready 1 before=persist|send|apply|advance     takes a Ready, does what comes before
- *     crash-in-append-thread 1                               writes, and dies before saying so
- *     crash-in-apply-thread 1                                applies, and dies before saying so
+ *     crash-in-ready 1 before=persist|send|apply|advance     processes a Ready up to that step
+ *     crash-in-append-thread 1                               writes, and crashes before reporting it
+ *     crash-in-apply-thread 1                                applies, and crashes before reporting it
  *     restart 1
  *     read 2 7                   asks member 2 for a read index; 7 is the caller's number
  *     tick 1 5                   five ticks
- *     duplicate-msgs 2 [type=] [from=]                       sends what waits for 2 once more
+ *     duplicate-msgs 2 [type=] [from=]                       duplicates the messages waiting for 2
  *     report-snapshot 1 3 failed=true
  *     wake 1
  *     show rounds                from here on, messages show rounds and reads
  *     applied 1                  prints the state machine
- *     quiescence                 prints who is quiet
+ *     quiescence                 prints the quiesced members
  */
 import {
   allowKeys,

@@ -1,10 +1,10 @@
 /**
  * Runs the scripts about majorities: `committed` and `vote`.
  *
- * `cfg=` and `cfgj=` are the two halves of the voters. The values of `idx=` and `votes=` belong to
- * the voters in the order in which they appear there, each named once; `_` is no news at all,
- * which is not 0. `cfgj=zero` asks for a joint decision with an empty half. Beside what it is asked,
- * each command checks a few laws that hold for every input, and prints what breaks them.
+ * `cfg=` and `cfgj=` are the two voter sets. The values of `idx=` and `votes=` belong to the
+ * distinct voters in order of appearance. `_` means no report, which differs from 0. `cfgj=zero`
+ * requests a joint decision with one empty set. Each command also checks a few properties that hold
+ * for every input, and prints any violation.
  */
 import type { MemberId } from '../../src/raft/entry.ts';
 import {
@@ -38,7 +38,7 @@ export function runQuorum(directive: Directive): string {
   throw new CommandError(`unknown command: ${directive.name}`);
 }
 
-/** The question, or the complaint that there are not as many values as voters. */
+/** Parses the query, or returns an error text if the numbers of values and voters differ. */
 function readQuestion(directive: Directive): Question | string {
   const voters: MemberId[] = [];
   const others: MemberId[] = [];
@@ -112,7 +112,8 @@ function committed({ voters, others, all, given }: Question): string {
     law('via zero-joint quorum', jointCommitted(voters, [], indexOf));
     law('via self-joint quorum', jointCommitted(voters, voters, indexOf));
     for (const voter of voters) {
-      // Who is below the committed index already cannot pull it down by falling further behind.
+      // A voter that is already below the committed index cannot lower it by falling further
+      // behind.
       const reached = given.get(voter) ?? 0;
       if (reached === 0 || reached >= index) continue;
       for (const lower of [reached - 1, 0]) {
@@ -144,7 +145,7 @@ function committedByCounting(
   return largest;
 }
 
-/** A chart: each voter's index, with a bar as long as there are voters below it. */
+/** A chart of each voter's index. A bar's length is the number of voters with a lower index. */
 function describe(voters: readonly MemberId[], given: ReadonlyMap<MemberId, number>): string {
   if (voters.length === 0) return '<empty majority quorum>';
   const width = voters.length;

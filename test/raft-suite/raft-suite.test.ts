@@ -1,4 +1,4 @@
-/** Runs the conformance suite that lies beside the repository, a test for each script. */
+/** Runs the conformance suite from a folder next to the repository, with one test per script. */
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
@@ -29,15 +29,15 @@ describe('the conformance suite', () => {
   }
 });
 
-describe('a script that is not as it should be', () => {
-  it('fails at a command that nobody knows', () => {
+describe('an invalid script', () => {
+  it('fails at an unknown command', () => {
     const { failures } = runScript('a.txt', 'add-nodes 1\n----\nok\n\nfrobnicate 1\n----\nok\n');
     expect(failures).toHaveLength(1);
     expect(failures[0]).toMatchObject({ line: 5, command: 'frobnicate' });
     expect(failures[0]!.report[0]).toContain('unknown command');
   });
 
-  it('fails where an output differs, and goes on', () => {
+  it('fails at a differing output, and continues', () => {
     const text = 'vote\n----\nVoteLost\n\ncommitted\n----\n<empty majority quorum>∞\n';
     const { kind, failures } = runScript('a.txt', text);
     expect(kind).toBe('quorum');
@@ -45,7 +45,7 @@ describe('a script that is not as it should be', () => {
     expect(failures[0]!.report).toEqual(['@@ -1 +1 @@', '-VoteLost', '+VoteWon']);
   });
 
-  it('fails where no output is expected, or where there is no command at all', () => {
+  it('fails if a directive has no expected output, or the script has no commands', () => {
     expect(runScript('a.txt', 'vote').failures).toHaveLength(1);
     expect(runScript('a.txt', '# nothing\n').failures).toHaveLength(1);
     expect(runScript('a.txt', 'vote cfg=(1\n----\nok').failures).toHaveLength(1);

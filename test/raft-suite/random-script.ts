@@ -1,9 +1,9 @@
 /**
- * Random scripts: a cluster in which nothing is forbidden that a host, a network or a disk may do.
+ * Generates random scripts that may do anything a host, a network or a disk can do.
  *
- * The generator looks at the cluster that it drives, so that what it asks for makes sense: it
- * compacts only what is applied, and changes the configuration only to members that exist. What it
- * wrote is a script like any other, and runs again without it.
+ * The generator inspects the cluster that it drives so that its commands are valid: it compacts
+ * only applied entries, and reconfigures only existing members. Its output is an ordinary script
+ * that can be replayed without it.
  */
 import type { Random } from '../../src/ports/random.ts';
 import type { Environment } from './environment.ts';
@@ -12,7 +12,6 @@ import type { Member } from './member.ts';
 const INITIAL_INDEX = 10;
 const MEMBERS_MAX = 7;
 
-/** Picks one of them. */
 function pick<Item>(random: Random, items: readonly Item[]): Item {
   return items[random.below(items.length)]!;
 }
@@ -43,10 +42,10 @@ export function randomCluster(random: Random, options: string): string {
   return words.join(' ').trim();
 }
 
-/** A kind of command and how often it is drawn; undefined where it makes no sense now. */
+/** A command generator and its weight. It returns undefined if the command does not apply now. */
 type Choice = readonly [weight: number, command: (context: Context) => string | undefined];
 
-/** What a script has so far. */
+/** The state of the script being generated. */
 export interface Progress {
   readonly environment: Environment;
   readonly options: string;

@@ -1,8 +1,8 @@
 /**
- * Runs random scripts and checks what must hold whatever happens: one leader a term (§5.2), the same
- * state at the same applied index on every member (state machine safety, §5.4), no assertion of
- * the core or of the harness fails; and once all run and hear each other again, everybody in the
- * configuration ends up with the same state. A failing script is cut down to what is needed.
+ * Runs random scripts and checks the invariants: one leader per term (§5.2), the same state at the
+ * same applied index on every member (state machine safety, §5.4), and no failed assertion in the
+ * core or the harness. After healing, all members of the configuration must converge to the same
+ * state. A failing script is shrunk.
  */
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../src/base/seeded-random.ts';
@@ -26,7 +26,7 @@ class Run {
     return this.#script.environment;
   }
 
-  /** Runs a command, whose input may stand below it, and checks. */
+  /** Runs a command, with any input lines below it, and checks the invariants. */
   do(text: string): void {
     const [line, ...input] = text.split('\n');
     const command = parseCommand(line!, 1);
@@ -47,7 +47,7 @@ class Run {
     }
   }
 
-  /** Everybody runs and hears everybody, until all have the same. */
+  /** Restarts all members, and runs the cluster until they converge. */
   heal(): void {
     for (const { id, down } of this.environment.members) if (down) this.do(`restart ${id}`);
     for (let round = 0; round < ROUNDS_TO_HEAL; round++) {
@@ -56,7 +56,7 @@ class Run {
       for (const { id } of this.environment.members) {
         this.do(`wake ${id}`);
         for (const { member, state } of this.environment.member(id).raft.status().progress) {
-          // What was lost of a snapshot only the host can know.
+          // Only the host can report that a snapshot was lost.
           if (state === 'snapshot') this.do(`report-snapshot ${id} ${member} failed=true`);
         }
         this.do(`tick-heartbeat ${id}`);
@@ -81,7 +81,7 @@ class Run {
   }
 }
 
-/** Runs commands again; what makes no sense any more, with others left out, is left out too. */
+/** Replays commands, skipping those that became invalid because others were removed. */
 function failureOf(commands: readonly string[]): string | undefined {
   const run = new Run();
   try {
@@ -99,7 +99,7 @@ function failureOf(commands: readonly string[]): string | undefined {
   }
 }
 
-/** Leaves out what the same failure comes without. */
+/** Removes the commands that are not needed to reproduce the failure. */
 function shrink(commands: readonly string[], failure: string): readonly string[] {
   let kept = commands;
   for (let size = kept.length >> 1; size >= 1; size >>= 1) {

@@ -1,4 +1,4 @@
-/** Runs one script, of whatever kind, and says what each directive that failed should have given. */
+/** Runs one script of any kind, and reports the expected output of each directive that failed. */
 import { comparable, outputLines, unifiedDiff } from './compare.ts';
 import { InteractionScript } from './interaction.ts';
 import { MembershipScript } from './membership-changes.ts';
@@ -7,7 +7,7 @@ import { type Directive, parseScript, ScriptError } from './script.ts';
 
 export type Kind = 'quorum' | 'confchange' | 'interaction';
 
-/** What went wrong in the directive at `line`: a difference, or an error and no more. */
+/** The failure of the directive at `line`: a diff or an error. */
 export interface Failure {
   readonly line: number;
   readonly command: string;
@@ -31,7 +31,7 @@ const kindOfCommand: ReadonlyMap<string, Kind> = new Map([
   ['leave-joint', 'confchange'],
 ]);
 
-/** The kind that the nearest folder names, or that the commands show. */
+/** Infers the script's kind from the nearest folder name, or from its commands. */
 function kindOf(path: string, directives: readonly Directive[]): Kind {
   const folders = path.split(/[\\/]/).slice(0, -1).reverse();
   for (const folder of folders) {
@@ -45,7 +45,7 @@ function kindOf(path: string, directives: readonly Directive[]): Kind {
   return 'interaction';
 }
 
-/** @param path where the script was found; its folders tell the kind. */
+/** @param path the script's path, whose folders determine its kind */
 export function runScript(path: string, text: string): Outcome {
   let directives: Directive[];
   try {
@@ -64,7 +64,7 @@ export function runScript(path: string, text: string): Outcome {
     if (found === undefined) continue;
     const { line, name } = directive;
     failures.push({ line, command: name, report: found.report });
-    // After an error nobody knows what state things are in.
+    // After an error the state is unknown.
     if (found.fatal) break;
   }
   return { kind, directives: directives.length, failures };
@@ -96,7 +96,7 @@ function check(
   return diff.length === 0 ? undefined : { report: diff, fatal: false };
 }
 
-/** The script with every expected output replaced by what came out, and nothing else changed. */
+/** Returns the script with each expected output replaced by the actual one. */
 export function rewriteScript(path: string, text: string): string {
   const directives = parseScript(text);
   const run = runnerOf(kindOf(path, directives));

@@ -3,15 +3,15 @@
  *
  *     npm run raft-suite -- [--rewrite] PATH...
  *
- * runs every `.txt` file in the folders given, at any depth, and every file given by name. It prints
- * a difference for each directive that failed and ends with `N passed, N failed`, which count
- * scripts. With `--rewrite` it writes what came out into the scripts instead: then read the changes.
+ * runs every given file, and every `.txt` file below the given folders. It prints a diff for each
+ * failed directive, and ends with `N passed, N failed`, counting scripts. With `--rewrite` it
+ * writes the actual output into the scripts instead, for you to review.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { scriptsIn } from './find-scripts.ts';
 import { rewriteScript, runScript } from './run-script.ts';
 
-/** Leaves a script that cannot be run to its end as it is: running it once more says why. */
+/** Leaves a script unchanged if it cannot run to its end. Running it again shows the reason. */
 function rewriteInPlace(script: string, text: string): void {
   try {
     writeFileSync(script, rewriteScript(script, text));

@@ -26,7 +26,7 @@ describe('a command line', () => {
     ]);
   });
 
-  it('is refused where a list does not end or a key is missing', () => {
+  it('is rejected if a list is unterminated or a key is missing', () => {
     expect(() => parseCommand('c a=(1,2', 7)).toThrow(ScriptError);
     expect(() => parseCommand('c =1', 7)).toThrow('column 3');
   });
@@ -63,11 +63,11 @@ describe('a script', () => {
     expect(directives[1]!.name).toBe('b');
   });
 
-  it('may name its parts, which are no commands', () => {
+  it('ignores subtest headings', () => {
     expect(one('subtest first\n\na\n----\nok\n\nsubtest end\n').name).toBe('a');
   });
 
-  it('shows a directive without an output as such', () => {
+  it('marks a directive that has no expected output', () => {
     expect(one('status 1').expected).toBeUndefined();
   });
 });

@@ -1,5 +1,5 @@
 /**
- * The form of the scripts: directives, each with an optional input and the output it must give.
+ * The script format: directives, each with an optional input and its expected output.
  *
  *     # a comment
  *     command argument key=value key=(a, b) \
@@ -8,8 +8,8 @@
  *     ----
  *     expected output, up to a blank line
  *
- * Where the output itself has blank lines, `----` is doubled before it and after it. A script is
- * taken apart as a whole before any of it runs, so that a broken one fails as such.
+ * If the output contains blank lines, `----` is doubled before and after it. The entire script is
+ * parsed before any of it runs, so that a syntax error is reported as one.
  */
 
 /** One argument of a directive; `values` is empty where there is no `=`. */
@@ -39,7 +39,7 @@ export interface Expected {
   readonly to: number;
 }
 
-/** A script that is not of the form; `line` counts from 1. */
+/** A syntax error in a script. `line` counts from 1. */
 export class ScriptError extends Error {
   override readonly name = 'ScriptError';
   readonly line: number;
@@ -66,10 +66,10 @@ export function parseScript(text: string): Directive[] {
       text = `${text.slice(0, -1)} ${lines[at++]!.trim()}`;
     }
     const command = parseCommand(text, line);
-    // A heading between groups of directives: it does nothing and gives nothing.
+    // A heading between groups of directives, with no effect or output.
     if (command.name === 'subtest') continue;
     const separator = lines.indexOf(SEPARATOR, at);
-    // Without a separator all that follows is input, as a last directive without output has it.
+    // Without a separator, the rest of the script is the input of a final directive without output.
     const inputEnd = separator < 0 ? lines.length : separator;
     const input = lines.slice(at, inputEnd).join('\n').trim();
     const expected = separator < 0 ? undefined : readExpected(lines, separator + 1);
@@ -93,8 +93,8 @@ function readExpected(lines: readonly string[], start: number): Expected {
 }
 
 /**
- * Takes a command line apart: words, `key=value` and `key=(value, value)`, where values in
- * parentheses may have parentheses of their own.
+ * Parses a command line: words, `key=value` and `key=(value, value)`. Values in parentheses may
+ * contain parentheses.
  * @throws ScriptError
  */
 export function parseCommand(text: string, line: number): Command {

@@ -1,9 +1,9 @@
 /**
- * The log that a member of a script keeps: what is written survives a crash.
+ * The log of a script's member. Its contents survive a crash.
  *
- * It is written here once more, and not the one of `src/raft`, so that the scripts also judge what
- * the core asks of *any* storage. The last snapshot that a member can give is its state machine's
- * latest state, whatever the log was compacted to.
+ * It is independent of the storage in `src/raft`, so the scripts also check what the core requires
+ * of *any* storage. A member's snapshot is always its state machine's latest state, regardless of
+ * how far the log was compacted.
  */
 import { assert } from '../../src/base/assert.ts';
 import { type ConfigurationState, emptyConfiguration } from '../../src/raft/configuration.ts';

@@ -1,5 +1,5 @@
 /**
- * A cluster on a table: several members, a network that does as it is told, and words to tell it.
+ * An in-memory test cluster with a scriptable network.
  *
  *     const cluster = new Cluster({ members: [1, 2, 3] });
  *     cluster.elect(1);
@@ -7,8 +7,8 @@
  *     cluster.propose(1, 'x');
  *     cluster.settle();
  *
- * Nothing happens but by a call, and the same calls give the same run. What must hold always is
- * checked with each entry applied and each step: one leader a term (§5.2), one entry an index
+ * Nothing happens except through a call, and the same calls give the same run. Invariants are
+ * checked on every step and applied entry: one leader per term (§5.2), and one entry per index
  * (state machine safety, §5.4.3).
  */
 import { assert } from '../../src/base/assert.ts';
@@ -35,10 +35,10 @@ export interface ClusterOptions {
   readonly members: readonly MemberId[];
   /** The first configuration; by default all members vote. */
   readonly configuration?: Partial<ConfigurationState>;
-  /** Whether disk and applier work beside the core. Default `simple`. */
+  /** Whether storage and apply run asynchronously to the core. Default `simple`. */
   readonly storage?: 'simple' | 'async';
   readonly settings?: Settings | ((id: MemberId) => Settings);
-  /** Logs and hard states from an earlier life, by member. */
+  /** Initial logs and hard states, by member. */
   readonly logs?: Readonly<Record<number, readonly Entry[]>>;
   readonly hardStates?: Readonly<Record<number, Partial<HardState>>>;
   /** Members whose machine's state survives crashes by itself. Default false. */
@@ -78,13 +78,13 @@ export class Cluster {
     return member;
   }
 
-  /** Starts a newcomer with an empty log, which knows the first members only by name. */
+  /** Starts a new member with an empty log and the given initial configuration. */
   join(id: MemberId, configuration: Partial<ConfigurationState> = {}): void {
     const { settings } = this.members.values().next().value as Member;
     this.#make(id, { ...emptyConfiguration, ...configuration }, settings, id).start();
   }
 
-  // What can be asked.
+  // Queries.
 
   member(id: MemberId): Member {
     const member = this.members.get(id);
@@ -105,7 +105,7 @@ export class Cluster {
     return this.member(id).machine.commands;
   }
 
-  /** The whole log of a running member that has compacted nothing: terms or commands. */
+  /** The terms of a running member's log entries. */
   terms(id: MemberId): number[] {
     return this.log(id).map(({ term }) => term);
   }
@@ -115,7 +115,7 @@ export class Cluster {
     return log.entriesFrom(log.firstIndex(), Number.MAX_SAFE_INTEGER) ?? [];
   }
 
-  /** Members that lead in the latest term that anybody leads in; asserts that it is one. */
+  /** The leader with the highest term, if any. */
   leader(): MemberId | undefined {
     const leading = [...this.members.values()].filter(
       ({ raft }) => raft !== undefined && raft.status().role === 'leader',
@@ -124,7 +124,7 @@ export class Cluster {
     return leading.sort((a, b) => termOf(b) - termOf(a))[0]?.id;
   }
 
-  /** What was sent since the last time, delivered or not; of one type if given. */
+  /** The messages sent since the last call, delivered or not, optionally of one type. */
   sent<Type extends MessageType = MessageType>(type?: Type): (MessageOf<Type> & Message)[] {
     const all = this.network.takeSent();
     return all.filter(
@@ -132,7 +132,7 @@ export class Cluster {
     ) as (MessageOf<Type> & Message)[];
   }
 
-  // What can be done to members.
+  // Actions on members.
 
   step(id: MemberId, input: Input): Proposed | undefined {
     return this.member(id).step(input);
@@ -186,9 +186,9 @@ export class Cluster {
     this.member(id).start(settings);
   }
 
-  // What can be done to the network.
+  // Actions on the network.
 
-  /** Cuts the network: members talk within their side only. */
+  /** Partitions the network, so that members reach only their own side. */
   partition(...sides: readonly MemberId[][]): void {
     this.network.partition(sides);
   }
@@ -197,17 +197,17 @@ export class Cluster {
     this.network.partition(undefined);
   }
 
-  /** Loses messages that `filter` names until the returned function is called. */
+  /** Drops messages that match `filter` until the returned function is called. */
   drop(filter: Filter): () => void {
     return this.network.drop(filter);
   }
 
-  /** Keeps messages back in `network.held`; the returned function lets them go on. */
+  /** Holds matching messages in `network.held` until the returned function is called. */
   hold(filter: Filter): () => void {
     return this.network.hold(filter);
   }
 
-  /** Hands messages over, whatever the network would do: late, again, out of order. */
+  /** Delivers messages directly, bypassing the network, to simulate delays and duplicates. */
   deliver(...messages: readonly Message[]): void {
     for (const message of messages) {
       this.members.get(message.to)?.raft?.step(message);
@@ -215,7 +215,7 @@ export class Cluster {
     }
   }
 
-  /** As a host does: what a member refuses of others is dropped. */
+  /** Like a real host, drops forwards and replies that a member rejects. */
   #receive(message: Message): void {
     try {
       this.deliver(message);
@@ -225,7 +225,7 @@ export class Cluster {
     }
   }
 
-  /** All members work and all messages travel, until nothing is left to do. */
+  /** Runs all members and delivers all messages until nothing is left to do. */
   settle(): void {
     for (let round = 0; ; round++) {
       assert(round < 10_000, 'the cluster does not settle');
@@ -234,7 +234,7 @@ export class Cluster {
     }
   }
 
-  /** A member does all that it can by itself; what it sends waits for `settle`. */
+  /** Runs a member's pending work. Its messages are queued until `settle`. */
   work(id: MemberId): void {
     const member = this.member(id);
     if (member.raft === undefined) return;
@@ -242,7 +242,7 @@ export class Cluster {
     this.#checkLeaders();
   }
 
-  /** Time passes for all members alike; after each tick `each` may act. */
+  /** Ticks all members, and calls `each` after every tick. */
   run(ticks: number, each: () => void = () => {}): void {
     for (let i = 0; i < ticks; i++) {
       for (const member of this.members.values()) member.raft?.step({ type: 'tick' });
@@ -253,7 +253,7 @@ export class Cluster {
     }
   }
 
-  /** Runs until `done`, at most so many ticks. */
+  /** Runs until `done`, for at most `ticksMax` ticks. */
   runUntil(what: string, done: () => boolean, ticksMax = 300): void {
     for (let i = 0; i < ticksMax && !done(); i++) this.run(1);
     assert(done(), `${what}: not within ${ticksMax} ticks`);

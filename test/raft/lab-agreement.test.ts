@@ -26,7 +26,7 @@ test('bytes sent: each follower gets each command once', () => {
   expect(bytes).toBe(10 * 2 * size);
 });
 
-test('proposals of one moment travel in few messages', () => {
+test('concurrent proposals are batched into few messages', () => {
   const lab = new Lab(3);
   const leader = lab.checkOneLeader();
   lab.agree();
@@ -63,7 +63,7 @@ test('leaders fail one after the other', () => {
   expect(lab.appliedBy('unheard')).toBe(0);
 });
 
-test('agreement goes on without a follower, and reaches it when it is back', () => {
+test('agreement continues without a follower, which catches up when it reconnects', () => {
   const lab = new Lab(3);
   lab.agree();
   const leader = lab.checkOneLeader();
@@ -89,7 +89,7 @@ test('no agreement without a majority, and what was proposed then may be replace
   lab.checkSame();
 });
 
-test('concurrent proposals to one leader take indexes of their own', () => {
+test('concurrent proposals to one leader get distinct indexes', () => {
   const lab = new Lab(3);
   const leader = lab.checkOneLeader();
   const taken = Array.from({ length: 5 }, (_, i) => lab.propose(leader, `same time ${i}`)!);
@@ -99,7 +99,7 @@ test('concurrent proposals to one leader take indexes of their own', () => {
   for (let i = 0; i < 5; i++) expect(lab.appliedBy(`same time ${i}`)).toBe(3);
 });
 
-test('a leader that was partitioned rejoins and gives up what it alone has', () => {
+test('a partitioned leader rejoins and discards its uncommitted entries', () => {
   const lab = new Lab(3);
   lab.agree();
   const first = lab.checkOneLeader();
@@ -118,7 +118,7 @@ test('a leader that was partitioned rejoins and gives up what it alone has', () 
   expect(lab.appliedBy('alone 0')).toBe(0);
 });
 
-test('a leader backs up quickly over long wrong logs', () => {
+test('a leader backs up quickly over long conflicting logs', () => {
   const lab = new Lab(5);
   lab.agree();
   const propose = (id: number, count: number) => {
@@ -138,7 +138,7 @@ test('a leader backs up quickly over long wrong logs', () => {
   const third = others.find((id) => id !== second)!;
   lab.disconnect(third);
   propose(second, 50);
-  // All change sides: the first two come back with one that has the right log.
+  // Reconnect only the first two, and one member with the up-to-date log.
   for (const id of lab.ids) lab.disconnect(id);
   lab.connect(first, mate, third);
   lab.sent();
@@ -162,7 +162,7 @@ test('few messages are needed for elections, for agreement, and when idle', () =
     lab.propose(lab.leader()!, lab.command());
     lab.settle();
   }
-  // Two appends, two answers, two commit notices and their answers each.
+  // Per command: two appends, two commit notices, and a response to each.
   expect(lab.sent().length).toBeLessThanOrEqual(10 * 8);
   lab.run(10);
   expect(lab.sent().length).toBe(10 * 4);

@@ -1,4 +1,4 @@
-/** MIT 6.824, Raft lab, part C: crashes, figure 8, and networks that cannot be trusted. */
+/** MIT 6.824, Raft lab, part C: crashes, figure 8, and unreliable networks. */
 import { describe, expect, test } from 'vitest';
 import { Lab } from './lab.ts';
 
@@ -27,7 +27,7 @@ test('persist 1: all crash, then leaders, then followers; nothing agreed on is l
   lab.checkSame();
 });
 
-test('persist 2: of five, ever others crash together', () => {
+test('persist 2: changing subsets of five members crash together', () => {
   const lab = new Lab(5);
   for (let round = 0; round < 5; round++) {
     lab.agree();
@@ -72,7 +72,7 @@ describe('figure 8: leaders crash, often before they commit, a majority always c
       for (const id of lab.ids) {
         if (lab.member(id).raft?.status().role !== 'leader') continue;
         lab.propose(id, lab.command());
-        // Sometimes the network has a moment, mostly not.
+        // Occasionally let the network deliver before the crash.
         if (lab.random.below(10) === 0) lab.run(8);
         else if (lab.random.below(2) === 0) lab.work(id);
         lab.crash(id);
@@ -126,7 +126,7 @@ describe('figure 8 over an unreliable network', () => {
   });
 });
 
-describe('churn: clients propose to whom they take for the leader while members come and go', () => {
+describe('churn: clients propose to any apparent leader while members fail and return', () => {
   test.each([
     ['reliable', 1],
     ['reliable', 2],
@@ -151,7 +151,7 @@ describe('churn: clients propose to whom they take for the leader while members 
         pending.push(command);
       }
       lab.run(1 + lab.random.below(14));
-      // What any member has applied was committed, and must be there for ever.
+      // Anything that a member has applied was committed, and must never be lost.
       acknowledged.push(...pending.splice(0).filter((command) => lab.appliedBy(command) > 0));
     }
     lab.connect(...lab.ids);

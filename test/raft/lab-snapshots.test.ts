@@ -1,10 +1,10 @@
-/** MIT 6.824, Raft lab, part D: logs that are compacted, and who comes back too late for them. */
+/** MIT 6.824, Raft lab, part D: log compaction, and catching up from snapshots. */
 import { describe, expect, test } from 'vitest';
 import { Lab } from './lab.ts';
 
 const unreliable = { lossRatio: 0.1, duplicationRatio: 0.1, delayTicksMax: 4 };
 
-/** Everyone who is up snapshots its machine and drops its log now and then. */
+/** Snapshots and compacts the running members. */
 function compactAll(lab: Lab): void {
   for (const id of lab.ids) {
     const { raft } = lab.member(id);
@@ -14,7 +14,7 @@ function compactAll(lab: Lab): void {
   }
 }
 
-/** The host's duty: it reports what became of a snapshot. */
+/** Reports pending snapshot transfers as failed, as a host must. */
 function reportSnapshots(lab: Lab): void {
   for (const id of lab.ids) {
     const { raft } = lab.member(id);
@@ -24,7 +24,7 @@ function reportSnapshots(lab: Lab): void {
   }
 }
 
-test('basic: all compact, and go on', () => {
+test('basic: all members compact and continue', () => {
   const lab = new Lab(3);
   for (let i = 0; i < 30; i++) {
     lab.agree();
@@ -35,7 +35,7 @@ test('basic: all compact, and go on', () => {
   lab.checkSame();
 });
 
-describe('who was away is brought up by snapshot', () => {
+describe('a lagging member catches up from a snapshot', () => {
   test.each([
     ['disconnected', 'reliable', 1],
     ['disconnected', 'unreliable', 2],

@@ -1,6 +1,6 @@
 /**
- * What the scenarios of MIT 6.824's Raft lab ask of a cluster, in their own words: is there one
- * leader, how many have applied an entry, do all agree on a new one.
+ * The checks used by the scenarios of MIT 6.824's Raft lab: that there is one leader, how many
+ * members have applied an entry, and that all agree on a new one.
  */
 import { assert } from '../../src/base/assert.ts';
 import type { MemberId } from '../../src/raft/entry.ts';
@@ -37,7 +37,7 @@ export class Lab extends Cluster {
     this.partition([...this.connected], ...alone);
   }
 
-  /** The one leader among the connected; waits for it. */
+  /** Waits for a single leader among the connected members, and returns it. */
   checkOneLeader(): MemberId {
     const leaders = () =>
       this.connected.filter((id) => this.member(id).raft?.status().role === 'leader');
@@ -45,7 +45,7 @@ export class Lab extends Cluster {
     return leaders()[0]!;
   }
 
-  /** Nobody connected leads, nor will anybody within a few election timeouts. */
+  /** Checks that no connected member leads within a few election timeouts. */
   checkNoLeader(): void {
     this.run(60);
     for (const id of this.connected) {
@@ -63,7 +63,7 @@ export class Lab extends Cluster {
     return this.ids.filter((id) => this.applied(id).includes(command)).length;
   }
 
-  /** Proposes to whoever leads until so many have applied it; gives the command. */
+  /** Proposes to the leader until `expected` members have applied the command, and returns it. */
   agree(expected = this.connected.length, command = this.command()): string {
     this.runUntil(
       `${expected} have ${command}`,
@@ -93,7 +93,7 @@ export class Lab extends Cluster {
     );
   }
 
-  /** All have the same commands, in the same order. */
+  /** Checks that all members have the same commands in the same order. */
   checkSame(): void {
     const [first, ...others] = this.ids.map((id) => this.applied(id).join());
     for (const other of others) assert(other === first, `${other} differs from ${first}`);

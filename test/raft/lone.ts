@@ -1,6 +1,6 @@
 /**
- * One member of three, and the test in the place of the other two: what it is told, and what it
- * says. Each `tell` lets it do all that it can, so that what comes back is all that may be seen.
+ * One Raft member, with the test playing its peers. Each `tell` runs the member until it is idle,
+ * so the returned messages are all of its observable output.
  */
 import { emptyConfiguration } from '../../src/raft/configuration.ts';
 import type { Entry, HardState } from '../../src/raft/entry.ts';
@@ -22,7 +22,7 @@ export interface LoneOptions {
 
 export class Lone {
   readonly member: Member;
-  /** What it has sent since the last time anybody looked. */
+  /** The messages sent since the last call to `sent()`. */
   #out: Message[] = [];
 
   constructor(options: LoneOptions = {}) {
@@ -46,7 +46,7 @@ export class Lone {
     return (log.entriesFrom(log.firstIndex(), Number.MAX_SAFE_INTEGER) ?? []).map((e) => e.term);
   }
 
-  /** Steps an input, has the work done, and returns what was sent because of it. */
+  /** Steps an input, runs the resulting work, and returns the messages sent. */
   tell(input: Input): Message[] {
     this.member.step(input);
     const sent = this.member.work();

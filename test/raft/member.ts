@@ -1,9 +1,9 @@
 /**
- * A host for one Raft instance, as small as an honest one can be: a disk that survives crashes, a
- * state machine that does not unless told to, and the duties that `Ready` lists.
+ * A minimal but correct host for one Raft instance: a disk that survives crashes, a state machine
+ * that is volatile by default, and the duties that `Ready` lists.
  *
- * The disk loses on a crash what was not synced: all append tasks still in the queue, and commit
- * indexes written without an fsync.
+ * A crash loses everything unsynced: queued append tasks, and commit indexes written without an
+ * fsync.
  */
 import { assert } from '../../src/base/assert.ts';
 import { SeededRandom } from '../../src/base/seeded-random.ts';
@@ -21,7 +21,7 @@ import { bytes, words } from './messages.ts';
 
 export type Settings = Partial<Omit<RaftOptions, 'id' | 'storage' | 'random'>>;
 
-/** What a state machine holds: the commands that it has applied, and as part of what group. */
+/** A state machine's applied commands and configuration. */
 interface Machine {
   readonly applied: number;
   readonly commands: readonly string[];
@@ -41,7 +41,7 @@ export class Member {
   applierHeld = false;
   appends: AppendTask[] = [];
   applies: ApplyTask[] = [];
-  /** Everything that the instance gave out in this life. */
+  /** Every `Ready` since the last restart. */
   readonly readies: Ready[] = [];
   reads: ReadState[] = [];
   droppedReads: number[] = [];
@@ -68,7 +68,7 @@ export class Member {
     this.machine = { applied: 0, commands: [], configuration: init.configuration };
   }
 
-  /** Gives a stopped member a log and a hard state, as from an earlier life. */
+  /** Gives a stopped member a log and a hard state, as if from before a restart. */
   preload(log: readonly Entry[], hardState: Partial<HardState>): void {
     assert(this.raft === undefined, `member ${this.id} is running`);
     this.storage.append(log);
@@ -103,7 +103,7 @@ export class Member {
     });
   }
 
-  /** From the snapshot, as a machine in memory comes back; the log replays the rest. */
+  /** Restores the machine from the snapshot. The log replays the rest. */
   #recoverMachine(): void {
     const snapshot = this.storage.snapshot();
     if (snapshot !== undefined && snapshot.index >= this.storage.firstIndex() - 1) {
@@ -148,7 +148,7 @@ export class Member {
     return disk || applier || this.raft.hasReady();
   }
 
-  /** Does what the instance asks for until nothing is left, and returns what is to be sent. */
+  /** Processes the instance's pending work, and returns the messages to send. */
   work(): Message[] {
     while (this.busy) {
       if (this.running.hasReady()) this.takeReady();
@@ -234,7 +234,7 @@ export class Member {
     }
   }
 
-  /** Snapshots the machine as it stands, and drops the log but for `trailing` entries. */
+  /** Snapshots the machine, and compacts the log except for `trailing` entries. */
   compact(trailing = 0): void {
     const { applied, configuration } = this.machine;
     this.storage.createSnapshot(applied, configuration, toSnapshot(this.machine));

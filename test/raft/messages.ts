@@ -1,6 +1,6 @@
 /**
- * Messages and log contents in few words, for tests that talk to one member by hand: whatever a
- * test does not speak about gets the dullest value that is right.
+ * Builders for messages and logs, for tests that drive one member by hand. Omitted fields get
+ * simple valid defaults.
  */
 import type { ConfigurationState } from '../../src/raft/configuration.ts';
 import { emptyConfiguration } from '../../src/raft/configuration.ts';
@@ -93,7 +93,7 @@ function candidacy(): Omit<Vote, 'type'> {
   };
 }
 
-/** A message from member 2 to member 1 in term 1, but for what `fields` say. */
+/** A message from member 2 to member 1 in term 1, unless `fields` override that. */
 export function message<Type extends MessageType>(
   type: Type,
   fields: Partial<Omit<MessageOf<Type>, 'type'>> = {},

@@ -1,6 +1,6 @@
 /**
- * The network between the members of a test: it carries messages in the order in which they were
- * sent, unless it is told to cut, drop, hold, lose, double or delay them.
+ * The network between test members. It delivers messages in order, unless it is configured to
+ * partition, drop, hold, lose, duplicate or delay them.
  */
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
 import type { MemberId } from '../../src/raft/entry.ts';
@@ -12,7 +12,7 @@ export type Filter = (message: Message) => boolean;
 export interface Weather {
   readonly lossRatio: number;
   readonly duplicationRatio: number;
-  /** Messages arrive up to so many ticks late, and so overtake each other. */
+  /** The maximum delay in ticks. Delays reorder messages. */
   readonly delayTicksMax: number;
 }
 
@@ -65,19 +65,19 @@ export class Network {
     }
   }
 
-  /** Everything that was sent since the last time. */
+  /** The messages sent since the last call. */
   takeSent(): readonly Message[] {
     return this.#sent.splice(0);
   }
 
-  /** Moves what is queued one step on; returns whether there was anything. */
+  /** Delivers the queued messages, and returns whether there were any. */
   carry(): boolean {
     const queue = this.#queue.splice(0);
     for (const message of queue) this.#travel(message);
     return queue.length > 0;
   }
 
-  /** A tick passes: what was delayed until now arrives. */
+  /** Advances one tick, and delivers the delayed messages that are due. */
   tick(): void {
     this.#now++;
     const due = this.#late.filter((late) => late.due <= this.#now);

@@ -4,7 +4,7 @@ import { Cluster } from './cluster.ts';
 import { Lone } from './lone.ts';
 import { logOf, type MessageOf, message } from './messages.ts';
 
-/** The paper knows neither pre-votes nor check-quorum. */
+/** The paper has neither pre-vote nor check-quorum. */
 const plain = { preVote: false, checkQuorum: false };
 
 /** A follower, a candidate and a leader of term 1. */
@@ -19,7 +19,7 @@ function inRole(role: 'follower' | 'candidate' | 'leader'): Lone {
 
 describe('§5.1 terms', () => {
   test.each(['follower', 'candidate', 'leader'] as const)(
-    'a %s that sees a later term takes it over and follows',
+    'a %s that sees a later term adopts it and becomes a follower',
     (role) => {
       const lone = inRole(role);
       lone.tell(message('append', { term: 2 }));
@@ -27,13 +27,13 @@ describe('§5.1 terms', () => {
     },
   );
 
-  test('a reply of a later term alone makes a leader stand back', () => {
+  test('a reply with a later term makes a leader step down', () => {
     const lone = inRole('leader');
     lone.tell(message('append-reply', { term: 3, rejected: true }));
     expect(lone.status).toMatchObject({ term: 3, role: 'follower', leader: 0 });
   });
 
-  test('requests of an earlier term are not obeyed', () => {
+  test('requests from an earlier term are ignored', () => {
     const lone = new Lone({ hardState: { term: 3 }, settings: plain });
     expect(lone.tell(message('append', { term: 2, entries: logOf([2]) }))).toEqual([]);
     lone.tell(message('heartbeat', { term: 2 }));
@@ -69,7 +69,7 @@ describe('§5.2 leader election', () => {
     ]);
   });
 
-  test('a follower that hears nothing raises its term, votes for itself and asks the others', () => {
+  test('a follower that times out raises its term, votes for itself and requests votes', () => {
     const lone = inRole('follower');
     lone.tick(lone.core.electionTimeoutTicks);
     expect(lone.status).toMatchObject({ role: 'candidate', term: 2, vote: 1 });
@@ -83,7 +83,7 @@ describe('§5.2 leader election', () => {
     expect(lone.status).toMatchObject({ role: 'candidate', term: 2 });
   });
 
-  // Size of the cluster, votes granted and refused beside its own, and what becomes of it.
+  // Cluster size, peers that grant and reject the vote, and the resulting role.
   test.each([
     [1, [], [], 'leader'],
     [3, [2], [], 'leader'],
@@ -96,7 +96,7 @@ describe('§5.2 leader election', () => {
     [5, [2], [], 'candidate'],
     [5, [2], [3, 4, 5], 'follower'],
     [4, [2], [3], 'candidate'],
-  ])('of %i members, granted by %j, refused by %j: %s', (size, grants, refusals, role) => {
+  ])('of %i members, granted by %j, rejected by %j: %s', (size, grants, refusals, role) => {
     const voters = Array.from({ length: size }, (_, i) => i + 1);
     const lone = new Lone({ voters, settings: plain });
     lone.tell({ type: 'campaign' });
@@ -117,7 +117,7 @@ describe('§5.2 leader election', () => {
     expect(lone.status.role).toBe('candidate');
   });
 
-  test('the first vote of a member in a term stands', () => {
+  test('only the first vote of a member in a term counts', () => {
     const lone = new Lone({ settings: plain });
     lone.tell({ type: 'campaign' });
     const { incarnation } = lone.core;
@@ -142,14 +142,14 @@ describe('§5.2 leader election', () => {
     expect(lone.status.vote).toBe(granted ? from : vote);
   });
 
-  test('a new term is a new vote', () => {
+  test('a member may vote again in a new term', () => {
     const lone = new Lone({ hardState: { term: 1, vote: 3 }, settings: plain });
     const [reply] = lone.tell(message('vote', { from: 2, term: 2 }));
     expect(reply).toMatchObject({ granted: true, term: 2 });
     expect(lone.status).toMatchObject({ term: 2, vote: 2 });
   });
 
-  test('granting a vote restarts the election timer, refusing one does not', () => {
+  test('granting a vote restarts the election timer, and rejecting one does not', () => {
     const lone = new Lone({ log: logOf([1, 1]), settings: plain });
     lone.tick(5);
     lone.tell(message('vote', { term: 1, lastIndex: 1, lastTerm: 1 }));
@@ -164,14 +164,14 @@ describe('§5.2 leader election', () => {
     expect(lone.status).toMatchObject({ role: 'follower', term, leader: 2 });
   });
 
-  test('a candidate goes on against a leader of an earlier term', () => {
+  test('a candidate ignores a leader of an earlier term', () => {
     const lone = inRole('candidate');
     lone.tick(lone.core.electionTimeoutTicks);
     lone.tell(message('heartbeat', { term: 1 }));
     expect(lone.status).toMatchObject({ role: 'candidate', term: 2 });
   });
 
-  test('timeouts are drawn from electionTicks … 2 × electionTicks − 1, all of them, anew each time', () => {
+  test('each timeout is drawn from the full range electionTicks … 2 × electionTicks − 1', () => {
     const lone = new Lone({ settings: plain });
     const drawn = new Set<number>();
     for (let i = 0; i < 300; i++) {
@@ -190,12 +190,12 @@ describe('§5.2 leader election', () => {
       const shortest = Math.min(...drawn);
       if (drawn.filter((ticks) => ticks === shortest).length > 1) conflicts++;
     }
-    // Of five draws out of ten the least is shared with odds of about 0.39.
+    // The minimum of five draws out of ten is tied with a probability of about 0.39.
     expect(conflicts).toBeGreaterThan(40);
     expect(conflicts).toBeLessThan(120);
   });
 
-  test('a split vote ends with a leader all the same', () => {
+  test('a split vote eventually resolves', () => {
     const cluster = new Cluster({ members: [1, 2, 3, 4], settings: plain });
     for (const id of [1, 2]) cluster.campaign(id);
     const release = cluster.hold(({ from, to }) => from === 1 && to === 4);
@@ -226,13 +226,13 @@ describe('§5.4.1 election restriction', () => {
     expect(reply).toMatchObject({ type: 'vote-reply', granted, term: 3 });
   });
 
-  test('a candidate asks with the position of its last entry', () => {
+  test('a candidate sends the position of its last entry', () => {
     const lone = new Lone({ log: logOf([1, 2, 2]), settings: plain });
     lone.tell({ type: 'campaign' });
     expect(lone.sent('vote')[0]).toMatchObject({ lastIndex: 3, lastTerm: 2, term: 3 });
   });
 
-  test('only who holds all committed entries is elected', () => {
+  test('only a member with all committed entries is elected', () => {
     const cluster = new Cluster({ members: [1, 2, 3], settings: plain });
     cluster.elect(1);
     cluster.partition([1, 2], [3]);
@@ -249,7 +249,7 @@ describe('§5.4.1 election restriction', () => {
 });
 
 describe('§5.6 timing and availability', () => {
-  test('while heartbeats arrive nobody campaigns', () => {
+  test('no member campaigns while heartbeats arrive', () => {
     const cluster = new Cluster({ members: [1, 2, 3], settings: plain });
     cluster.elect(1);
     cluster.run(200);

@@ -20,7 +20,7 @@ describe('§5.3 log replication', () => {
     }
   });
 
-  test('an entry is committed once a majority holds it, and then applied and made known', () => {
+  test('an entry is committed once a majority holds it, then applied and announced', () => {
     const lone = new Lone({ settings: plain });
     lone.becomeLeader();
     lone.acknowledge(2, 1);
@@ -117,7 +117,7 @@ describe('§5.3 log replication', () => {
     expect(cluster.applied(3)).toEqual(['a', 'b', 'c']);
   });
 
-  test('a rejection is answered at once with an append further back', () => {
+  test('a rejection triggers an immediate append from an earlier index', () => {
     const lone = new Lone({ log: logOf([1, 1, 1]), settings: plain });
     lone.becomeLeader();
     const hint = { hintIndex: 1, hintTerm: 1 };
@@ -170,7 +170,7 @@ describe('§5.3 log replication', () => {
     expect(lone.status.role).toBe('leader');
   });
 
-  test('a leader brings logs to its own with ordinary appends alone, and deletes none of its own', () => {
+  test('a leader repairs follower logs with ordinary appends, and keeps its own entries', () => {
     const logs = { 1: logOf([1, 1]), 2: logOf([1, 1, 1]), 3: logOf([1]) };
     const cluster = new Cluster({ members: [1, 2, 3], settings: plain, logs });
     cluster.drop(({ from, to }) => from === 2 || to === 2);
@@ -190,7 +190,7 @@ describe('§5.5 crashes', () => {
     expect(lone.terms).toEqual([1, 1]);
   });
 
-  test('a member that restarts goes on with its log, term and vote', () => {
+  test('a restarted member keeps its log, term and vote', () => {
     const cluster = new Cluster({ members: [1, 2, 3], settings: plain });
     cluster.elect(1);
     cluster.propose(1, 'x');
@@ -200,7 +200,7 @@ describe('§5.5 crashes', () => {
     expect(cluster.status(2)).toMatchObject({ term: 1, vote: 1, role: 'follower', lastIndex: 2 });
   });
 
-  test('a cluster that lost power as a whole still has what it acknowledged', () => {
+  test('acknowledged entries survive a power loss of the whole cluster', () => {
     const cluster = new Cluster({ members: [1, 2, 3], storage: 'async' });
     cluster.elect(1);
     cluster.propose(1, 'x');
@@ -221,7 +221,7 @@ describe('§8 client interaction', () => {
     expect(cluster.status(3).applied).toBe(1);
   });
 
-  test('a read waits for a quorum that still knows the leader', () => {
+  test('a read waits for a quorum to confirm the leader', () => {
     const cluster = new Cluster({ members: [1, 2, 3], settings: plain });
     cluster.elect(1);
     cluster.partition([1], [2, 3]);

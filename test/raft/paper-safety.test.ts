@@ -33,7 +33,7 @@ describe('§5.4.2 entries of earlier terms', () => {
     const settings = plain;
     const cluster = new Cluster({ members: [1, 2, 3, 4, 5], settings, logs, hardStates });
     cluster.crash(5);
-    // S3 gets the entry of term 2, but nobody gets S1's first one of term 4.
+    // S3 gets the entry of term 2, but no member gets S1's first entry of term 4.
     cluster.drop(({ type, to }) => type === 'append' && to !== 3);
     cluster.drop((sent) => sent.type === 'append' && sent.entries.some(({ term }) => term === 4));
     cluster.campaign(1);
@@ -84,7 +84,7 @@ describe('§5.4.2 entries of earlier terms', () => {
 });
 
 describe('figure 2: persistent state', () => {
-  test('a vote is durable when its reply leaves', () => {
+  test('a vote is durable before its reply is sent', () => {
     const lone = new Lone({ settings: { ...plain, asyncStorageWrites: true } });
     lone.member.diskHeld = true;
     expect(lone.tell(message('vote', { term: 1 }))).toEqual([]);
@@ -93,7 +93,7 @@ describe('figure 2: persistent state', () => {
     expect(lone.member.collect()).toMatchObject([{ type: 'vote-reply', granted: true }]);
   });
 
-  test('a vote is written in a term that was known before as well', () => {
+  test('a vote is persisted even if the term does not change', () => {
     const lone = new Lone({ hardState: { term: 1 }, settings: plain });
     lone.tell(message('vote', { term: 1 }));
     expect(lone.member.storage.initialState().hardState).toMatchObject({ term: 1, vote: 2 });
@@ -102,7 +102,7 @@ describe('figure 2: persistent state', () => {
     expect(lone.tell(message('vote', { from: 3, term: 1 }))).toMatchObject([{ granted: false }]);
   });
 
-  test('entries are durable when their acknowledgement leaves', () => {
+  test('entries are durable before they are acknowledged', () => {
     const lone = new Lone({ settings: { ...plain, asyncStorageWrites: true } });
     lone.member.diskHeld = true;
     expect(lone.tell(message('append', { entries: logOf([1]) }))).toEqual([]);
@@ -124,7 +124,7 @@ describe('figure 2: persistent state', () => {
     ]);
   });
 
-  test('what a crashed member had not persisted it does not remember', () => {
+  test('a crashed member loses what it had not persisted', () => {
     const cluster = new Cluster({ members: [1, 2, 3], storage: 'async', settings: plain });
     cluster.elect(1);
     cluster.member(2).diskHeld = true;
@@ -150,7 +150,7 @@ describe('figure 3', () => {
     expect(leaders.length).toBeLessThanOrEqual(1);
   });
 
-  test('leader completeness: an entry committed by a minority partition’s leader never was', () => {
+  test('leader completeness: an entry proposed in a minority partition is never committed', () => {
     const cluster = new Cluster({ members: [1, 2, 3, 4, 5], settings: plain });
     cluster.elect(1);
     cluster.partition([1, 2], [3, 4, 5]);
@@ -189,7 +189,7 @@ describe('figure 3', () => {
 });
 
 describe('§6 membership', () => {
-  test('a removed member with ever higher terms does not disturb those who hear their leader', () => {
+  test('a removed member with rising terms does not disrupt members that hear the leader', () => {
     const cluster = new Cluster({ members: [1, 2, 3], settings: { preVote: false } });
     cluster.elect(1);
     cluster.drop(({ from, to }) => from === 1 && to === 3);
@@ -201,7 +201,7 @@ describe('§6 membership', () => {
     expect(cluster.status(1)).toMatchObject({ role: 'leader', term: 1 });
   });
 
-  test('a newcomer first catches up without a vote', () => {
+  test('a new member catches up as a learner first', () => {
     const cluster = new Cluster({ members: [1], settings: plain });
     cluster.elect(1);
     cluster.propose(1, 'x');
@@ -216,7 +216,7 @@ describe('§6 membership', () => {
 });
 
 describe('§7 log compaction', () => {
-  test('who is too far behind gets a snapshot, and then the entries after it', () => {
+  test('a follower that is too far behind gets a snapshot, then the entries after it', () => {
     const cluster = new Cluster({ members: [1, 2, 3], settings: plain });
     cluster.elect(1);
     cluster.partition([1, 2], [3]);
@@ -233,13 +233,13 @@ describe('§7 log compaction', () => {
     expect(cluster.status(3)).toMatchObject({ firstIndex: 5, lastIndex: 5, commit: 5 });
   });
 
-  test('a snapshot of an earlier term is refused', () => {
+  test('a snapshot from an earlier term is rejected', () => {
     const lone = new Lone({ hardState: { term: 3 }, settings: plain });
     lone.tell(message('snapshot', { term: 2, snapshot: snapshotAt(5, 2, [1, 2, 3]) }));
     expect(lone.status).toMatchObject({ lastIndex: 0, commit: 0 });
   });
 
-  test('a member restarts from its own snapshot and the log behind it', () => {
+  test('a member restarts from its own snapshot and the log after it', () => {
     const cluster = new Cluster({ members: [1, 2, 3], settings: plain });
     cluster.elect(1);
     cluster.propose(1, 'a', 'b');

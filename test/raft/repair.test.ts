@@ -16,7 +16,7 @@ function committedWithout2(): Cluster {
   return cluster;
 }
 
-/** Member 3 comes back with its first entry alone. */
+/** Restarts member 3 with only its first entry. */
 function loseLog(cluster: Cluster, settings: { suspect?: 'log' | 'log-and-votes' } = {}): void {
   cluster.crash(3);
   cluster.member(3).lose(1);
@@ -24,7 +24,7 @@ function loseLog(cluster: Cluster, settings: { suspect?: 'log' | 'log-and-votes'
 }
 
 describe('a member that lost a part of its log', () => {
-  test('would vote a committed entry away if it were trusted', () => {
+  test('would let a committed entry be lost if its vote counted', () => {
     const cluster = committedWithout2();
     loseLog(cluster);
     cluster.crash(1);
@@ -39,7 +39,7 @@ describe('a member that lost a part of its log', () => {
     }).toThrow(AssertionError);
   });
 
-  test('does not vote while it is suspect, so that nobody without the entry leads', () => {
+  test('does not vote while suspect, so no member without the entry is elected', () => {
     const cluster = committedWithout2();
     loseLog(cluster, { suspect: 'log' });
     cluster.crash(1);
@@ -50,7 +50,7 @@ describe('a member that lost a part of its log', () => {
     cluster.runUntil('a leader', () => cluster.leader() === 1);
     cluster.runUntil('repair', () => !cluster.status(3).suspect);
     expect(cluster.applied(3)).toEqual(['early', 'late']);
-    // Now its vote is worth as much as anybody's.
+    // Its vote counts again.
     cluster.crash(1);
     cluster.runUntil('another leader', () => cluster.leader() === 3);
     expect(cluster.applied(3)).toEqual(['early', 'late']);
@@ -59,7 +59,7 @@ describe('a member that lost a part of its log', () => {
   test('is not counted for commits, though it has the entries', () => {
     const cluster = committedWithout2();
     loseLog(cluster, { suspect: 'log' });
-    // Nobody confirms that 1 leads, so 3 gets entries and stays suspect.
+    // No quorum confirms 1 as leader, so 3 receives entries but stays suspect.
     cluster.settle();
     const { commit } = cluster.status(1);
     cluster.propose(1, 'x');
@@ -75,7 +75,7 @@ describe('a member that lost a part of its log', () => {
     cluster.runUntil('commit', () => cluster.applied(3).includes('x'));
   });
 
-  test('confirms no reads, and does not keep a leader in office', () => {
+  test('does not count toward reads or check-quorum', () => {
     const cluster = committedWithout2();
     loseLog(cluster, { suspect: 'log' });
     cluster.settle();
@@ -88,7 +88,7 @@ describe('a member that lost a part of its log', () => {
     expect(cluster.status(1).role).not.toBe('leader');
   });
 
-  test('is forgotten by the leader that had counted on it', () => {
+  test('has its earlier acknowledgements discarded by the leader', () => {
     const cluster = new Cluster({ members: [1, 2, 3], storage: 'async' });
     cluster.elect(1);
     cluster.settle();
@@ -100,7 +100,7 @@ describe('a member that lost a part of its log', () => {
     expect(cluster.status(1).progress[2]?.match).toBe(2);
     expect(cluster.status(1).commit).toBe(1);
     loseLog(cluster, { suspect: 'log' });
-    // It asks, and is heard; but no append reaches it.
+    // Its messages reach the leader, but no append reaches it.
     const heal = cluster.drop((sent) => sent.type === 'append' && sent.to === 3);
     cluster.run(1);
     cluster.member(1).diskHeld = false;
@@ -126,7 +126,7 @@ describe('a member that lost a part of its log', () => {
     cluster.runUntil('repair', () => cluster.applied(3).length === 2);
   });
 
-  test('begins in the midst of a life where a leader shows the loss', () => {
+  test('becomes suspect at runtime when the leader reveals the loss', () => {
     const cluster = committedWithout2();
     loseLog(cluster);
     cluster.heal();
@@ -156,7 +156,7 @@ describe('a member that lost a part of its log', () => {
     cluster.runUntil('quiet again', () => [1, 2, 3].every((id) => cluster.status(id).quiet));
   });
 
-  test('is no successor', () => {
+  test('cannot be the target of a leadership transfer', () => {
     const cluster = committedWithout2();
     loseLog(cluster, { suspect: 'log' });
     cluster.tick(3);
@@ -179,13 +179,13 @@ describe('a member that may have lost votes as well', () => {
     cluster.member(3).running.settleVotes(term);
     cluster.run(2);
     expect(cluster.status(3)).toMatchObject({ suspect: false, term, vote: 3, leader: 1 });
-    // Some other member was ahead: nothing is voted in its term either.
+    // A new election uses a term above the settled one.
     cluster.crash(1);
     cluster.runUntil('a new leader', () => cluster.leader() !== undefined);
     expect(cluster.status(cluster.leader()!).term).toBeGreaterThan(term);
   });
 
-  test('goes to the highest term that any of them is in', () => {
+  test('adopts the highest term of its peers', () => {
     const cluster = committedWithout2();
     loseLog(cluster, { suspect: 'log-and-votes' });
     const term = cluster.status(1).term + 3;
@@ -206,7 +206,7 @@ describe('five members, with lost logs, power and links', () => {
         const kind = random.below(6);
         if (kind === 0 && cluster.member(id).raft !== undefined) cluster.crash(id);
         else if (kind <= 2 && cluster.member(id).raft === undefined) {
-          // At most a minority is suspect at a time: of two that lost the same, no one may know.
+          // Destroy a log only while all others are healthy, or an entry could lose all its copies.
           const others = [...cluster.members.values()].filter(
             (each) => each.raft === undefined || each.raft.status().suspect,
           );

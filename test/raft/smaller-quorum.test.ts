@@ -1,4 +1,4 @@
-/** A change makes the quorum smaller (thesis §4.1): what waited for the larger one goes on. */
+/** A change shrinks the quorum (thesis §4.1), which unblocks what waited for the larger one. */
 import { expect, test } from 'vitest';
 import { emptyBytes } from '../../src/raft/entry.ts';
 import { encodeChange } from '../../src/raft/wire/change.ts';
@@ -20,7 +20,7 @@ function removing(): Lone {
   return lone;
 }
 
-test('entries are committed at once that the smaller quorum holds already', () => {
+test('entries that the smaller quorum already holds are committed immediately', () => {
   const lone = removing();
   lone.acknowledge(2, 3);
   expect(lone.status.commit).toBe(1);
@@ -29,7 +29,7 @@ test('entries are committed at once that the smaller quorum holds already', () =
   expect(lone.member.machine.commands).toEqual(['x']);
 });
 
-test('reads are answered at once that the smaller quorum has confirmed already', () => {
+test('reads that the smaller quorum has already confirmed are served immediately', () => {
   const lone = removing();
   lone.tell({ type: 'read', context: 7 });
   lone.tell(message('heartbeat-reply', { from: 2, round: lone.core.reads.latestRound }));

@@ -9,7 +9,7 @@ const add = (member: number): ChangeStep => ({ type: 'add-voter', member });
 const remove = (member: number): ChangeStep => ({ type: 'remove-member', member });
 
 describe('chapter 3: the algorithm', () => {
-  test('§3.4: whoever was cut off in a minority follows when it is back', () => {
+  test('§3.4: members of a minority partition follow the new leader after it heals', () => {
     const cluster = new Cluster({ members: [1, 2, 3, 4, 5] });
     cluster.elect(1);
     cluster.partition([1, 2], [3, 4, 5]);
@@ -20,7 +20,7 @@ describe('chapter 3: the algorithm', () => {
     expect([1, 2, 3, 4, 5].map((id) => cluster.status(id).leader)).toEqual(Array(5).fill(leader));
   });
 
-  test('§3.6.2: a new leader commits nothing of its predecessors before something of its own', () => {
+  test('§3.6.2: a new leader commits no earlier entry before one of its own term', () => {
     const logs = { 1: logOf([1, 1]), 2: logOf([1, 1]), 3: logOf([1, 1]) };
     const cluster = new Cluster({ members: [1, 2, 3], logs });
     const commits: number[] = [];
@@ -54,7 +54,7 @@ describe('chapter 3: the algorithm', () => {
     expect(cluster.status(3).term).toBe(2);
   });
 
-  test('§3.10: the target is asked only once its log is as long as the leader’s', () => {
+  test('§3.10: timeout-now is sent only once the target has caught up', () => {
     const lone = new Lone();
     lone.becomeLeader();
     lone.acknowledge(2, 1);
@@ -88,7 +88,7 @@ describe('chapter 4: membership', () => {
     expect(cluster.applied(2)).toEqual(['x']);
   });
 
-  test('§4.1: a change takes effect whoever leads meanwhile: the entry decides', () => {
+  test('§4.1: a replicated change takes effect despite a leader change', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.drop((sent) => sent.type === 'append' && sent.to !== 2);
@@ -120,7 +120,7 @@ describe('chapter 4: membership', () => {
     expect(cluster.applied(3)).toEqual(['x']);
   });
 
-  test('§4.2.2: a leader on its way out leads until the change is committed, then stands back', () => {
+  test('§4.2.2: a removed leader leads until the change is committed, then steps down', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.partition([1], [2, 3]);
@@ -146,7 +146,7 @@ describe('chapter 4: membership', () => {
     expect(cluster.status(1)).toMatchObject({ role: 'leader', term: 1 });
   });
 
-  test('§4.3: any configuration may follow any other by way of a joint one', () => {
+  test('§4.3: joint consensus allows arbitrary configuration changes', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     for (const id of [4, 5, 6]) cluster.join(id, { voters: [1, 2, 3] });
@@ -162,7 +162,7 @@ describe('chapter 4: membership', () => {
 });
 
 describe('chapter 6: clients', () => {
-  test('§6.2: a leader that hears no majority for an election timeout stands back', () => {
+  test('§6.2: a leader steps down after an election timeout without a quorum', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.partition([1], [2, 3]);
@@ -172,7 +172,7 @@ describe('chapter 6: clients', () => {
     expect(() => cluster.propose(1, 'x')).toThrow(expect.objectContaining({ code: 'no-leader' }));
   });
 
-  test('§6.2: with any majority it stays', () => {
+  test('§6.2: a leader stays while it has a quorum', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.crash(3);
@@ -205,7 +205,7 @@ describe('chapter 6: clients', () => {
     }
   });
 
-  test('§6.4: many reads of one moment cost one round', () => {
+  test('§6.4: concurrent reads share one heartbeat round', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.sent();
@@ -228,7 +228,7 @@ describe('§9.6: pre-vote', () => {
     expect(cluster.status(1)).toMatchObject({ role: 'leader', term: 1 });
   });
 
-  test('whose log is behind cannot even raise the others’ terms', () => {
+  test('a member with an outdated log cannot raise the terms of others', () => {
     const logs = { 1: logOf([1, 1]), 2: logOf([1, 1]), 3: logOf([1]) };
     const cluster = new Cluster({ members: [1, 2, 3], logs });
     cluster.campaign(3);
@@ -239,7 +239,7 @@ describe('§9.6: pre-vote', () => {
 });
 
 describe('chapter 10: performance that must not cost safety', () => {
-  test('§10.2.1: the leader’s disk works beside the followers’, who may be enough without it', () => {
+  test('§10.2.1: followers can commit an entry while the leader is still writing it', () => {
     const cluster = new Cluster({ members: [1, 2, 3], storage: 'async' });
     cluster.elect(1);
     cluster.member(1).diskHeld = true;
@@ -252,7 +252,7 @@ describe('chapter 10: performance that must not cost safety', () => {
     expect(cluster.applied(1)).toEqual(['x']);
   });
 
-  test('§10.2.1: but counts itself only when its own is durable', () => {
+  test('§10.2.1: the leader counts itself only once its own write is durable', () => {
     const cluster = new Cluster({ members: [1, 2, 3], storage: 'async' });
     cluster.elect(1);
     cluster.member(1).diskHeld = true;
@@ -282,7 +282,7 @@ describe('chapter 10: performance that must not cost safety', () => {
     expect(cluster.applied(1)).toEqual(['x']);
   });
 
-  test('§10.2.1: appends are pipelined, without waiting for answers', () => {
+  test('§10.2.1: appends are pipelined, without waiting for responses', () => {
     const lone = new Lone();
     lone.becomeLeader();
     lone.acknowledge(2, 1);
@@ -292,7 +292,7 @@ describe('chapter 10: performance that must not cost safety', () => {
     expect(pipeline.map(({ previousIndex }) => previousIndex)).toEqual([1, 2, 3]);
   });
 
-  test('§10.2.1: which may arrive in any order', () => {
+  test('§10.2.1: pipelined appends may arrive in any order', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     const release = cluster.hold((sent) => sent.type === 'append' && sent.to === 3);
@@ -306,7 +306,7 @@ describe('chapter 10: performance that must not cost safety', () => {
     expect(cluster.log(3)).toEqual(cluster.log(1));
   });
 
-  test('§10.2.2: what is proposed in one moment is one append', () => {
+  test('§10.2.2: concurrent proposals are batched into one append', () => {
     const lone = new Lone();
     lone.becomeLeader();
     lone.acknowledge(2, 1);
@@ -317,7 +317,7 @@ describe('chapter 10: performance that must not cost safety', () => {
     expect(lone.member.readies.at(-1)?.entries).toHaveLength(3);
   });
 
-  test('§10.2.2: appends have a maximum size, but take one entry of any', () => {
+  test('§10.2.2: appends have a size limit, but always fit one entry', () => {
     const lone = new Lone({ settings: { messageBytesMax: 60 } });
     lone.becomeLeader();
     lone.acknowledge(2, 1);
@@ -329,7 +329,7 @@ describe('chapter 10: performance that must not cost safety', () => {
     expect(rest.map((sent) => 'entries' in sent && sent.entries.length)).toEqual([1, 1, 1]);
   });
 
-  test('messages that a leader sent to an earlier life of a member do no harm', () => {
+  test('messages from before a member restarted do no harm', () => {
     const cluster = new Cluster({ members: [1, 2, 3], storage: 'async' });
     cluster.elect(1);
     const release = cluster.hold(({ from, to }) => from === 1 && to === 3);

@@ -1,10 +1,10 @@
-/** Known traps of elections, and the priority of leaders. */
+/** Known pitfalls of elections, and leader priority. */
 import { describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
 import { Lone } from './lone.ts';
 import { logOf, message } from './messages.ts';
 
-describe('a pre-vote is no vote', () => {
+describe('a pre-vote is not a vote', () => {
   test('it neither sets nor persists a vote or a term', () => {
     const lone = new Lone({ hardState: { term: 1 } });
     const [reply] = lone.tell(message('pre-vote', { term: 2 }));
@@ -46,7 +46,7 @@ describe('a pre-vote is no vote', () => {
   });
 });
 
-describe('a pre-vote granted is no contact with the leader', () => {
+describe('granting a pre-vote does not count as leader contact', () => {
   test('it does not restart the election timer', () => {
     const lone = new Lone();
     lone.tick(7);
@@ -54,7 +54,7 @@ describe('a pre-vote granted is no contact with the leader', () => {
     expect(lone.core.electionElapsedTicks).toBe(7);
   });
 
-  test('the known leader’s own pre-vote and vote are granted, though it was just heard', () => {
+  test('the current leader is granted a pre-vote and vote despite a recent heartbeat', () => {
     const lone = new Lone();
     lone.tell(message('heartbeat', { from: 2, term: 1 }));
     lone.sent();
@@ -63,7 +63,7 @@ describe('a pre-vote granted is no contact with the leader', () => {
     expect(lone.tell(message('vote', { from: 2, term: 2 }))).toMatchObject([{ granted: true }]);
   });
 
-  test('so a leader that restarts quickly may lead again without waiting for the others', () => {
+  test('a leader that restarts quickly is re-elected without a timeout', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.crash(1);
@@ -73,7 +73,7 @@ describe('a pre-vote granted is no contact with the leader', () => {
   });
 });
 
-describe('check-quorum and pre-vote must not wait for each other', () => {
+describe('check-quorum and pre-vote must not deadlock', () => {
   test.each(['append', 'heartbeat', 'quiesce'] as const)(
     'a %s of an earlier term is answered with the later term',
     (type) => {
@@ -84,17 +84,17 @@ describe('check-quorum and pre-vote must not wait for each other', () => {
     },
   );
 
-  test('a pre-vote of an earlier term is refused aloud', () => {
+  test('a pre-vote of an earlier term is explicitly rejected', () => {
     const lone = new Lone({ hardState: { term: 5 } });
     expect(lone.tell(message('pre-vote', { term: 2 }))).toMatchObject([
       { type: 'pre-vote-reply', granted: false, term: 5 },
     ]);
   });
 
-  test('a member stuck in a later term frees itself through the leader it hears', () => {
+  test('a member stuck in a later term rejoins by making the leader step down', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
-    // It voted for itself in a term of its own before it was cut off.
+    // It voted for itself in a later term before it was partitioned.
     cluster.crash(3);
     cluster.member(3).preload([], { term: 4, vote: 3 });
     cluster.restart(3);
@@ -114,7 +114,7 @@ describe('check-quorum and pre-vote must not wait for each other', () => {
   });
 });
 
-describe('who is removed, and who does not know yet that it counts', () => {
+describe('removed members and learners with a pending promotion', () => {
   test('a learner that has not applied its promotion votes', () => {
     const lone = new Lone({ voters: [2, 3], learners: [1] });
     expect(lone.tell(message('vote', { term: 1 }))).toMatchObject([{ granted: true }]);
@@ -151,8 +151,8 @@ describe('who is removed, and who does not know yet that it counts', () => {
   });
 });
 
-describe('term and vote are durable before anything rests on them', () => {
-  test('in simple mode, before any request for a vote leaves', () => {
+describe('term and vote are durable before anything depends on them', () => {
+  test('in simple mode, before any vote request is sent', () => {
     const lone = new Lone({ settings: { preVote: false } });
     lone.member.step({ type: 'campaign' });
     const ready = lone.member.takeReady();
@@ -160,7 +160,7 @@ describe('term and vote are durable before anything rests on them', () => {
     expect(ready.messages.map(({ type }) => type)).toEqual(['vote', 'vote']);
   });
 
-  test('a vote counts for the life of the candidate that asked, not for the next', () => {
+  test('a vote requested before the candidate restarted does not count', () => {
     const settings = { preVote: false, checkQuorum: false };
     const cluster = new Cluster({ members: [1, 2, 3, 4, 5], storage: 'async', settings });
     cluster.elect(2);
@@ -184,7 +184,7 @@ describe('term and vote are durable before anything rests on them', () => {
     expect(cluster.status(1).role).toBe('candidate');
   });
 
-  test('a candidate whose own vote is not durable does not lead, whoever voted for it', () => {
+  test('a candidate does not lead until its own vote is durable', () => {
     const lone = new Lone({ settings: { preVote: false, asyncStorageWrites: true } });
     lone.member.diskHeld = true;
     lone.becomeLeader();
@@ -194,7 +194,7 @@ describe('term and vote are durable before anything rests on them', () => {
     expect(lone.status.role).toBe('leader');
   });
 
-  test('so that no member leads one term in two lives, with two logs', () => {
+  test('no member leads one term twice across a restart, with different logs', () => {
     const settings = { preVote: false, checkQuorum: false };
     const cluster = new Cluster({ members: [1, 2, 3], storage: 'async', settings });
     cluster.member(1).diskHeld = true;
@@ -243,7 +243,7 @@ describe('a term is durable no later than its first entry', () => {
 });
 
 describe('leader priority', () => {
-  test('a member refuses a candidate of lower priority with the same log', () => {
+  test('a member rejects a candidate of lower priority with the same log', () => {
     const lone = new Lone({ log: logOf([1]), settings: { priority: 1 } });
     const request = { term: 2, lastIndex: 1, lastTerm: 1 };
     expect(lone.tell(message('vote', request))).toMatchObject([{ granted: false }]);
@@ -252,29 +252,29 @@ describe('leader priority', () => {
     ]);
   });
 
-  test('but not one with a better log, however short: the better log must win', () => {
+  test('a lower-priority candidate with a more up-to-date log gets the vote, even if it is shorter', () => {
     const lone = new Lone({ log: logOf([1, 1, 1]), settings: { priority: 1 } });
     const better = { term: 3, lastIndex: 2, lastTerm: 2 };
     expect(lone.tell(message('vote', better))).toMatchObject([{ granted: true }]);
   });
 
-  test('and not one whom the leader chose', () => {
+  test('a lower-priority transfer target gets the vote', () => {
     const lone = new Lone({ log: logOf([1]), settings: { priority: 1 } });
     const chosen = { term: 2, lastIndex: 1, lastTerm: 1, transfer: true };
     expect(lone.tell(message('vote', chosen))).toMatchObject([{ granted: true }]);
   });
 
-  test('the member of the highest priority leads from the start', () => {
+  test('the member with the lowest priority does not win the first election', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const settings = (id: number) => ({ priority: id });
       const cluster = new Cluster({ members: [1, 2, 3], settings, seed });
       cluster.runUntil('a leader', () => cluster.leader() !== undefined);
-      // The lowest never has a majority against the two above it.
+      // The member with the lowest priority cannot win a majority against the other two.
       expect(cluster.leader()).not.toBe(1);
     }
   });
 
-  test('two of three elect, whoever of them has the priority and whoever the log', () => {
+  test('two of three elect a leader when one has the priority and the other the better log', () => {
     const logs = { 1: logOf([1, 1, 1]), 2: logOf([1, 2]), 3: [] };
     const settings = (id: number) => ({ priority: id === 1 ? 1 : 0 });
     const cluster = new Cluster({ members: [1, 2, 3], settings, logs });

@@ -16,7 +16,7 @@ describe('quiescence', () => {
     return cluster;
   }
 
-  test('an idle group falls quiet as a whole: no message, no election, however long', () => {
+  test('an idle group quiesces: it sends no messages and holds no elections', () => {
     const cluster = quiet();
     expect([1, 2, 3].map((id) => cluster.status(id).quiet)).toEqual([true, true, true]);
     cluster.sent();
@@ -32,7 +32,7 @@ describe('quiescence', () => {
     expect(cluster.status(1).quiet).toBe(false);
   });
 
-  test.each([1, 2])('a proposal to member %i wakes whom it needs', (id) => {
+  test.each([1, 2])('a proposal to member %i wakes the group', (id) => {
     const cluster = quiet();
     cluster.propose(id, 'y');
     cluster.run(2);
@@ -42,14 +42,14 @@ describe('quiescence', () => {
     expect(cluster.status(3).quiet).toBe(true);
   });
 
-  test('a read wakes too, and is answered', () => {
+  test('a read wakes the group and is served', () => {
     const cluster = quiet();
     cluster.read(2, 9);
     cluster.run(2);
     expect(cluster.member(2).reads).toMatchObject([{ context: 9 }]);
   });
 
-  test('one member away keeps the others awake, so that it is missed', () => {
+  test('the group does not quiesce while a member is down', () => {
     const cluster = new Cluster({ members: [1, 2, 3], settings });
     cluster.elect(1);
     cluster.settle();
@@ -59,14 +59,14 @@ describe('quiescence', () => {
     expect(cluster.leader()).toBe(1);
   });
 
-  test('one that lacks an entry does not agree', () => {
+  test('a follower that lacks an entry declines to quiesce', () => {
     const lone = new Lone({ settings });
     const [reply] = lone.tell(message('quiesce', { commit: 5 }));
     expect(reply).toMatchObject({ type: 'quiesce-reply', agreed: false });
     expect(lone.status.quiet).toBe(false);
   });
 
-  test('one that has committed but not applied does not agree', () => {
+  test('a follower with unapplied committed entries declines to quiesce', () => {
     const lone = new Lone({ settings: { ...settings, asyncStorageWrites: true } });
     lone.becomeLeader();
     lone.tell(message('heartbeat', { term: 2 }));
@@ -75,7 +75,7 @@ describe('quiescence', () => {
     expect(reply).toMatchObject({ agreed: false });
   });
 
-  test('when the quiet leader dies, whom the host wakes elects another', () => {
+  test('after a quiesced leader dies, waking a follower elects a new one', () => {
     const cluster = quiet();
     cluster.crash(1);
     cluster.run(100);
@@ -117,7 +117,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     return cluster;
   }
 
-  test.each([1, 3])('asked of member %i, the target leads at once, without a timeout', (asked) => {
+  test.each([1, 3])('requested on member %i, it completes without a timeout', (asked) => {
     const cluster = led();
     cluster.transfer(asked, 2);
     cluster.settle();
@@ -153,7 +153,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.leader()).toBe(2);
   });
 
-  test('after an election timeout it is given up, and proposals are taken again', () => {
+  test('it is aborted after an election timeout, and proposals are accepted again', () => {
     const cluster = led();
     cluster.crash(2);
     cluster.transfer(1, 2);
@@ -165,7 +165,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.applied(3)).toEqual(['x']);
   });
 
-  test('to itself means to stay', () => {
+  test('a transfer to the leader itself cancels the pending one', () => {
     const cluster = led();
     cluster.drop(({ type }) => type === 'timeout-now');
     cluster.transfer(1, 2);
@@ -173,7 +173,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.status(1)).toMatchObject({ role: 'leader', transferTarget: 0 });
   });
 
-  test('another target takes the place of the first', () => {
+  test('a new target replaces the previous one', () => {
     const cluster = led();
     cluster.drop(({ to }) => to === 2);
     cluster.transfer(1, 2);
@@ -192,7 +192,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.status(1)).toMatchObject({ transferTarget: 0, role: 'leader' });
   });
 
-  test('those who hear the leader vote all the same, for the leader asked for it', () => {
+  test('followers vote for the target despite a live leader', () => {
     const cluster = led();
     cluster.transfer(1, 2);
     cluster.settle();
@@ -214,7 +214,7 @@ describe('leadership transfer (thesis §3.10)', () => {
 });
 
 describe('forget-leader', () => {
-  test('a vote can be granted before the timeout, and the leader is known again when heard', () => {
+  test('a vote can be granted before the timeout, and the next message restores the leader', () => {
     const lone = new Lone();
     lone.tell(message('heartbeat', { from: 2, term: 1 }));
     lone.tell({ type: 'forget-leader' });

@@ -1,4 +1,4 @@
-/** Known traps of the log, its commit index, its completions and its snapshots. */
+/** Known pitfalls of the log, its commit index, its write completions and its snapshots. */
 import { describe, expect, test } from 'vitest';
 import { type ConfigurationChange, emptyConfiguration } from '../../src/raft/configuration.ts';
 import { emptyBytes } from '../../src/raft/entry.ts';
@@ -38,7 +38,7 @@ describe('a late “appended” of an earlier term marks nothing stable (ABA)', 
     expect(lone.terms).toEqual([1, 3]);
   });
 
-  test('nor does a leader count itself for what it wrote in an earlier life as leader', () => {
+  test('a former leader does not count a write from its earlier term', () => {
     const lone = new Lone(inAsync);
     lone.becomeLeader();
     lone.member.diskHeld = true;
@@ -49,7 +49,7 @@ describe('a late “appended” of an earlier term marks nothing stable (ABA)', 
     expect(lone.core.log.unstable.offset).toBe(2);
   });
 
-  test('a completion of this term holds, and later tasks vouch for what a void one wrote', () => {
+  test('a completion in the current term also covers the writes of an ignored one', () => {
     const lone = new Lone(inAsync);
     lone.member.diskHeld = true;
     lone.tell(message('append', { term: 1, entries: logOf([1, 1]) }));
@@ -62,7 +62,7 @@ describe('a late “appended” of an earlier term marks nothing stable (ABA)', 
 });
 
 describe('a follower commits no further than what the message verified', () => {
-  test('behind the last entry of an append may stand another leader’s', () => {
+  test('entries after the end of an append are not committed, since they may conflict', () => {
     const lone = new Lone({ log: logOf([1, 1, 1]) });
     lone.tell(message('append', { term: 2, previousIndex: 1, previousTerm: 1, commit: 3 }));
     expect(lone.status).toMatchObject({ commit: 1, lastIndex: 3 });
@@ -88,7 +88,7 @@ describe('a follower commits no further than what the message verified', () => {
   });
 });
 
-describe('only a conflict cuts the log', () => {
+describe('only a conflict truncates the log', () => {
   test('a shorter append that arrives late leaves what came after it', () => {
     const lone = new Lone();
     const all = logOf([1, 1, 1]);
@@ -116,7 +116,7 @@ describe('a snapshot and the tail of the log', () => {
     expect(lone.member.machine.applied).toBe(3);
   });
 
-  test('with a matching one it is kept', () => {
+  test('with a matching tail the log is kept', () => {
     const lone = new Lone({ log: logOf([1, 1, 1, 1]) });
     const [reply] = lone.tell(message('snapshot', { snapshot: snapshotAt(3, 1, [1, 2, 3]) }));
     expect(lone.status).toMatchObject({ firstIndex: 1, lastIndex: 4, commit: 3 });
@@ -125,7 +125,7 @@ describe('a snapshot and the tail of the log', () => {
   });
 });
 
-describe('snapshots do not go back, and do not overlap the applier', () => {
+describe('snapshots never regress, and never overlap with applies', () => {
   test.each([1, 2])('a snapshot at index %i, at or below the commit index, is ignored', (index) => {
     const lone = new Lone();
     lone.tell(message('append', { entries: logOf([1, 1, 1]), commit: 2 }));
@@ -134,7 +134,7 @@ describe('snapshots do not go back, and do not overlap the applier', () => {
     expect(reply).toMatchObject({ type: 'append-reply', index: 2 });
   });
 
-  test('nor does one that lies before what was compacted away', () => {
+  test('a snapshot below the compacted index is ignored', () => {
     const lone = new Lone();
     lone.tell(message('append', { entries: logOf([1, 1, 1]), commit: 3 }));
     lone.member.compact();
@@ -143,7 +143,7 @@ describe('snapshots do not go back, and do not overlap the applier', () => {
     expect(lone.sent('append-reply').at(-1)).toMatchObject({ index: 3, rejected: false });
   });
 
-  test('one is handed out only when all applies handed out before are done', () => {
+  test('a snapshot is handed out only after all earlier applies are done', () => {
     const lone = new Lone(inAsync);
     lone.member.applierHeld = true;
     lone.tell(message('append', { entries: logOf([1, 1]), commit: 2 }));
@@ -156,7 +156,7 @@ describe('snapshots do not go back, and do not overlap the applier', () => {
     expect(lone.member.machine.applied).toBe(9);
   });
 
-  test('nothing is applied while one is being installed', () => {
+  test('nothing is applied while a snapshot is being installed', () => {
     const lone = new Lone(inAsync);
     lone.member.diskHeld = true;
     lone.tell(message('snapshot', { snapshot: snapshotAt(4, 1, [1, 2, 3]) }));
@@ -181,7 +181,7 @@ describe('snapshots do not go back, and do not overlap the applier', () => {
     lone.tell(message('append', { entries, commit: 1 }));
     lone.tell(message('snapshot', { snapshot: snapshotAt(9, 1, [1, 2, 3]) }));
     lone.member.apply();
-    // The machine is as of entry 1; the core already as of the snapshot.
+    // The machine is at entry 1, while the core already reflects the snapshot.
     expect(lone.member.machine.configuration.learners).toEqual([5]);
     expect(lone.status.configuration).toEqual({ ...emptyConfiguration, voters: [1, 2, 3] });
     lone.member.work();
@@ -189,7 +189,7 @@ describe('snapshots do not go back, and do not overlap the applier', () => {
     expect(lone.status.configuration.learners).toEqual([]);
   });
 
-  test('nobody campaigns while a snapshot is being installed', () => {
+  test('a member does not campaign while it installs a snapshot', () => {
     const lone = new Lone(inAsync);
     lone.member.diskHeld = true;
     lone.tell(message('snapshot', { snapshot: snapshotAt(4, 1, [1, 2, 3]) }));
@@ -198,7 +198,7 @@ describe('snapshots do not go back, and do not overlap the applier', () => {
   });
 });
 
-describe('the log moves on while a snapshot is on its way', () => {
+describe('the log advances while a snapshot is in flight', () => {
   function fallBehind(): Cluster {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
@@ -210,7 +210,7 @@ describe('the log moves on while a snapshot is on its way', () => {
     return cluster;
   }
 
-  test('with trailing entries kept, the member goes on behind the snapshot with one transfer', () => {
+  test('with trailing entries retained, the follower needs only one snapshot', () => {
     const cluster = fallBehind();
     const release = cluster.hold(({ type }) => type === 'snapshot');
     cluster.run(2);
@@ -224,7 +224,7 @@ describe('the log moves on while a snapshot is on its way', () => {
     expect(cluster.applied(3)).toEqual(['a', 'b', 'c']);
   });
 
-  test('without them it gets the newer snapshot once the host has reported the older', () => {
+  test('without trailing entries, it gets a newer snapshot after the first is reported', () => {
     const cluster = fallBehind();
     const release = cluster.hold(({ type }) => type === 'snapshot');
     cluster.run(2);
@@ -238,7 +238,7 @@ describe('the log moves on while a snapshot is on its way', () => {
     expect(cluster.applied(3)).toEqual(['a', 'b', 'c']);
   });
 
-  test('a transfer that failed is tried again, from where the member was known to be', () => {
+  test('a failed transfer is retried from the last known match', () => {
     const cluster = fallBehind();
     const allow = cluster.drop(({ type }) => type === 'snapshot');
     cluster.run(2);
@@ -252,7 +252,7 @@ describe('the log moves on while a snapshot is on its way', () => {
     expect(cluster.applied(3)).toEqual(['a', 'b']);
   });
 
-  test('a member that has not answered lately is sent none', () => {
+  test('an inactive follower is sent no snapshot', () => {
     const cluster = fallBehind();
     cluster.partition([1, 2], [3]);
     cluster.run(25);
@@ -278,7 +278,7 @@ test('a voter may become a learner by snapshot', () => {
   expect(lone.status.role).toBe('follower');
 });
 
-describe('a full window, all of it lost', () => {
+describe('losing a full in-flight window', () => {
   test.each([
     ['messages', { inflightMessagesMax: 3 }],
     ['bytes', { inflightBytesMax: 60, messageBytesMax: 60 }],
@@ -298,7 +298,7 @@ describe('a full window, all of it lost', () => {
     expect(cluster.status(1).progress[2]).toMatchObject({ inflightMessages: 0, inflightBytes: 0 });
   });
 
-  test('while the window is full nothing but a heartbeat’s answer makes the leader send', () => {
+  test('while the window is full, only a heartbeat response triggers an append', () => {
     const lone = new Lone({ settings: { inflightMessagesMax: 2 } });
     lone.becomeLeader();
     lone.acknowledge(2, 1);
@@ -314,7 +314,7 @@ describe('a full window, all of it lost', () => {
     expect(lone.status.progress[1]).toMatchObject({ inflightMessages: 1, inflightBytes: size });
   });
 
-  test('a member that cannot be reached is probed from where it was known to be', () => {
+  test('an unreachable follower is probed from its last known match', () => {
     const lone = new Lone();
     lone.becomeLeader();
     lone.acknowledge(2, 1);

@@ -1,4 +1,4 @@
-/** Known traps of membership: when a change is safe, and who may act on it. */
+/** Known pitfalls of membership: when a change is safe, and who may act on it. */
 import { describe, expect, test } from 'vitest';
 import type { ChangeStep } from '../../src/raft/configuration.ts';
 import type { Entry, MemberId } from '../../src/raft/entry.ts';
@@ -36,7 +36,7 @@ function propose(lone: Lone, ...steps: ChangeStep[]) {
 }
 
 describe('no change before an entry of the term has committed', () => {
-  test('such a change becomes an empty entry, and its proposer is told why', () => {
+  test('an early change becomes an empty entry, and its proposer gets the reason', () => {
     const lone = new Lone();
     lone.becomeLeader();
     expect(propose(lone, add(4)).refusals).toMatchObject([
@@ -45,14 +45,14 @@ describe('no change before an entry of the term has committed', () => {
     expect(lone.core.log.entriesFrom(2, 100)).toMatchObject([{ type: 'normal', index: 2 }]);
   });
 
-  test('afterwards it is taken', () => {
+  test('a change is accepted after that commit', () => {
     const lone = new Lone({ log: logOf([1]) });
     lone.becomeLeader();
     lone.acknowledge(2, 2);
     expect(propose(lone, add(4)).refusals).toEqual([]);
   });
 
-  test('a lone voter need not wait: nobody else can have led', () => {
+  test('a single voter need not wait, because no other member can have led', () => {
     const lone = new Lone({ voters: [1], settings: { asyncStorageWrites: true } });
     lone.becomeLeader();
     lone.member.diskHeld = true;
@@ -74,7 +74,7 @@ describe('no change before an entry of the term has committed', () => {
     expect(lone.core.log.entriesFrom(3, 100)).toMatchObject([{ type: 'configuration' }]);
   });
 
-  test('a change of an earlier leader, not yet committed, keeps others out', () => {
+  test('an uncommitted change of an earlier leader blocks new ones', () => {
     const lone = new Lone({ log: [changeEntry(1, 1, add(4))] });
     lone.becomeLeader();
     expect(propose(lone, add(5)).refusals).toHaveLength(1);
@@ -85,7 +85,7 @@ describe('no change before an entry of the term has committed', () => {
 });
 
 describe('configurations take effect when applied', () => {
-  test('the leader takes no change while one is unapplied', () => {
+  test('the leader accepts no change while one is unapplied', () => {
     const lone = new Lone({ settings: { asyncStorageWrites: true } });
     lone.becomeLeader();
     lone.acknowledge(2, 1);
@@ -100,7 +100,7 @@ describe('configurations take effect when applied', () => {
     expect(propose(lone, add(5)).refusals).toEqual([]);
   });
 
-  test('two changes in one proposal: the second is refused', () => {
+  test('of two changes in one proposal, the second is rejected', () => {
     const lone = new Lone();
     lone.becomeLeader();
     lone.acknowledge(2, 1);
@@ -127,7 +127,7 @@ describe('configurations take effect when applied', () => {
     ['the host asks', (lone: Lone) => lone.tell({ type: 'campaign' })],
     ['time is up', (lone: Lone) => lone.tick(30)],
     ['the leader asks', (lone: Lone) => lone.tell(message('timeout-now'))],
-  ])('nobody campaigns with a committed change not yet applied, though %s', (_, cause) => {
+  ])('a member does not campaign with a committed change unapplied, though %s', (_, cause) => {
     const lone = new Lone({ settings: { asyncStorageWrites: true } });
     lone.member.applierHeld = true;
     lone.tell(message('append', { entries: [changeEntry(1, 1, add(4))], commit: 1 }));
@@ -141,7 +141,7 @@ describe('configurations take effect when applied', () => {
     expect(lone.sent('pre-vote').map(({ to }) => to)).toEqual([2, 3, 4]);
   });
 
-  test('that the change before another is committed is as durable as that other', () => {
+  test('a change is persisted together with the commit index of the previous one', () => {
     const lone = new Lone({ settings: { asyncStorageWrites: true } });
     lone.member.diskHeld = true;
     lone.tell(message('append', { entries: [changeEntry(1, 1, add(4))] }));
@@ -151,7 +151,7 @@ describe('configurations take effect when applied', () => {
     expect(lone.member.appends[1]?.mustSync).toBe(true);
   });
 
-  test('a change only committed at the end of a long log is found too', () => {
+  test('a committed change at the end of a long log also blocks campaigning', () => {
     const settings = { asyncStorageWrites: true, messageBytesMax: 40 };
     const lone = new Lone({ settings });
     lone.member.applierHeld = true;
@@ -164,7 +164,7 @@ describe('configurations take effect when applied', () => {
 
 describe('a leader that removes itself', () => {
   test.each(['simple', 'async'] as const)(
-    'steps down when it applies that, and the others go on (%s)',
+    'steps down when it applies the removal, and the others continue (%s)',
     (storage) => {
       const cluster = new Cluster({ members: [1, 2, 3], storage });
       cluster.elect(1);
@@ -179,7 +179,7 @@ describe('a leader that removes itself', () => {
     },
   );
 
-  test('it leads, and does not count itself out, until then', () => {
+  test('leads and counts itself until the change is applied', () => {
     const lone = new Lone({ voters: [1, 2] });
     lone.becomeLeader();
     lone.acknowledge(2, 1);
@@ -189,7 +189,7 @@ describe('a leader that removes itself', () => {
     expect(lone.status).toMatchObject({ role: 'follower', commit: 2 });
   });
 
-  test('of two members the one that stays is not stranded: it has the commit when the other goes', () => {
+  test('of two members, the remaining one learns of the commit and can lead', () => {
     const cluster = new Cluster({ members: [1, 2] });
     cluster.elect(1);
     cluster.change(1, [remove(1)]);
@@ -201,7 +201,7 @@ describe('a leader that removes itself', () => {
     expect(cluster.applied(2)).toEqual(['x']);
   });
 
-  test('nor if that news is lost: the removed one still votes', () => {
+  test('still votes if the remaining member missed the commit', () => {
     const cluster = new Cluster({ members: [1, 2] });
     cluster.elect(1);
     const again = cluster.drop((sent) => sent.type === 'append' && sent.commit > 1);
@@ -221,7 +221,7 @@ describe('a leader that removes itself', () => {
     expect(cluster.status(1)).toMatchObject({ role: 'follower', learner: true });
   });
 
-  test('unless told to lead on: then it takes no proposals once it is out', () => {
+  test('with stepDownOnRemoval off, keeps leading but rejects proposals', () => {
     const cluster = new Cluster({ members: [1, 2, 3], settings: { stepDownOnRemoval: false } });
     cluster.elect(1);
     cluster.change(1, [remove(1)]);
@@ -232,7 +232,7 @@ describe('a leader that removes itself', () => {
 });
 
 describe('joint consensus', () => {
-  /** Member 1 leads {1, 2, 3} on its way to {1, 4, 5}, in which 4 and 5 do not answer. */
+  /** Member 1 leads the transition from {1, 2, 3} to {1, 4, 5}; 4 and 5 have not responded. */
   function inJoint(): Lone {
     const lone = new Lone();
     lone.becomeLeader();
@@ -255,7 +255,7 @@ describe('joint consensus', () => {
     expect(lone.status.commit).toBe(index);
   });
 
-  test('and the new majority alone does not do either', () => {
+  test('the new majority alone cannot commit', () => {
     const lone = inJoint();
     const { index } = lone.propose('x')!;
     for (const from of [4, 5]) lone.acknowledge(from, index);
@@ -300,14 +300,14 @@ describe('joint consensus', () => {
     expect(cluster.status(4).configuration).toEqual(votersOf(1, 2, 4));
   });
 
-  test('and so does a new leader that finds it joint', () => {
+  test('a new leader also leaves an inherited joint configuration', () => {
     const configuration = { voters: [1, 2, 4], votersOutgoing: [1, 2, 3], autoLeave: true };
     const cluster = new Cluster({ members: [1, 2, 3, 4], configuration });
     cluster.elect(2);
     expect(cluster.status(1).configuration).toEqual(votersOf(1, 2, 4));
   });
 
-  test('a transfer that is under way only delays it', () => {
+  test('a leadership transfer only delays the automatic leave', () => {
     const configuration = { voters: [1, 2, 4], votersOutgoing: [1, 2, 3], autoLeave: true };
     const cluster = new Cluster({ members: [1, 2, 3, 4], configuration });
     cluster.drop(({ type }) => type === 'timeout-now');
@@ -330,7 +330,7 @@ describe('joint consensus', () => {
     });
   });
 
-  test('a voter on its way to learner keeps its outgoing vote until the end', () => {
+  test('a voter that is demoted keeps its outgoing vote until the joint configuration ends', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.change(1, [learn(3), add(4)], 'joint-explicit');
@@ -344,15 +344,15 @@ describe('joint consensus', () => {
   });
 });
 
-describe('learners count for nothing', () => {
-  test('neither in the commit rule', () => {
+describe('learners do not count', () => {
+  test('toward commits', () => {
     const lone = new Lone({ learners: [4, 5] });
     lone.becomeLeader();
     for (const from of [4, 5]) lone.acknowledge(from, 1);
     expect(lone.status.commit).toBe(0);
   });
 
-  test('nor in elections', () => {
+  test('toward elections', () => {
     const lone = new Lone({ learners: [4, 5], settings: { preVote: false } });
     lone.tell({ type: 'campaign' });
     expect(lone.sent('vote').map(({ to }) => to)).toEqual([2, 3]);
@@ -361,7 +361,7 @@ describe('learners count for nothing', () => {
     expect(lone.status.role).toBe('candidate');
   });
 
-  test('nor in check-quorum, nor for reads', () => {
+  test('toward check-quorum or reads', () => {
     const lone = new Lone({ learners: [4, 5] });
     lone.becomeLeader();
     lone.acknowledge(2, 1);

@@ -1,4 +1,4 @@
-/** The quota for proposals, the reason of every refusal, fencing by term, and waiting for the storage. */
+/** The proposal quota, rejection reasons, fencing by term, and waiting for storage. */
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../src/base/errors.ts';
 import type { Entry } from '../../src/raft/entry.ts';
@@ -27,14 +27,14 @@ function leading(settings = {}, log: Entry[] = []): Lone {
   return lone;
 }
 
-describe('every refusal says why, and then nothing changed', () => {
+describe('a rejection has a reason and changes nothing', () => {
   test('no leader is known', () => {
     const lone = new Lone();
     expect(refusal(() => lone.propose('x'))).toMatchObject({ code: 'no-leader', retryable: true });
     expect(lone.member.running.hasReady()).toBe(false);
   });
 
-  test('a candidate knows none either', () => {
+  test('a candidate has no leader', () => {
     const lone = new Lone({ settings: { preVote: false } });
     lone.tell({ type: 'campaign' });
     expect(refusal(() => lone.propose('x')).code).toBe('no-leader');
@@ -47,14 +47,14 @@ describe('every refusal says why, and then nothing changed', () => {
     expect({ code, details }).toEqual({ code: 'forwarding-disabled', details: { leader: 3 } });
   });
 
-  test('a transfer is under way: the error names its target', () => {
+  test('a transfer is in progress: the error names its target', () => {
     const lone = leading();
     lone.tell({ type: 'transfer-leadership', target: 3 });
     const { code, details } = refusal(() => lone.propose('x'));
     expect({ code, details }).toEqual({ code: 'transferring', details: { leader: 3 } });
   });
 
-  test('the term required has passed, or has not come', () => {
+  test('the required term is not the current one', () => {
     const lone = leading();
     const entries = [{ type: 'normal' as const, data: bytes('x') }];
     for (const requiredTerm of [2, 9]) {
@@ -66,7 +66,7 @@ describe('every refusal says why, and then nothing changed', () => {
     expect(lone.status.lastIndex).toBe(2);
   });
 
-  test('requiring a term goes with a proposal that is passed on', () => {
+  test('a forwarded proposal carries its required term', () => {
     const lone = new Lone();
     lone.tell(message('heartbeat', { from: 3 }));
     const entries = [{ type: 'normal' as const, data: bytes('x') }];
@@ -109,7 +109,7 @@ describe('every refusal says why, and then nothing changed', () => {
     expect(refusal(() => lone.propose('x')).code).toBe('removed');
   });
 
-  test('transferring to one that does not vote', () => {
+  test('transferring to a non-voter', () => {
     const lone = leading();
     const error = refusal(() => lone.tell({ type: 'transfer-leadership', target: 9 }));
     expect(error.code).toBe('not-a-voter');
@@ -122,7 +122,7 @@ describe('every refusal says why, and then nothing changed', () => {
     expect(error.code).toBe('no-leader');
   });
 
-  test('an unsafe change says why, and an empty entry stands in its place', () => {
+  test('an unsafe change is replaced by an empty entry, with a reason', () => {
     const lone = leading();
     const data = new Uint8Array();
     const leave = { type: 'configuration' as const, data };
@@ -140,7 +140,7 @@ describe('every refusal says why, and then nothing changed', () => {
 });
 
 describe('the quota neither leaks nor resets', () => {
-  test('what is applied is given back: the same load goes on for ever', () => {
+  test('applied entries release their quota', () => {
     const lone = leading({ uncommittedBytesMax: 10 });
     for (let i = 0; i < 100; i++) {
       const { index } = lone.propose('12345678')!;
@@ -149,7 +149,7 @@ describe('the quota neither leaks nor resets', () => {
     }
   });
 
-  test('a refused proposal takes nothing of it', () => {
+  test('a rejected proposal uses no quota', () => {
     const lone = leading({ uncommittedBytesMax: 10 });
     lone.propose('12345678');
     for (let i = 0; i < 5; i++) refusal(() => lone.propose('1234'));
@@ -169,7 +169,7 @@ describe('the quota neither leaks nor resets', () => {
     lone.propose('1234');
   });
 
-  test('a tail on a slow disk that is taken over page by page is counted whole', () => {
+  test('an inherited tail that is read in pages is counted in full', () => {
     const log = logOf([1, 1, 1, 1, 1, 1]);
     const lone = new Lone({ log, settings: { messageBytesMax: 30 } });
     lone.becomeLeader();
@@ -216,7 +216,7 @@ describe('the quota neither leaks nor resets', () => {
 });
 
 describe('an entry carries its term to the applier', () => {
-  test('so that it can tell a proposal that a successor took over', () => {
+  test('so that it can detect a proposal that a later leader committed', () => {
     const terms: number[] = [];
     const lone = new Lone({ log: logOf([1, 2]) });
     lone.member.onApply = ({ term }) => terms.push(term);
@@ -227,7 +227,7 @@ describe('an entry carries its term to the applier', () => {
 });
 
 describe('waiting for the storage', () => {
-  /** Makes entries and snapshot absent until given back. */
+  /** Makes entries and the snapshot unavailable until the returned function is called. */
   function withhold(storage: MemoryStorage): () => void {
     const { entries, snapshot } = storage;
     storage.entries = () => undefined as never;
@@ -235,19 +235,37 @@ describe('waiting for the storage', () => {
     return () => Object.assign(storage, { entries, snapshot });
   }
 
-  test('a follower’s append that needs entries not at hand leaves once they are', () => {
+  test('an append is sent once its entries are loaded', () => {
     const lone = leading({}, logOf([1, 1]));
     const giveBack = withhold(lone.member.storage);
     const rejected = { from: 3, term: 2, rejected: true, index: 2, hintIndex: 0 };
     expect(lone.tell(message('append-reply', rejected))).toEqual([]);
-    expect(lone.core.awaitingStorage).toBe(true);
     giveBack();
     const sent = lone.tell({ type: 'storage-ready' });
     expect(sent).toMatchObject([{ type: 'append', to: 3, previousIndex: 0 }]);
-    expect(lone.core.awaitingStorage).toBe(false);
   });
 
-  test('so does a snapshot', () => {
+  test.each(['entries', 'a snapshot'])(
+    'the leader applies while it loads %s for a follower',
+    (what) => {
+      const lone = leading({}, logOf([1, 1]));
+      if (what === 'a snapshot') lone.member.compact();
+      const giveBack = withhold(lone.member.storage);
+      const rejected = { from: 3, term: 2, rejected: true, index: 2, hintIndex: 0 };
+      expect(lone.tell(message('append-reply', rejected))).toEqual([]);
+      giveBack();
+      lone.tell({
+        type: 'propose',
+        entries: [{ type: 'normal', data: Uint8Array.of(120) }],
+        requiredTerm: 0,
+      });
+      const index = lone.status.lastIndex;
+      lone.tell(message('append-reply', { from: 2, term: 2, index }));
+      expect(lone.status).toMatchObject({ commit: index, applied: index });
+    },
+  );
+
+  test('a snapshot is sent once it is loaded', () => {
     const lone = leading({}, logOf([1, 1]));
     lone.member.compact();
     const giveBack = withhold(lone.member.storage);
@@ -257,7 +275,7 @@ describe('waiting for the storage', () => {
     expect(lone.tell({ type: 'storage-ready' })).toMatchObject([{ type: 'snapshot', to: 3 }]);
   });
 
-  test('committed entries not at hand are applied once they are, and nothing spins meanwhile', () => {
+  test('committed entries are applied once loaded, without busy-waiting', () => {
     const lone = new Lone({ log: logOf([1, 1]) });
     const giveBack = withhold(lone.member.storage);
     lone.tell(message('heartbeat', { commit: 2 }));
@@ -268,7 +286,7 @@ describe('waiting for the storage', () => {
     expect(lone.member.machine.commands).toEqual(['1.1', '1.2']);
   });
 
-  test('who cannot see whether a change is unapplied does not campaign', () => {
+  test('a member that cannot check for unapplied changes does not campaign', () => {
     const lone = new Lone({ log: logOf([1, 1]) });
     withhold(lone.member.storage);
     lone.tell(message('heartbeat', { commit: 2 }));

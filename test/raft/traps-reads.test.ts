@@ -1,13 +1,13 @@
-/** Known traps of reads, by read index and by lease, that would make them stale. */
+/** Known pitfalls that would make ReadIndex or lease reads stale. */
 import { describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
 import { Lone } from './lone.ts';
 import { logOf, message } from './messages.ts';
 
-/** A leader with its term's first entry committed, and nothing of it still to be sent. */
+/** A leader whose first entry of the term is committed, with no messages pending. */
 function leading(settings = {}): Lone {
   const lone = new Lone({ settings });
-  // With leases nobody stands right after its start.
+  // With leases, a member does not campaign right after it starts.
   lone.tick(10);
   lone.becomeLeader();
   lone.acknowledge(2, 1);
@@ -42,7 +42,7 @@ describe('a read index before the term’s first commit would be stale', () => {
     ]);
   });
 
-  test('the new leader of a term reads nothing that misses its predecessor’s commits', () => {
+  test('a read on a new leader covers the commits of its predecessor', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.drop((sent) => sent.type === 'append' && sent.commit > 1);
@@ -59,14 +59,14 @@ describe('a read index before the term’s first commit would be stale', () => {
   });
 });
 
-describe('rounds and read ids are never used again', () => {
-  test('answers to heartbeats that left before the read confirm nothing', () => {
+describe('rounds and read ids are never reused', () => {
+  test('responses to heartbeats sent before the read do not confirm it', () => {
     const lone = leading();
     lone.tell(read(1));
     lone.tell(message('heartbeat-reply', { from: 2, round: 1 }));
     expect(lone.member.reads).toHaveLength(1);
     lone.tell(read(2));
-    // Late and doubled answers to the round before, as after a pause.
+    // Late and duplicate responses to the previous round, as after a pause.
     for (const from of [2, 3, 2, 3]) lone.tell(message('heartbeat-reply', { from, round: 1 }));
     expect(lone.member.reads).toHaveLength(1);
     lone.tell(message('heartbeat-reply', { from: 3, round: 2 }));
@@ -76,7 +76,7 @@ describe('rounds and read ids are never used again', () => {
     ]);
   });
 
-  test('an ex-leader that does not know it yet answers no read after its pause', () => {
+  test('a deposed leader serves no read after a pause', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     const release = cluster.hold(({ type, to }) => type === 'heartbeat-reply' && to === 1);
@@ -84,7 +84,7 @@ describe('rounds and read ids are never used again', () => {
     cluster.settle();
     cluster.read(1, 1);
     cluster.settle();
-    // While it is paused the others elect and commit; then the old answers reach it first.
+    // During its pause the others elect and commit. The old responses then reach it first.
     cluster.partition([1], [2, 3]);
     for (let i = 0; cluster.leader() !== 2 && i < 40; i++) {
       for (const id of [2, 3]) cluster.tick(id);
@@ -101,7 +101,7 @@ describe('rounds and read ids are never used again', () => {
     expect(stale).toEqual([]);
   });
 
-  test('a read retried under the same context is a read of its own', () => {
+  test('a read retried with the same context gets a new id', () => {
     const lone = new Lone();
     lone.tell(message('heartbeat'));
     for (let i = 0; i < 2; i++) lone.tell(read(7));
@@ -113,7 +113,7 @@ describe('rounds and read ids are never used again', () => {
     expect(lone.member.reads).toEqual([{ context: 7, index: 3 }]);
   });
 
-  test('an answer to an earlier life is no answer', () => {
+  test('ignores a read response from before the member restarted', () => {
     const lone = new Lone();
     lone.tell(message('heartbeat'));
     lone.tell(read(7));
@@ -172,7 +172,7 @@ describe('the stored commit index may lag what was acknowledged', () => {
     expect(cluster.applied(1)).toEqual(['x']);
   });
 
-  test('a member whose machine is ahead of its stored commit index starts all the same', () => {
+  test('a member starts even if its machine is ahead of its stored commit index', () => {
     const cluster = new Cluster({ members: [1, 2, 3], durableMachines: true });
     cluster.elect(1);
     cluster.propose(1, 'x');
@@ -184,7 +184,7 @@ describe('the stored commit index may lag what was acknowledged', () => {
     expect(cluster.status(1)).toMatchObject({ applied: 2, commit: 2 });
   });
 
-  test('and so does one whose log was compacted beyond it', () => {
+  test('a member starts even if its log was compacted beyond its stored commit index', () => {
     const cluster = new Cluster({ members: [1, 2, 3] });
     cluster.elect(1);
     cluster.propose(1, 'x');
@@ -199,7 +199,7 @@ describe('the stored commit index may lag what was acknowledged', () => {
     expect(cluster.status(1)).toMatchObject({ applied: 3, commit: 3, firstIndex: 4 });
   });
 
-  test('but a commit index beyond the log means that the log was lost', () => {
+  test('a commit index beyond the log is an error, because entries were lost', () => {
     const lost = () => new Lone({ log: logOf([1]), hardState: { term: 1, commit: 5 } });
     expect(lost).toThrow(/commit 5/);
   });
@@ -229,26 +229,26 @@ describe('a lease counts from when its round was sent', () => {
     return lone.member.reads.length > 0;
   };
 
-  test('it serves reads at once until it ends, by the clock alone', () => {
+  test('it serves reads without heartbeats until it expires by the clock', () => {
     expect(readAt(leased(), 10_000 + lastsMs - 1)).toBe(true);
     expect(readAt(leased(), 10_000 + lastsMs)).toBe(false);
   });
 
-  test('a late answer starts it no later', () => {
+  test('a late response does not extend it', () => {
     const lone = leading(leases);
     lone.tick(1, 10_000);
     const { latestRound: round } = lone.core.reads;
-    // The answer comes 800 ms after the heartbeats left.
+    // The response arrives 800 ms after the heartbeats were sent.
     lone.tick(1, 10_800);
     lone.tell(message('heartbeat-reply', { round }));
     expect(readAt(lone, 10_000 + lastsMs)).toBe(false);
   });
 
-  test('an event loop that stood still gets no more ticks, but its lease is over', () => {
+  test('it expires during an event loop stall, even without ticks', () => {
     expect(readAt(leased(), 60_000)).toBe(false);
   });
 
-  test('when it is over a read takes a round, and is answered by that', () => {
+  test('after it expires, a read needs a heartbeat round', () => {
     const lone = leased();
     expect(readAt(lone, 60_000)).toBe(false);
     lone.tell(message('heartbeat-reply', { round: lone.core.reads.latestRound }));
@@ -267,7 +267,7 @@ describe('a lease counts from when its round was sent', () => {
     expect(readAt(lone, 10_003)).toBe(false);
   });
 
-  test('an ex-leader does not go on acting on it', () => {
+  test('a former leader does not use it', () => {
     const lone = leased();
     lone.tell(message('heartbeat', { term: 2 }));
     expect(lone.status.role).toBe('follower');
@@ -275,7 +275,7 @@ describe('a lease counts from when its round was sent', () => {
     expect(readAt(lone, 10_001)).toBe(false);
   });
 
-  test('a follower that has just started promises not to vote, for its earlier life may have', () => {
+  test('a follower does not vote right after a restart, since it may have granted a lease', () => {
     const lone = new Lone({ settings: leases, hardState: { term: 1 } });
     expect(lone.tell(message('vote', { term: 2 }))).toEqual([]);
     lone.tick(9);
@@ -284,7 +284,7 @@ describe('a lease counts from when its round was sent', () => {
     expect(lone.tell(message('vote', { term: 2 }))).toMatchObject([{ granted: true }]);
   });
 
-  test('a follower that hears the leader neither votes, nor campaigns, nor forgets it', () => {
+  test('a follower in contact with the leader neither votes, campaigns nor forgets it', () => {
     const lone = new Lone({ settings: leases });
     lone.tick(10);
     lone.tell(message('heartbeat', { term: 1 }));
@@ -303,7 +303,7 @@ describe('a lease counts from when its round was sent', () => {
 });
 
 describe('reads that cannot be answered', () => {
-  test('without a leader they are refused with a reason', () => {
+  test('are rejected with a reason if there is no leader', () => {
     const lone = new Lone();
     expect(() => lone.tell(read(1))).toThrow(expect.objectContaining({ code: 'no-leader' }));
   });
@@ -322,7 +322,7 @@ describe('reads that cannot be answered', () => {
     expect(cluster.member(2).droppedReads).toEqual([22]);
   });
 
-  test('a follower whose question or answer was lost reports it dropped, and asks no room for it', () => {
+  test('a follower reports reads with lost messages as dropped, and frees their quota', () => {
     const lone = new Lone({ settings: { pendingReadsMax: 2 } });
     lone.tell(message('heartbeat'));
     for (const context of [1, 2]) lone.tell(read(context));
@@ -336,7 +336,7 @@ describe('reads that cannot be answered', () => {
     expect(lone.sent('read-index').at(-1)).toMatchObject({ readId: 3 });
   });
 
-  test('a leader that stands back by itself drops what waits', () => {
+  test('a leader that steps down drops its pending reads', () => {
     const lone = leading();
     lone.tell(read(5));
     lone.tick(20);

@@ -1,6 +1,6 @@
 /**
- * The system fails a real process in the calls that its log is made of, by strace: it stops and says
- * why by name, the others go on, and it takes part again when it is started anew.
+ * Uses strace to fail the system calls of a real member's log. The member stops with an error code,
+ * the others continue, and it rejoins after a restart.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,11 +11,13 @@ import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
 import { JournalProcess, JournalProgram } from './journal-process.ts';
 
-/** What a member writes and syncs with: batches and votes are written durably in one call. */
+/** The write and sync calls of a member. Batches and votes are written durably in one call. */
 const writes = 'pwrite64,pwritev';
 const syncs = 'fdatasync,fsync';
 
-/** Each way to fail, from which call of a life on, and what the member may say of it. */
+/**
+ * Each failure: its name, the affected calls, the injected fault and the acceptable error codes.
+ */
 const failures: readonly (readonly [string, string, string, readonly string[]])[] = [
   ['writes', writes, 'error=EIO', ['disk-sync-failed', 'disk-failed']],
   ['writes', writes, 'error=ENOSPC', ['disk-full']],
@@ -24,7 +26,7 @@ const failures: readonly (readonly [string, string, string, readonly string[]])[
   ['syncs', syncs, 'signal=SIGKILL', []],
 ];
 
-/** The first ones meet the opening of the directory, the later ones the work. */
+/** Low counts fail while the directory is opened, and higher ones during normal operation. */
 const writeCounts = [1, 2, 3, 6, 20, 60];
 const syncCounts = [1, 2, 3];
 
@@ -42,7 +44,7 @@ function noStrace(): string | undefined {
   return undefined;
 }
 
-describe('a member whose calls of the system fail', () => {
+describe('a member whose system calls fail', () => {
   const reason = noStrace();
   let root: string;
   let program: JournalProgram;
@@ -62,7 +64,7 @@ describe('a member whose calls of the system fail', () => {
     return member;
   }
 
-  /** Words that the healthy ones have got acknowledged. */
+  /** The words that the healthy members have acknowledged. */
   function acknowledged(): string[] {
     return ['a', 'b'].flatMap((name) => members.get(name)!.acknowledged);
   }
@@ -88,7 +90,7 @@ describe('a member whose calls of the system fail', () => {
   });
 
   it.for(failures)(
-    '%s (%s) by %s: it stops by name, the others go on, and it comes back',
+    '%s (%s) with %s: it stops with a code, the others continue, and it rejoins',
     { timeout: 8 * limitMs },
     async ([what, calls, how, codes], context) => {
       context.skip(reason !== undefined, reason);
@@ -120,7 +122,7 @@ describe('a member whose calls of the system fail', () => {
     },
   );
 
-  it('a log that was damaged on disk: refused by name, and repaired when told to', async (context) => {
+  it('rejects a corrupt log with an error code, and repairs it on request', async (context) => {
     context.skip(reason !== undefined, reason);
     await members.get(victim)!.kill();
     const directory = path.join(root, victim, 'log');

@@ -1,18 +1,20 @@
 /**
- * A member in a process of its own, for tests on real disks: `NAME DIRECTORY NAME=ADDRESS,… [repair]`.
+ * A member process for tests on real disks: `NAME DIRECTORY NAME=ADDRESS,… [repair]`.
  *
- * It writes all the time, a few writes at once, and says of each when it is acknowledged:
- * `ack WORD`. Asked on its input for `has WORD…` it answers `lacks WORD…` from a linearizable read.
- * It ends with its error's code, or is killed.
+ * It writes continuously, several writes at a time, and prints `ack WORD` for each acknowledged
+ * write. Given `has WORD…` on stdin, it does a linearizable read and prints `lacks WORD…`. It runs
+ * until it is killed, or fails and reports the error's code.
  */
 import { createInterface } from 'node:readline';
 import { type Machine, type MachineRestore, type Outcome, openMember, QuorateError } from 'quorate';
 
-/** Small files and a quick pace: a test starts this hundreds of times. */
+/** Small files and short ticks, because a test starts this program hundreds of times. */
 const tickMs = 15;
 const fileBytes = 2 ** 18;
 const writesAtOnce = 4;
-/** After each write: a dozen writers always have some under way, and leave little to be replayed. */
+/**
+ * The pause after each write. A dozen writers still keep writes in flight, and the log stays short.
+ */
 const pauseMs = 10;
 
 class Words implements Machine {

@@ -1,4 +1,4 @@
-/** Processes of journal-member.ts, from what was built, and what they have said. */
+/** Runs the built journal-member.ts in child processes, and parses their output. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import path from 'node:path';
@@ -7,7 +7,7 @@ import { until } from '../processes/waiting.ts';
 
 const root = path.resolve(import.meta.dirname, '../..');
 
-/** The program in one file: it is started hundreds of times, and as it was built it loads twice as long. */
+/** The program bundled into one file, which halves the load time of its hundreds of starts. */
 export class JournalProgram {
   readonly #folder: string;
 
@@ -39,15 +39,15 @@ export interface JournalSettings {
   /** `NAME=ADDRESS,…` */
   readonly peers: string;
   readonly repair?: boolean;
-  /** What the process is started by, `strace` for instance, with its arguments. */
+  /** A wrapper command with its arguments, such as `strace`. */
   readonly under?: readonly string[];
 }
 
 export class JournalProcess {
   readonly name: string;
-  /** What it has said was acknowledged, in this life. */
+  /** The words that this process has reported as acknowledged. */
   readonly acknowledged: string[] = [];
-  /** The code that it has ended with, as far as it could say. */
+  /** The error code that it exited with, if it could report one. */
   endedWith: string | undefined;
   ready = false;
   readonly #process: ChildProcess;
@@ -59,7 +59,7 @@ export class JournalProcess {
     this.name = name;
     const line = [process.execPath, program.path, name, directory, peers];
     const [command, ...args] = [...under, ...line, ...(repair === true ? ['repair'] : [])];
-    // One thread, so that calls of the system come one after another and can be counted.
+    // One thread, so that system calls are sequential and can be counted.
     const env = { ...process.env, UV_THREADPOOL_SIZE: under.length > 0 ? '1' : '4' };
     this.#process = spawn(command!, args, { env, detached: true });
     this.#process.stdout!.on('data', (bytes: Buffer) => this.#said(bytes.toString()));
@@ -93,7 +93,7 @@ export class JournalProcess {
     return this.#lacks!;
   }
 
-  /** Kills the process and what it was started by; it is gone when this resolves. */
+  /** Kills the process and its wrapper, and resolves once they have exited. */
   async kill(): Promise<void> {
     this.killNow();
     await until(`${this.name} to be gone`, () => !this.running);

@@ -1,6 +1,6 @@
 /**
- * Power lost while a server deletes very many keys, on a real ext4: afterwards all of them are there or
- * none, and none where the deletion had been answered.
+ * Cuts the power on a real ext4 while a server deletes many keys. Afterwards either all keys exist
+ * or none do, and none if the deletion was acknowledged.
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -11,14 +11,14 @@ import { LoopDisk, noLoopDisk } from './loop-disk.ts';
 
 const tries = 8;
 const keys = 20_000;
-/** A deletion and its way into the store take about so long. */
+/** Roughly how long a deletion takes to reach storage. */
 const lossMsMax = 1_500;
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 const all = { key: base64('k/'), range_end: base64('k0') };
 
 it(
-  'a large deletion is done or not done when the power fails',
+  'a large deletion is atomic across a power loss',
   async (context) => {
     const reason = noLoopDisk();
     context.skip(reason !== undefined, reason);

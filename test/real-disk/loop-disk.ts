@@ -1,6 +1,6 @@
 /**
- * An ext4 of its own on a loop device, whose power can be cut: the system's `shutdown` of a file
- * system without flushing its journal, after which what was not synced is gone. Needs root on Linux.
+ * A private ext4 on a loop device that can simulate a power loss. It shuts the file system down
+ * without flushing the journal, which discards unsynced data. Needs root on Linux.
  */
 import { execFileSync } from 'node:child_process';
 import {
@@ -19,14 +19,14 @@ import koffi from 'koffi';
 import { until } from '../processes/waiting.ts';
 
 const sizeBytes = 256 * 2 ** 20;
-/** Others on the machine may have to end first. */
+/** Other processes on the machine may hold the mount until they exit. */
 const letGoMsMax = 60_000;
 /** EXT4_IOC_SHUTDOWN. */
 const shutdown = 0x8004587d;
 /** EXT4_GOING_FLAGS_NOLOGFLUSH. */
 const withoutFlushing = 2;
 
-/** Why there can be no such disk here; undefined where there can. */
+/** The reason why loop disks are unavailable here, or undefined if they are available. */
 export function noLoopDisk(): string | undefined {
   if (process.platform !== 'linux') return 'needs the loop devices of Linux';
   if (process.getuid?.() !== 0) return 'needs root, to mount a file system';
@@ -53,7 +53,7 @@ export class LoopDisk {
   #device = '';
 
   constructor() {
-    // In memory where there is some: what is tested is what the file system loses.
+    // Prefer a RAM-backed image: the tests only depend on what the file system loses.
     const base = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
     this.#root = mkdtempSync(path.join(base, 'quorate-disk-'));
     this.#image = path.join(this.#root, 'image');
@@ -75,7 +75,7 @@ export class LoopDisk {
     run('mount', '-t', 'ext4', this.#device, this.directory);
   }
 
-  /** The power goes: nothing more reaches the disk, and what was not synced is lost. */
+  /** Simulates a power loss: nothing more reaches the disk, and unsynced data is lost. */
   losePower(): void {
     const ioctl = koffi.load(null).func('int ioctl(int file, unsigned long what, uint32_t *flags)');
     const file = openSync(this.directory, 'r');
@@ -88,7 +88,7 @@ export class LoopDisk {
     }
   }
 
-  /** The machine comes back; nobody may use the disk. */
+  /** Simulates a reboot. No process may be using the disk. */
   async remount(): Promise<void> {
     await until('the disk to be let go', () => this.#unmounted() && !this.#isInUse(), letGoMsMax);
     this.#mount();
@@ -107,8 +107,8 @@ export class LoopDisk {
   }
 
   /**
-   * A process with mounts of its own, begun meanwhile, has this one as well for as long as it runs:
-   * mounted once more, the disk would still be the one without power.
+   * A process that started meanwhile in its own mount namespace holds this mount until it exits.
+   * Mounting again before then would return the file system that was shut down.
    */
   #isInUse(): boolean {
     return existsSync(`/sys/fs/ext4/${path.basename(this.#device)}`);

@@ -1,6 +1,6 @@
 /**
- * Power lost at all members at once on a real ext4: what was acknowledged is there when they are
- * back, and they come back by themselves.
+ * Cuts the power of all members at once on a real ext4. They recover without help, and no
+ * acknowledged write is lost.
  */
 import { expect, it } from 'vitest';
 import { noLoopDisk } from './loop-disk.ts';
@@ -9,7 +9,7 @@ import { losePowerAgainAndAgain } from './power-losses.ts';
 const tries = Number(process.env.TRIES ?? 100);
 
 it(
-  'a hundred losses of power cost nothing acknowledged',
+  'loses no acknowledged write in a hundred power losses',
   async (context) => {
     const reason = noLoopDisk();
     context.skip(reason !== undefined, reason);

@@ -1,4 +1,4 @@
-/** As power-loss.ci.test.ts, a thousand times. */
+/** Like power-loss.ci.test.ts, with a thousand power losses. */
 import { expect, it } from 'vitest';
 import { noLoopDisk } from './loop-disk.ts';
 import { losePowerAgainAndAgain } from './power-losses.ts';
@@ -6,7 +6,7 @@ import { losePowerAgainAndAgain } from './power-losses.ts';
 const tries = 1000;
 
 it(
-  'a thousand losses of power cost nothing acknowledged',
+  'loses no acknowledged write in a thousand power losses',
   async (context) => {
     const reason = noLoopDisk();
     context.skip(reason !== undefined, reason);

@@ -1,15 +1,15 @@
-/** Power lost at all three members at once, again and again, on a real file system. */
+/** Repeatedly cuts the power of all three members at once, on a real file system. */
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
 import { JournalProcess, JournalProgram } from './journal-process.ts';
 import { LoopDisk } from './loop-disk.ts';
 
 const names = ['a', 'b', 'c'];
-/** What is acknowledged before the power goes, at least. */
+/** The minimum number of acknowledged writes before each power loss. */
 const wordsMin = 40;
 const limitMs = 60_000;
 
-/** Loses the power `tries` times; throws if a word that was acknowledged is not there afterwards. */
+/** Cuts the power `tries` times, and throws if an acknowledged word is missing afterwards. */
 export async function losePowerAgainAndAgain(tries: number): Promise<number> {
   const program = await JournalProgram.make();
   const disk = new LoopDisk();
@@ -49,7 +49,7 @@ export async function losePowerAgainAndAgain(tries: number): Promise<number> {
         },
         limitMs,
       );
-      // The power goes under running processes, or takes them along.
+      // Alternate between cutting the power before and after the processes are killed.
       const first = loss % 2 === 0;
       if (first) disk.losePower();
       for (const member of members) member.killNow();

@@ -1,4 +1,4 @@
-/** That dist/ follows the sources: built when they change, and only then. */
+/** dist/ is rebuilt when the sources change, and only then. */
 import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ function write(path: string, text: string): void {
 
 const built = (path: string) => existsSync(join(root, 'dist', path));
 
-it('builds what is new, leaves what is current, and removes what has lost its source', async () => {
+it('builds changed files, skips current ones, and removes outputs without a source', async () => {
   for (const folder of ['src/raft', 'src/cli', 'scripts/set-up', 'web/lab']) {
     mkdirSync(join(root, folder), { recursive: true });
   }

@@ -1,4 +1,4 @@
-/** What decides whether a checkout is installed, and that two scripts do not do it at once. */
+/** Detecting whether a checkout is installed, and the lock that prevents concurrent installs. */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,12 +18,12 @@ describe('installDifferences', () => {
   };
   const a = wanted['node_modules/a'];
 
-  it('finds none where all is as locked, or only what is optional is missing', () => {
+  it('finds none if everything matches the lockfile, or only optional packages are missing', () => {
     expect(installDifferences(wanted, { ...wanted })).toEqual([]);
     expect(installDifferences(wanted, { 'node_modules/a': a })).toEqual([]);
   });
 
-  it('asks for optional packages that the project names itself', () => {
+  it("requires the project's direct optional dependencies", () => {
     const named = { ...wanted, '': { optionalDependencies: { 'b-win32': '2.0.0' } } };
     expect(installDifferences(named, { 'node_modules/a': a })).toEqual(['node_modules/b-win32']);
   });
@@ -54,9 +54,14 @@ describe('nodeVersionProblem', () => {
     expect(nodeVersionProblem(folder, version)).toBeUndefined();
   });
 
-  it.each(['18.20.4', '20.9.0', '20.18.9'])('refuses %s and says what is needed', (version) => {
-    expect(nodeVersionProblem(folder, version)).toMatch(`20.19 or newer; this is Node ${version}`);
-  });
+  it.each(['18.20.4', '20.9.0', '20.18.9'])(
+    'rejects %s and names the required version',
+    (version) => {
+      expect(nodeVersionProblem(folder, version)).toMatch(
+        `20.19 or newer; this is Node ${version}`,
+      );
+    },
+  );
 });
 
 describe('npmCommand', () => {
@@ -72,7 +77,7 @@ describe('npmCommand', () => {
 });
 
 describe('withLock', () => {
-  it('lets one in at a time, and leaves nothing behind', async () => {
+  it('admits one holder at a time, and leaves no files behind', async () => {
     const root = join(folder, 'lock');
     let inside = 0;
     const work = async () => {

@@ -13,19 +13,19 @@ const everything: RunOptions = {
 const names = (options: Partial<RunOptions>) =>
   suites({ ...everything, ...options }).map(({ name }) => name);
 
-it('runs types and tests by default, and the format too where that is asked for', () => {
+it('runs types and tests by default, and the format check on request', () => {
   expect(names({})).toEqual(expect.arrayContaining(['types', 'tests']));
   expect(names({})).not.toContain('format');
   expect(names({ format: true })).toContain('format');
 });
 
-it('takes a pattern for a suite if it names one, and else for test files', () => {
+it('treats a pattern as a suite name if it matches one, and otherwise as a file filter', () => {
   expect(names({ patterns: ['types'] })).toEqual(['types']);
   expect(names({ patterns: ['tests'] })).toEqual(['tests']);
   expect(names({ patterns: ['raft/log'] })).toEqual(['tests']);
   expect(names({ patterns: ['types', 'raft/log'] })).toEqual(['types', 'tests']);
 });
 
-it('runs nothing but the soak in a soak', () => {
+it('runs only the soak suite in the soak tier', () => {
   expect(names({ tier: 'soak' })).toEqual(['soak']);
 });

@@ -1,4 +1,4 @@
-/** How the runner reads programs that count their own tests, above all those that lie. */
+/** How the runner parses the summary of a test program, especially an inconsistent one. */
 import { describe, expect, it } from 'vitest';
 import { readSumLine, resultOfProgram } from '../../scripts/test-runner/sum-line.mjs';
 
@@ -17,7 +17,7 @@ describe('readSumLine', () => {
   });
 
   it.each(['', '12 passed', 'all 12 passed, 0 failed', '12 passed, 0 failed\nSegmentation fault'])(
-    'finds no sum in %j',
+    'finds no summary in %j',
     (output) => expect(readSumLine(output)).toBeUndefined(),
   );
 });
@@ -27,7 +27,7 @@ describe('resultOfProgram', () => {
   const failed = { exitCode: 1, ending: 'ended with exit code 1' };
   const killed = { exitCode: undefined, ending: 'was ended by SIGKILL' };
 
-  it('takes over the counts', () => {
+  it("adopts the program's counts", () => {
     const result = resultOfProgram('raft', { output: '2 passed, 1 failed, 1 skipped', ...failed });
     expect(result).toMatchObject({ suite: 'raft', passed: 2 });
     expect([result.failures.length, result.skips.length]).toEqual([1, 1]);

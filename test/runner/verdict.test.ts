@@ -1,6 +1,6 @@
 /**
- * The rules by which the runner judges. Each is shown on results made up for it, because a runner
- * that misses a crash looks exactly like success.
+ * The runner's pass/fail rules, each tested on synthetic results, because a runner that misses a
+ * crash looks exactly like success.
  */
 import { describe, expect, it } from 'vitest';
 import { type SuiteResult, skipsExpectedOn, verdict } from '../../scripts/test-runner/verdict.mjs';
@@ -24,7 +24,7 @@ describe('verdict', () => {
     );
   });
 
-  it('counts failures and shows what they say under their names', () => {
+  it("counts failures and prints each message under its test's name", () => {
     const failing = suite('tests', {
       passed: 3,
       failures: [{ test: 'a.test.ts > adds', text: 'expected 2\nto be 3' }],
@@ -39,7 +39,7 @@ describe('verdict', () => {
     expect(exitCode).toBe(1);
   });
 
-  it('prints exactly one sum, and prints it last', () => {
+  it('prints exactly one summary line, at the end', () => {
     const { lines } = verdict([suite('a', { passed: 1 }), suite('b', { passed: 1 })], lenient);
     expect(lines.filter((line) => /^\d+ passed/.test(line))).toEqual([lines.at(-1)]);
   });
@@ -84,7 +84,7 @@ describe('verdict', () => {
       expect(sumOf([result])).toBe('1 passed, 1 failed; exit 1');
     });
 
-    it('fails in CI if nobody expects it there', () => {
+    it('fails in CI unless it is listed as expected', () => {
       const result = suite('tests', { passed: 1, skips: [skip] });
       expect(sumOf([result], strict)).toBe('1 passed, 1 failed; exit 1');
     });

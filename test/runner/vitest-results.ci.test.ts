@@ -1,4 +1,4 @@
-/** The way from a real run of vitest to a suite's result, with all that can go wrong in one. */
+/** Converting a real vitest run into a suite result, including the ways in which a run can fail. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -69,7 +69,7 @@ describe('resultOfVitest', () => {
     expect(result.failures.map(({ text }) => text)).toContain('nobody caught this');
   });
 
-  it('calls it a failure when a worker dies among its tests', () => {
+  it('reports a failure when a worker dies during its tests', () => {
     const result = run('dead', {
       'dead.test.mjs': `${opening} it('dies', () => process.kill(process.pid, 'SIGKILL'));`,
     });
@@ -77,7 +77,7 @@ describe('resultOfVitest', () => {
     expect(result.failures.length > 0 || result.crash !== undefined).toBe(true);
   });
 
-  it('names what failed and what was under way where a run was ended from outside', () => {
+  it('names the failed and running tests when a run is killed', () => {
     const result = run('ended', {
       // Larger files run first.
       'a.test.mjs': `${opening} it('errs', () => expect(1).toBe(2)); // ${'-'.repeat(5000)}`,
@@ -95,12 +95,12 @@ describe('resultOfVitest', () => {
     expect(failures).toEqual(['a.test.mjs > errs', 'b.test.mjs']);
   });
 
-  it('calls it a crash when nothing was reported', () => {
+  it('reports a crash when there are no results', () => {
     const result = resultOfVitest('tests', join(folder, 'none.json'), 'was ended by SIGSEGV');
     expect(result).toMatchObject({ passed: 0, crash: 'vitest was ended by SIGSEGV' });
   });
 
-  it('calls it a crash when vitest failed with nothing to show for it', () => {
+  it('reports a crash when vitest fails without a failed test', () => {
     const path = join(folder, 'odd.json');
     writeFileSync(path, JSON.stringify({ passed: 3, failures: [], skips: [], interrupted: false }));
     expect(resultOfVitest('tests', path, 'ended with exit code 1').crash).toBeDefined();

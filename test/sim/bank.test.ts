@@ -1,6 +1,6 @@
 /**
- * A machine stated with `machine()` in the simulator: the README's bank, whose total stays what it
- * is, and banks that are not sound and are caught, each for what is wrong with it.
+ * A `machine()` in the simulator: the README's bank, whose total is constant, and buggy banks whose
+ * specific bugs must be caught.
  */
 import { describe, expect, it } from 'vitest';
 import { type MachineContext, machine, map, Refusal } from '../../src/index.ts';
@@ -14,7 +14,7 @@ interface Transfer {
   readonly amount: bigint;
 }
 
-/** `fee` is what a transfer takes away beside: nothing, in a sound bank. */
+/** `fee` is an extra amount that each transfer deducts. It is zero in a correct bank. */
 const bankWith = (fee: (context: MachineContext) => bigint) =>
   machine({
     state: { accounts: map<string, bigint>() },
@@ -99,7 +99,7 @@ describe('a bank', () => {
     );
   });
 
-  it('that is not deterministic is caught at the entry where replicas part', async () => {
+  it('that is not deterministic is caught at the entry where replicas diverge', async () => {
     let calls = 0;
     const unsound = bankWith(() => (++calls % 40 === 0 ? 1n : 0n));
     const { check: _, ...rest } = options;

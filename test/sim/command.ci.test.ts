@@ -1,6 +1,6 @@
 /**
- * `quorate sim` as people run it: the built command in a folder of its own. What a failure prints is
- * run as it is printed, and must fail the same. The failure is that of a planted bug.
+ * The built `quorate sim`, run in its own folder with a planted bug. The command that a failure
+ * prints is run verbatim, and must fail the same way.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -21,16 +21,16 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Plants the bug into every process that is begun from now on. */
+/** Plants the bug in every process started from now on. */
 function planting(): string {
   const hook = JSON.stringify(pathToFileURL(path.join(distPath, 'test/planted-bugs/hook.js')).href);
   const script = `import { register } from 'node:module'; register(${hook}, { data: '${bug}' });`;
-  // Newer versions of Node warn of `register`, and the oldest that is supported has nothing else.
+  // Newer Node versions deprecate `register`, but the oldest supported one has no alternative.
   const quiet = '--disable-warning=DEP0205';
   return `${quiet} --import data:text/javascript,${encodeURIComponent(script)}`;
 }
 
-/** Runs a command as it is written, for `npx quorate` the one that was built. */
+/** Runs a command line verbatim, with the built CLI in place of `npx quorate`. */
 function run(command: string, { planted = false } = {}) {
   const [npx, quorate, ...args] = command.split(' ');
   expect([npx, quorate]).toEqual(['npx', 'quorate']);
@@ -45,7 +45,7 @@ function run(command: string, { planted = false } = {}) {
   return { status, stdout, stderr };
 }
 
-/** Which rule a failed run says is broken, and how. */
+/** Extracts the violated rule and its message from a failed run's output. */
 function violationIn(text: string): string[] {
   const [, seed = '', rule = '', message = ''] =
     /^Seed (\d+) breaks "(.*)"\n(.*)$/m.exec(text) ?? [];
@@ -80,11 +80,11 @@ describe('quorate sim', () => {
     const again = run(command, { planted: true });
     expect(again.status).toBe(1);
     expect(violationIn(again.stdout)).toEqual(violation);
-    // Without the bug nothing is wrong: it is this that the schedule shows.
+    // The same schedule passes without the bug, so the bug causes the failure.
     expect(run(command).status).toBe(0);
   });
 
-  it('writes a page that needs nothing else', () => {
+  it('writes a self-contained HTML page', () => {
     writePlan('page.plan');
     const command = 'npx quorate sim --replay page.plan --page told.html';
     const { status, stdout } = run(command, { planted: true });
@@ -94,7 +94,7 @@ describe('quorate sim', () => {
     expect(page).toMatch(/^<!doctype html>/i);
     expect(page).toContain("default-src 'none'");
     expect(page).not.toMatch(/<link\b|<script[^>]*\ssrc=/);
-    // It plays what happened, up to what was found.
+    // The recording covers the run up to the violation.
     const [, json = ''] = /<script type="application\/json" id="recording">(.*?)<\/script>/s.exec(
       page,
     )!;
@@ -103,7 +103,7 @@ describe('quorate sim', () => {
     expect(events.at(-1)).toMatchObject({ type: 'said', kind: 'violation' });
   });
 
-  it('writes what clients saw as JSON lines, for a checker outside', () => {
+  it("writes the clients' history as JSON lines for an external checker", () => {
     writePlan('history.plan');
     const { status } = run('npx quorate sim --replay history.plan --history seen.jsonl');
     expect(status).toBe(0);
@@ -121,7 +121,7 @@ describe('quorate sim', () => {
     expect(fromJsonLines(text)).toHaveLength(lines.length);
   });
 
-  it('runs many seeds in several processes, ends, and adds up', () => {
+  it('runs seeds in several processes and prints the totals', () => {
     const { status, stdout } = run('npx quorate sim --seeds 3 --seed 2 --processes 2');
     expect(status).toBe(0);
     const summary = stdout.trimEnd().split('\n');
@@ -155,6 +155,6 @@ it('leaves no process behind when it is killed', async () => {
     begun += piece;
     if (begun === 'begun,begun,') command.kill('SIGKILL');
   }
-  // The process that simulates has the same streams: they close when it ends as well.
+  // The child process shares these streams, so they close only once it has exited too.
   expect(begun).toBe('begun,begun,');
 });

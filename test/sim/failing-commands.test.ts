@@ -1,4 +1,7 @@
-/** Commands that run into an error fail the run, however green everything else is; those that refuse do not. */
+/**
+ * An unexpected exception in a command fails the run, even if all checks pass. A deliberate
+ * rejection does not.
+ */
 import { expect, it } from 'vitest';
 import { list, machine, map, Refusal } from '../../src/index.ts';
 import { SimulationFailure, simulate } from '../../src/sim.ts';
@@ -35,14 +38,14 @@ it.each([
   ['a RangeError', 'count', 0.5, /count\(0.5\) failed .* RangeError: /],
   ['real randomness', 'draw', undefined, /draw\(\) failed .* Math.random was used within a simul/],
 ] as const)(
-  '%s of a command is a failure, told with its input and place',
+  '%s of a command fails the run, and is reported with its input and location',
   async (_, name, input, says) => {
     const run = simulate(tickets, {
       ...options,
       async workload({ group }) {
         const commands: Readonly<Record<string, (input: never) => Promise<unknown>>> =
           group.commands;
-        // As a workload does that expects refusals.
+        // Ignore the errors, as a workload that expects rejections would.
         await group.commands.refuse('refusal').catch(() => {});
         await commands[name]?.(input as never).catch(() => {});
       },
@@ -55,7 +58,7 @@ it.each([
   },
 );
 
-it('counts refusals by their codes, whatever they were thrown as', async () => {
+it('counts rejections by code, whatever type was thrown', async () => {
   const ways = ['refusal', 'range', 'type', '{}'];
   const { refusals, operations } = await simulate(tickets, {
     ...options,

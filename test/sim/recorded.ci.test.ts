@@ -1,4 +1,4 @@
-/** What a failed run leaves for the page that plays it. */
+/** The recording that a failed run leaves for the replay page. */
 import { describe, expect, it } from 'vitest';
 import { machine } from '../../src/machine/definition.ts';
 import { cell } from '../../src/machine/parts.ts';
@@ -67,7 +67,7 @@ function recordingIn(html: string): Recording {
 }
 
 describe('a failed run', () => {
-  it('is on a page that plays it: commands, answers and states up to the fault', async () => {
+  it('produces a replay page with commands, results and states up to the failure', async () => {
     const failure = await played();
     expect(failure.html).toContain('<body>$& player</body>');
     expect(failure.html.match(/<\/script>/g)).toHaveLength(1);
@@ -85,12 +85,12 @@ describe('a failed run', () => {
     const states = [...playback.after(violation.event).members.values()].map(({ state }) => state);
     expect(states.some((state) => Number(/balance: (\d+)/.exec(state ?? '')?.[1]) >= 9)).toBe(true);
     expect(failure.text).toContain(`#${index}  pay(`);
-    // Messages that arrived were sent before, and take their time.
+    // Every received message was sent earlier, with some latency.
     const arrived = recording.events.filter(({ type }) => type === 'arrived');
     expect(arrived.length).toBeGreaterThan(10);
   });
 
-  it('is told alike where the player cannot be had: on a page that stands still', async () => {
+  it('falls back to a static page if the player cannot be loaded', async () => {
     const { html, text } = await failureWith(() => Promise.reject(new Error('no such file')));
     expect(html).toContain('<svg');
     expect(text).toBe((await played()).text);
@@ -99,13 +99,14 @@ describe('a failed run', () => {
     );
   });
 
-  it('is the same run, event by event, while it is recorded', async () => {
+  it('is not changed by being recorded', async () => {
     const plan = drawPlan(5, { members: 3, faultyMs: 6_000 });
     const { group } = subject().application;
     const recorder = new Recorder({ group, words: {}, eventsMax: 100, untilViolation: false });
     const recorded = await run(plan, subject(), undefined, recorder);
     expect(recorded.digest).toBe((await run(plan, subject())).digest);
-    // Too many for one recording: the last are kept, behind how the cluster stood before them.
+    // There are too many events, so the recording keeps the latest, after the state that preceded
+    // them.
     const { events, omitted } = recorder.recording({ source: 'simulator', title: '' });
     expect(omitted).toBeGreaterThan(0);
     expect(events.length).toBeLessThan(250);

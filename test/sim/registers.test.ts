@@ -1,6 +1,6 @@
 /**
- * The kinds of groups that `quorate sim` draws: registers in a store on disk as well as in memory,
- * and clients with sessions, whose changes are asked for again and again and take effect once.
+ * The kinds of groups that `quorate sim` generates: registers on disk or in memory, and clients
+ * with sessions, whose retried changes apply once.
  */
 import { describe, expect, it } from 'vitest';
 import type { Outcome } from '../../src/engine/group/machine.ts';
@@ -21,7 +21,7 @@ const seedOf = (isOnDisk: boolean, hasSessions: boolean): number => {
 };
 
 describe('the kinds of groups', () => {
-  it('are all drawn, and the same for the same seed', () => {
+  it('are all generated, deterministically per seed', () => {
     const drawn = Array.from({ length: 100 }, (_, seed) => JSON.stringify(kindOf(seed)));
     expect(new Set(drawn).size).toBe(4);
     expect(Array.from({ length: 100 }, (_, seed) => JSON.stringify(kindOf(seed)))).toEqual(drawn);
@@ -31,7 +31,7 @@ describe('the kinds of groups', () => {
     [true, true],
     [true, false],
     [false, true],
-  ])('kept: %s, with sessions: %s: is sound in a run with faults', async (kept, withSessions) => {
+  ])('on disk: %s, with sessions: %s: passes a run with faults', async (kept, withSessions) => {
     const seed = seedOf(kept, withSessions);
     const { subject, sessions } = registerRun(seed);
     const plan = drawPlan(seed, { members: 3, faults, faultyMs: 4_000, thinkMs: 30 });
@@ -49,7 +49,7 @@ describe('changes of sessions', () => {
     return sessions.begin(7, { client: 7, call: 1, return: Infinity, input, output, outcome });
   };
 
-  it('that took effect twice, or were answered and took none, are found', () => {
+  it('are flagged if applied twice, or acknowledged but never applied', () => {
     const sessions = new SessionChanges();
     const first = change(sessions);
     expect(sessions.check([])).toBeUndefined();
@@ -59,7 +59,7 @@ describe('changes of sessions', () => {
     expect(sessions.check([])).toContain('never applied');
   });
 
-  it('that are answered differently when they are repeated are found', () => {
+  it('are flagged if a retry gets a different result', () => {
     const sessions = new SessionChanges();
     const first = change(sessions);
     sessions.answer(first, { version: 1, value: 1 });
@@ -71,7 +71,7 @@ describe('changes of sessions', () => {
 });
 
 describe('registers', () => {
-  it('are the same again by their snapshot', () => {
+  it('round-trip through a snapshot', () => {
     const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
     const context = (index: number) => ({ index, term: 1, timeMs: 0 });
     const first = new Registers();

@@ -1,4 +1,7 @@
-/** Runs of whole members: the same seed is the same run, and some seeds of all faults are sound. */
+/**
+ * Simulator runs of complete members: runs are deterministic, and selected seeds pass with all
+ * faults.
+ */
 import { describe, expect, it } from 'vitest';
 import { toJsonLines } from '../../src/sim/checkers/history.ts';
 import { registerRun, registerRunFor } from '../../src/sim/registers/register-run.ts';
@@ -6,20 +9,20 @@ import { drawPlan, type FaultKind, planOf, quickHardware } from '../../src/sim/r
 import { run } from '../../src/sim/run/run.ts';
 
 /**
- * Seeds that once failed.
- * 13: members forgot that a change of members was committed, and waited for one that was gone.
- * 1795246211086: a wiped member was let in anew before it was switched off for good, and waited for.
- * 830000006: a member without its group went on to vote, unseen by the checkers.
+ * Regression seeds. 13: members forgot that a membership change was committed, and waited for a
+ * removed member. 1795246211086: a wiped member was readmitted before it was stopped permanently,
+ * and was then waited for. 830000006: a member without its group kept voting, unnoticed by the
+ * checkers.
  */
 const found = [13, 1795246211086, 830000006];
 
 /**
- * Seeds that once failed on machines as they are drawn.
- * 1795255125955: a read went on in the midst of a snapshot that was taken into the store.
+ * Regression seeds on randomized hardware. 1795255125955: a read proceeded while a snapshot was
+ * being installed into the store.
  */
 const foundOnSlow = [1795255125955];
 
-/** Seeds that once failed where members come and go all the time. */
+/** Regression seeds with constant membership changes. */
 const foundInChanges = [
   // Two snapshots were received, one while the other was still being installed.
   810001041,
@@ -41,25 +44,25 @@ const changes: readonly FaultKind[] = [
 ];
 
 describe('seeds', () => {
-  // Those that once failed run as they did then, on quick machines.
+  // Regression seeds run on fast hardware, as they did when they failed.
   const plans = [
     ...[2, 20, ...foundOnSlow].map((seed) => drawPlan(seed)),
     ...found.map((seed) => drawPlan(seed, { hardware: quickHardware })),
   ];
-  it.each(plans)('with faults of all kinds: $seed is sound', async (plan) => {
+  it.each(plans)('with faults of all kinds: $seed passes', async (plan) => {
     const { findings, operations } = await run(plan, registerRun().subject);
     expect(findings).toEqual([]);
     expect(operations.done).toBeGreaterThan(10);
-    // Nearly every answer has its place in the log checked.
+    // Nearly every result is checked against its log position.
     expect(operations.placed).toBe(operations.done);
   });
 
-  it('awaits no version of a group that was given no command', async () => {
+  it('does not wait for the version of a group that received no command', async () => {
     const { findings } = await run(drawPlan(1795255126086), registerRun().subject);
     expect(findings).toEqual([]);
   });
 
-  it.each(foundInChanges)('with members that come and go: %i is sound', async (seed) => {
+  it.each(foundInChanges)('with membership changes: %i passes', async (seed) => {
     const plan = drawPlan(seed, { faults: changes, faultyMs: 5_000, hardware: quickHardware });
     const { findings } = await run(plan, registerRun().subject);
     expect(findings).toEqual([]);
@@ -67,7 +70,7 @@ describe('seeds', () => {
 });
 
 describe('repairs', () => {
-  it('a member with a damaged log is replaced, though another is let go meanwhile', async () => {
+  it('a member with a corrupt log is replaced while another is being removed', async () => {
     const { faults, ...plan } = drawPlan(302136);
     const faultyMs = 9_000;
     const early = faults.filter(({ atMs }) => atMs < faultyMs);
@@ -76,7 +79,7 @@ describe('repairs', () => {
   });
 });
 
-describe('a member whose log has lost its end', () => {
+describe('a member whose log has lost its tail', () => {
   it('repairs it from the others', async () => {
     const wishes = { members: 3, thinkMs: 20, faultyMs: 6_000, hardware: quickHardware };
     const plan = drawPlan(2, { ...wishes, faults: ['lost-tail'] });
@@ -86,7 +89,7 @@ describe('a member whose log has lost its end', () => {
     expect(story.some(({ text }) => text.endsWith('has repaired its log'))).toBe(true);
   });
 
-  it('is no part of the majority that is left before its disk says that it is repaired', async () => {
+  it('does not count towards the remaining majority until its repair is durable', async () => {
     const plan = planOf(1798163271131);
     const two = plan.faults.filter(({ id }) => id === 3 || id === 9);
     expect(two.map(({ kind }) => kind)).toEqual(['lost-tail', 'power-cut']);

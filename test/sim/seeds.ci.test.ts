@@ -1,8 +1,7 @@
 /**
- * Two hundred seeds, in one process, for other tests run beside. They are the same each time, so that
- * whatever fails was broken by a change; `npm run sim -- --minutes 5` looks where nobody has looked before.
- * A failure prints what repeats it; its schedule goes with the message, for the folder of the run does not
- * last.
+ * Runs two hundred seeds in one process, because other tests run concurrently. The seeds are fixed,
+ * so a failure points to a code change; `npm run sim -- --minutes 5` explores new ones. A failure
+ * prints its replay command and includes its schedule, because the run's folder is deleted.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -13,10 +12,10 @@ import { expect, it } from 'vitest';
 const program = path.resolve(import.meta.dirname, '../../dist/cli/main.js');
 const firstSeed = 1_000_000;
 const seeds = 200;
-/** Far more than they take on a machine that is busy with much else. */
+/** Far longer than the seeds take, even on a busy machine. */
 const limitMs = 15 * 60_000;
 
-it(`${seeds} seeds of the simulator find nothing`, { timeout: limitMs + 10_000 }, async () => {
+it(`${seeds} simulator seeds find no violation`, { timeout: limitMs + 10_000 }, async () => {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-sim-'));
   try {
     const which = ['--seed', String(firstSeed), '--seeds', String(seeds)];

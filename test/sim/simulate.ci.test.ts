@@ -1,11 +1,14 @@
-/** The simulator as users call it: sound machines pass, others are caught, explained and repeated. */
+/**
+ * The simulator's public API: correct machines pass, and failures are caught, explained and
+ * reproducible.
+ */
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type Machine, SimulationFailure, simulate } from '../../src/sim.ts';
 
-/** Adds numbers. What it answers is `wrong` at times. */
+/** Adds numbers. `wrong` can distort its results. */
 class Adder implements Machine {
   total = 0;
   readonly #answer: (total: number) => number;
@@ -50,7 +53,7 @@ async function failureOf(run: Promise<unknown>): Promise<SimulationFailure> {
 describe('simulate', () => {
   afterEach(() => vi.unstubAllEnvs());
 
-  it('runs a sound machine through faults, and says what was done', async () => {
+  it('runs a correct machine through faults, and returns a summary', async () => {
     const summary = await simulate(() => new Adder(), {
       ...options,
       workload: ({ group, random }) => group.propose(Uint8Array.of(1 + random.below(9))),
@@ -61,7 +64,7 @@ describe('simulate', () => {
     expect(Object.keys(summary.faults).length).toBeGreaterThan(1);
   });
 
-  it('lets what is noted down of a run begin anew with the next', async () => {
+  it('lets the workload reset its own state before each run', async () => {
     let added = 0;
     let runs = 0;
     await simulate(() => new Adder(), {
@@ -81,7 +84,7 @@ describe('simulate', () => {
     expect(added).toBeGreaterThan(20);
   });
 
-  it('catches a machine whose answers rest on something else, and explains it', async () => {
+  it('catches and explains a machine whose results depend on outside state', async () => {
     let calls = 0;
     const { report, message } = await failureOf(
       simulate(() => new Adder((total) => total + (++calls % 50 === 0 ? 1 : 0)), {
@@ -93,12 +96,12 @@ describe('simulate', () => {
     expect(message).toMatch(/entry \d+/);
     expect(message).toContain('not deterministic');
     expect(message).toContain('QUORATE_SEED=1 ');
-    // The page that plays it, or the one that stands still where that has not been built.
+    // The replay page, or the static page if the player has not been built.
     expect(report.html).toMatch(/^<!doctype html>/);
     expect(report.html).toMatch(/<svg|id="recording"/);
   });
 
-  it('catches real randomness by its trap', async () => {
+  it('traps a call to Math.random', async () => {
     const { message } = await failureOf(
       simulate(() => new Adder((total) => total + Math.random()), {
         ...options,
@@ -108,7 +111,7 @@ describe('simulate', () => {
     expect(message).toContain('Math.random');
   });
 
-  it('fails a check with the seed that repeats it, the same each time', async () => {
+  it('reports a failed check with a seed that reproduces it deterministically', async () => {
     const seeds: string[] = [];
     const run = () =>
       failureOf(
@@ -121,14 +124,14 @@ describe('simulate', () => {
     for (let time = 0; time < 2; time++) {
       const { report } = await run();
       expect(report.rule).toBe('check');
-      // Made short: it takes no fault at all to count to five.
+      // After shrinking no fault remains, because counting to five needs none.
       expect(report.plan.faults).toEqual([]);
       seeds.push(report.text);
     }
     expect(seeds[0]).toBe(seeds[1]);
   });
 
-  it('keeps the page of a failure in the folder that the environment names', async () => {
+  it("saves a failure's page in the folder that QUORATE_PAGES names", async () => {
     const parent = await mkdtemp(join(tmpdir(), 'quorate-pages-'));
     const folder = join(parent, 'pages');
     const run = () =>
@@ -149,7 +152,7 @@ describe('simulate', () => {
     const [name = ''] = await readdir(folder);
     expect(message).toContain(`HTML replay of this run: ${join(folder, name)}`);
     expect(await readFile(join(folder, name), 'utf8')).toBe(report.html);
-    // A folder that cannot be made hides no failure.
+    // The failure is still reported if the folder cannot be created.
     vi.stubEnv('QUORATE_PAGES', join(folder, name));
     expect((await run()).message).toMatch(
       /nothing is right[\s\S]*Could not save the HTML replay of this run: Error: EEXIST/,
@@ -157,7 +160,7 @@ describe('simulate', () => {
     await rm(parent, { recursive: true });
   });
 
-  it('repeats a failure by the environment that its command sets, wherever the seeds begin', async () => {
+  it('reproduces a failure with the printed environment variables, whatever the first seed', async () => {
     const from = (seed: number) =>
       failureOf(
         simulate(() => new Adder(), {

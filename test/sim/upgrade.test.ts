@@ -1,4 +1,4 @@
-/** A rolling upgrade in the midst of faults: both versions side by side, and then the new one. */
+/** A rolling upgrade under faults: both versions run side by side, and then only the new one. */
 import { describe, expect, it } from 'vitest';
 import { registerRunFor } from '../../src/sim/registers/register-run.ts';
 import type { RegisterService } from '../../src/sim/registers/service.ts';
@@ -10,7 +10,7 @@ const fault = (id: number, kind: FaultKind, atMs: number): PlannedFault => {
 };
 
 describe('a rolling upgrade of a simulated cluster', () => {
-  it('changes all members over at one entry, through crashes and a cut network', async () => {
+  it('switches all members at the same entry, despite crashes and a partition', async () => {
     const drawn = drawPlan(3, { members: 3, clientsPerMember: 3, thinkMs: 40, faults: [] });
     const faults = [
       fault(0, 'rolling-upgrade', 3_000),
@@ -39,13 +39,13 @@ describe('a rolling upgrade of a simulated cluster', () => {
     });
     expect(findings).toEqual([]);
     expect(story.filter(({ text }) => text.endsWith('is upgraded'))).toHaveLength(3);
-    // One may be dead for good in the end; it had said before what it can run.
+    // One member may end up permanently dead, after it has announced its supported version.
     expect(after.length).toBeGreaterThanOrEqual(2);
     expect(new Set(after)).toEqual(new Set([2]));
     expect([...before]).toEqual(
       expect.arrayContaining(['1 while 1 is active', '2 while 1 is active', '2 while 2 is active']),
     );
-    // The new command is refused by name before it is active, and answered afterwards.
+    // The new command is rejected with a code before activation, and succeeds afterwards.
     const puts = history.operations.filter(
       ({ input }) => input.type === 'write' && input.value % 2 === 0,
     );

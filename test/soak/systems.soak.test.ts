@@ -1,6 +1,6 @@
 /**
- * The script of each founding system twenty times in a row, each time from nothing, with real
- * processes. How often is fixed: this goes on for as long as that takes, whatever the soak was told.
+ * Runs the script of each example system twenty times from scratch, with real processes. The count
+ * is fixed, regardless of the soak's duration.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,7 +14,7 @@ const vitest = join(root, 'node_modules/vitest/vitest.mjs');
 const timesInARow = 20;
 /** Several times what the longest script takes on a busy machine. */
 const scriptLimitMs = 180_000;
-/** What is kept of a failed script's output, to be shown. */
+/** How much of a failed script's output is shown. */
 const outputCharsMax = 20_000;
 
 interface Results {
@@ -57,7 +57,7 @@ describe.each(['kv-rest', 'counters', 'raft-kv', 'one-value', 'ha-worker'])(
   'the script of %s',
   (name) => {
     test.each(Array.from({ length: timesInARow }, (_, i) => i + 1))(
-      'time %i',
+      'run %i',
       () => runScript(name),
       scriptLimitMs + 10_000,
     );

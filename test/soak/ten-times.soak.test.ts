@@ -1,7 +1,7 @@
 /**
- * Ten times as many keys, watches, leases or groups cost at most ten times as much processor time, from
- * opening a cluster to closing it. Other work on the machine makes a run dearer and never cheaper: of
- * several runs, in turn with few and with many, the cheapest count.
+ * Ten times as many keys, watches, leases or groups cost at most ten times the CPU time, from
+ * opening a cluster to closing it. Other load can only make a run slower, so small and large runs
+ * alternate and the fastest of each counts.
  */
 import { describe, expect, test } from 'vitest';
 import type { Group } from '../../src/index.ts';
@@ -10,12 +10,12 @@ import { Count, quietCluster } from '../member/counting.ts';
 import { until } from '../processes/waiting.ts';
 
 const runsMin = 3;
-/** On a busy machine it takes more until each had a quiet moment. */
+/** A busy machine needs more runs until both sizes have had an undisturbed one. */
 const runsMax = 9;
-/** Requests under way at a time, and puts in a transaction. */
+/** The number of concurrent requests, and of puts per transaction. */
 const atOnce = 100;
 
-/** Processor time of this process while something is done. */
+/** The CPU time that this process uses during `work`. */
 async function cpuMs(work: () => Promise<void>): Promise<number> {
   const before = process.cpuUsage();
   await work();
@@ -33,7 +33,7 @@ async function each(count: number, work: (at: number) => Promise<unknown>): Prom
 const numbered = (at: number): string => `n${String(at).padStart(7, '0')}`;
 const allNumbered = range('n', { prefix: true });
 
-/** Puts so many keys, reads each by itself, and all of them in parts. */
+/** Puts `count` keys, reads each individually, and then streams them all. */
 async function keys(count: number): Promise<void> {
   const cluster = await kvCluster(1);
   const kv = cluster.leader();
@@ -53,7 +53,7 @@ async function keys(count: number): Promise<void> {
   }
 }
 
-/** Half of the watches hear of one key, each of the others of its own. */
+/** Half of the watches share one key, and the others have one each. */
 async function watches(count: number): Promise<void> {
   const cluster = await kvCluster(1);
   const kv = cluster.leader();
@@ -88,7 +88,7 @@ async function leases(count: number): Promise<void> {
   }
 }
 
-/** Each group is opened on three members, takes two commands, and falls quiet. */
+/** Each group is opened on three members, applies two commands, and quiesces. */
 async function groups(count: number): Promise<void> {
   const cluster = await quietCluster();
   try {
@@ -115,7 +115,7 @@ describe('ten times as many cost at most ten times as much', () => {
     { what: 'leases', few: 1000, work: leases },
     { what: 'groups', few: 200, work: groups },
   ])('$what', async ({ what, few, work }) => {
-    // What is compiled on the way would make the first run look dear.
+    // Warm up, so that JIT compilation does not inflate the first run.
     await work(few);
     let [fewMs, manyMs] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
     for (let run = 0; run < runsMin || (run < runsMax && manyMs > 10 * fewMs); run++) {

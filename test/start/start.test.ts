@@ -1,4 +1,7 @@
-/** `npm start` as a newcomer uses it: three members, a kill -9, Ctrl-C, and the data found again. */
+/**
+ * `npm start` as a new user runs it: three members, a kill -9, Ctrl-C, and a restart with the same
+ * data.
+ */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -36,7 +39,7 @@ class Started {
     return this;
   }
 
-  /** Where the members answer, by what was printed. */
+  /** The members' URLs, parsed from the output. */
   get addresses(): string[] {
     return [...this.output.matchAll(/^ {2}member \d {2}(http:\S+)/gm)].map(([, url]) => url!);
   }
@@ -81,7 +84,7 @@ describe('npm start', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  test('answers on any member, goes on when one is killed with -9, and takes it back', async (context) => {
+  test('serves on every member, survives a kill -9 of one, and lets it rejoin', async (context) => {
     skipOnWindows(context, 'signals');
     const started = await start();
     const { addresses, pids } = started;
@@ -93,7 +96,7 @@ describe('npm start', () => {
         expect(await request(`${other}/hello`)).toEqual({ status: 200, text: 'medium' });
       }
     }
-    // Its leader, which is the hardest: the others have to elect another one.
+    // Kill the leader, which is the hardest case because it forces an election.
     const [, leader] = /member (\d) is the leader/.exec(started.output)!;
     const killed = Number(leader) - 1;
     process.kill(pids[killed]!, 'SIGKILL');
@@ -122,7 +125,7 @@ describe('npm start', () => {
   });
 });
 
-test('npm start alone: three members of a server for clients of etcd', async (context) => {
+test('npm start without arguments runs a three-member etcd-compatible server', async (context) => {
   skipOnWindows(context, 'signals');
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-start-'));
   const started = new Started(['--data', folder]);
@@ -149,7 +152,7 @@ test('npm start alone: three members of a server for clients of etcd', async (co
   }
 });
 
-test('other names: the timeline plays, an unknown one lists what there is', async () => {
+test('npm start with a name: timeline runs, and an unknown name lists the choices', async () => {
   const timeline = new Started(['timeline']);
   expect(await timeline.ended()).toBe(0);
   expect(timeline.output).toContain('leader');

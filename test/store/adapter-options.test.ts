@@ -27,7 +27,7 @@ test('Keyv without key prefixes iterates and clears its own namespace', async ()
   const open = (namespace: string) =>
     new Keyv({ store: new KeyvStorage(store), namespace, useKeyPrefix: false });
   const [a, b] = [open('a'), open('b')];
-  await new KeyvStorage(store).set('k', '{"value":"released layout"}');
+  await store.put('keyv/k', JSON.stringify({ value: '{"value":"released layout"}' }));
   expect(await a.get('k')).toBe('released layout');
   await a.set('k', 1);
   await b.set('k', 2);
@@ -101,4 +101,40 @@ test('every adapter gives up after its own timeoutMs', async () => {
   ];
   await Promise.all(calls.map((call) => expect(call).rejects.toMatchObject({ code: 'timeout' })));
   expect(() => storageDriver(store, { timeoutMs: -1 })).toThrow('timeoutMs');
+});
+
+test('Keyv namespaces do not share entries, whatever their keys and names', async () => {
+  const store = newStore();
+  const open = (namespace: string, useKeyPrefix = true) =>
+    new Keyv({ store: new KeyvStorage(store), namespace, useKeyPrefix });
+  const [users, nested, pages] = [open('users'), open('users:a'), open('pages', false)];
+  await store.put('keyv/users:a:old', JSON.stringify({ value: '{"value":"old"}' }));
+  await users.set('a:1', 'user');
+  expect([await nested.get('1'), await pages.get('users:a:1')]).toEqual([undefined, undefined]);
+  await nested.set('1', 'nested');
+  await pages.set('users:a:1', 'page');
+  expect(await pages.delete('users:a:1')).toBe(true);
+  expect([await nested.get('1'), await nested.get('old')]).toEqual(['nested', 'old']);
+  const keys: string[] = [];
+  for await (const [key] of new KeyvStorage(store).iterator('users:a')) keys.push(key);
+  expect(keys).toEqual(['users:a:1', 'users:a:old']);
+  await nested.clear();
+  expect([await nested.get('old'), await users.get('a:1')]).toEqual([undefined, 'user']);
+  await nested.set('1', 'nested');
+  await users.clear();
+  expect(await nested.get('1')).toBe('nested');
+});
+
+test('a Keyv namespace with a colon reads what an old process wrote later', async () => {
+  const store = newStore();
+  const storage = new KeyvStorage(store);
+  const cache = new Keyv({ store: storage, namespace: 'shop:prices' });
+  await cache.set('k', 'first');
+  await store.put('keyv/shop:prices:k', JSON.stringify({ value: '{"value":"second"}' }));
+  expect(await cache.get('k')).toBe('second');
+  const entries: unknown[] = [];
+  for await (const entry of storage.iterator('shop:prices')) entries.push(entry);
+  expect(entries).toEqual([['shop:prices:k', '{"value":"second"}']]);
+  await cache.set('k', 'third');
+  expect(await cache.get('k')).toBe('third');
 });

@@ -1,4 +1,4 @@
-/** A store behind the libraries that teams have already, each called as its users call it. */
+/** The store's adapters for existing libraries, each called as that library's users call it. */
 import { once } from 'node:events';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -44,7 +44,7 @@ async function listen(app: Express): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
 }
 
-test('Keyv: one cache for all, in namespaces, whose values end in time', async () => {
+test('Keyv: instances share a cache with namespaces and TTLs', async () => {
   const [here, there, other] = [
     new Keyv({ store: new KeyvStorage(a), namespace: 'pages' }),
     new Keyv({ store: new KeyvStorage(b), namespace: 'pages' }),
@@ -66,7 +66,7 @@ test('Keyv: one cache for all, in namespaces, whose values end in time', async (
   expect(await other.get('start')).toBe(2);
 });
 
-test('unstorage: items, bytes, times to live, and changes by other instances', async () => {
+test('unstorage: items, bytes, TTLs and changes by other instances', async () => {
   const [here, there] = [a, b].map((store) => createStorage({ driver: storageDriver(store) }));
   const seen: string[] = [];
   const unwatch = await there!.watch((event, key) => void seen.push(`${event} ${key}`));
@@ -88,7 +88,7 @@ test('unstorage: items, bytes, times to live, and changes by other instances', a
   await expect(here!.setItemRaw('no', {})).rejects.toMatchObject({ code: 'unsupported-value' });
 });
 
-test('unstorage: a watch that fails says why', async () => {
+test('unstorage: a failed watch reports its cause', async () => {
   const failures: unknown[] = [];
   const driver = storageDriver(a, { watchFailed: (error) => void failures.push(error) });
   await driver.watch(() => {
@@ -101,7 +101,7 @@ test('unstorage: a watch that fails says why', async () => {
   expect(failures).toHaveLength(1);
 });
 
-test('express-rate-limit: a limit for all instances together', async () => {
+test('express-rate-limit: one limit applies across instances', async () => {
   const urls = await Promise.all(
     [a, b].map((store) => {
       const app = express();
@@ -119,7 +119,7 @@ test('express-rate-limit: a limit for all instances together', async () => {
   expect(await ask(0)).toBe(200);
 });
 
-test('express-session: whoever logs in at one instance is known at the others', async () => {
+test('express-session: a login on one instance is valid on the others', async () => {
   const urls = await Promise.all(
     [a, b].map((store) => {
       const app = express();
@@ -140,7 +140,7 @@ test('express-session: whoever logs in at one instance is known at the others', 
   const who = async (at: number, action = '') =>
     (await fetch(`${urls[at]}${action}`, { headers })).text();
   expect(await who(1)).toBe('ada');
-  // Whoever comes back in time keeps the session for another while.
+  // A request before the expiry extends the session.
   await a.advance(400_000);
   expect(await who(1)).toBe('ada');
   await a.advance(400_000);
@@ -152,7 +152,7 @@ test('express-session: whoever logs in at one instance is known at the others', 
   expect(await who(0)).toBe('nobody');
 });
 
-test('express-session: all of them can be listed, counted and ended', async () => {
+test('express-session: sessions can be listed, counted and cleared', async () => {
   const store = sessionStore(session, a);
   const cookie = { originalMaxAge: null };
   await new Promise((resolve) => store.set('1', { cookie } as session.SessionData, resolve));
@@ -162,7 +162,7 @@ test('express-session: all of them can be listed, counted and ended', async () =
   expect(await new Promise((resolve) => store.length!((_, count) => resolve(count)))).toBe(0);
 });
 
-test('node-cron: each time is run by one instance', async () => {
+test('node-cron: each scheduled time runs on one instance', async () => {
   const runs: string[] = [];
   const skipped: string[] = [];
   const tasks = [a, b].map((store) => {

@@ -1,4 +1,4 @@
-/** Watches that cannot be had for a while, because the cluster has no leader or cannot be reached. */
+/** Watches while the cluster has no leader or is unreachable. */
 import { expect, it, vi } from 'vitest';
 import { historyGone } from '../../src/store/backends/kv-backend.ts';
 import { ManualClock } from '../../src/store/backends/manual-clock.ts';
@@ -6,7 +6,7 @@ import { MemoryBackend } from '../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../src/store/backends/memory-cluster.ts';
 import { Store } from '../../src/store/store.ts';
 
-/** A store on a memory that it can be cut off from, and what it asks of it. */
+/** A store that can be disconnected from its in-memory cluster, and a record of its requests. */
 function watched() {
   const clock = new ManualClock(Date.UTC(2027, 0, 1));
   const memory = new MemoryBackend(new MemoryCluster(clock), 1);
@@ -14,7 +14,7 @@ function watched() {
   return { clock, memory, watch, store: new Store(memory, { instance: 'a' }) };
 }
 
-it('asks for a watch again until there is one', async () => {
+it('retries opening a watch until it succeeds', async () => {
   const { clock, memory, watch, store } = watched();
   memory.connected = false;
   const next = store.watch({ after: 1 }).next();
@@ -28,7 +28,7 @@ it('asks for a watch again until there is one', async () => {
   await store.close();
 });
 
-it('asks no more for a watch that nobody listens to', async () => {
+it('stops retrying a watch that has no listener', async () => {
   const { clock, memory, watch, store } = watched();
   memory.connected = false;
   const changes = store.watch({ after: 1 });
@@ -42,7 +42,7 @@ it('asks no more for a watch that nobody listens to', async () => {
   await store.close();
 });
 
-it('fails as compacted if even the revision up to which it was quiet is gone', async () => {
+it('fails with compacted if even the last idle revision has been compacted', async () => {
   const { clock, watch, store } = watched();
   watch.mockImplementation((_, receiver) => {
     receiver.quiet!(7);

@@ -1,6 +1,6 @@
 /**
- * Some clients of a store in one process: `NAME COUNT AFTER ENDPOINT…`. They lock, lead, schedule and
- * watch until they are told to end; then each says what it has written and heard, as a line of JSON.
+ * Several store clients in one process: `NAME COUNT AFTER ENDPOINT…`. They lock, lead, schedule and
+ * watch until they are stopped. Each then prints what it wrote and received as a line of JSON.
  */
 import { setMaxListeners } from 'node:events';
 import { connectStore, json, QuorateError } from 'quorate/store';
@@ -9,7 +9,7 @@ const [, , name = '', count = '', after = '', ...endpoints] = process.argv;
 const ending = new AbortController();
 const { signal } = ending;
 setMaxListeners(0, signal);
-/** What may befall the calls of a process that stood still. */
+/** The errors that a paused process can expect. */
 const expected = ['lock-lost', 'timeout', 'outcome-unknown'];
 
 async function client(/** @type {string} */ who) {
@@ -20,7 +20,7 @@ async function client(/** @type {string} */ who) {
   /** @type {import('quorate/store').Fence | undefined} */
   let first;
 
-  /** Goes on writing its token whatever the signal says: the store has to refuse an old one. */
+  /** Keeps writing its token despite the signal, so the store must reject a stale one. */
   const write = async (
     /** @type {string} */ key,
     /** @type {import('quorate/store').Fence} */ held,

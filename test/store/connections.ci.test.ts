@@ -96,6 +96,9 @@ test('a quiet connect-only watch advances its revision', async () => {
   const watch = kv.watch.bind(kv);
   vi.spyOn(kv, 'watch').mockImplementation((...args) => {
     const stream = watch(...args);
+    // Each watch breaks after the client has had time for a quiet response.
+    const timer = setTimeout(() => args[0].ended(new QuorateError('no-leader', 'injected')), 2_500);
+    timer.unref();
     const create = stream.create.bind(stream);
     stream.create = (request) => {
       from = request.startRevision;
@@ -105,7 +108,7 @@ test('a quiet connect-only watch advances its revision', async () => {
   });
   const changes = guest.watch({ prefix: 'quiet', after: await host.put('busy', '1') });
   const revision = await host.put('busy', '2');
-  await until('the watch to advance', () => from > revision);
+  await until('the watch to resume from a later revision', () => from > revision);
   await host.put('quiet', 'x');
   expect((await changes.next()).value).toMatchObject({ key: 'quiet' });
 });

@@ -1,4 +1,4 @@
-/** A store on its backends in production: three members, an etcd, and a server of `quorate serve`. */
+/** The store on its production backends: three embedded members, etcd, and `quorate serve`. */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
@@ -11,8 +11,11 @@ import { freePorts } from '../processes/ports.ts';
 import type { Fleet } from './fleet.ts';
 import { storeSuite } from './store-suite.ts';
 
-async function fleetOn(server: { endpoint: string; stop(): Promise<void> }): Promise<Fleet> {
-  const options = { endpoints: [`http://${server.endpoint}`], logger: silentLogger };
+async function fleetOn(
+  server: { endpoint: string; stop(): Promise<void> },
+  strict: boolean,
+): Promise<Fleet> {
+  const options = { endpoints: [`http://${server.endpoint}`], logger: silentLogger, strict };
   const stores = [connectStore(options), connectStore(options)];
   return {
     stores,
@@ -24,15 +27,15 @@ async function fleetOn(server: { endpoint: string; stop(): Promise<void> }): Pro
   };
 }
 
-/** Each on its own disk, as the instances of a service are. */
-async function threeMembers(): Promise<Fleet> {
+/** Each has its own data directory, as the instances of a service do. */
+async function threeMembers({ strict }: { strict: boolean }): Promise<Fleet> {
   const directory = await temporaryDirectory();
   const ports = await freePorts(3);
   const peers = ports.map((port, at) => ({ name: `m${at}`, address: `127.0.0.1:${port}` }));
   const stores = await Promise.all(
     peers.map(({ name }) => {
       const dataDir = join(directory.path, name);
-      return openStore({ name, dataDir, peers, logger: silentLogger });
+      return openStore({ name, dataDir, peers, logger: silentLogger, strict });
     }),
   );
   return {
@@ -46,13 +49,15 @@ async function threeMembers(): Promise<Fleet> {
 }
 
 storeSuite('three members', threeMembers);
-storeSuite('an etcd', async () => fleetOn(await EtcdProcess.start()), { isNative: false });
-storeSuite('a server of Quorate', async () => fleetOn(await startServer()));
+storeSuite('an etcd', async ({ strict }) => fleetOn(await EtcdProcess.start(), strict), {
+  isNative: false,
+});
+storeSuite('a server of Quorate', async ({ strict }) => fleetOn(await startServer(), strict));
 
 it.each([
   ['an etcd', () => EtcdProcess.start()],
   ['a server of Quorate', startServer],
-])('ends a watch by name whose history is gone: %s', async (_, start) => {
+])('ends a watch with an error code if its history is compacted: %s', async (_, start) => {
   const server = await start();
   const store = connectStore({ endpoints: server.endpoint, logger: silentLogger });
   try {

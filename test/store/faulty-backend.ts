@@ -1,6 +1,6 @@
 /**
- * A backend in memory whose network is bad: requests are late, get lost, or arrive long after nobody waits
- * for them any more; answers get lost; watches break.
+ * An in-memory backend with a faulty network. Requests are delayed, lost, or delivered long after
+ * the caller has timed out. Responses are lost, and watches break.
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
@@ -8,7 +8,7 @@ import type { Backend, BackendWatch } from '../../src/store/backends/backend.ts'
 import type { MemoryBackend } from '../../src/store/backends/memory-backend.ts';
 
 const latencyMsMax = 20;
-/** How late a request may arrive that its sender has given up. */
+/** How late a request may arrive after its sender has timed out. */
 const lostMsMax = 3_000;
 
 export function faultyBackend(

@@ -1,58 +1,20 @@
 /** Queue features, durable steps, topics and semaphores. Each works on a backend or names its error. */
-import { expect, it, onTestFinished } from 'vitest';
-import { type ItemRun, json, PermanentError, type QueueOptions } from '../../src/store.ts';
-import { Limit, patienceMs } from '../processes/waiting.ts';
+import { expect, it } from 'vitest';
+import { type ItemRun, json, PermanentError } from '../../src/store.ts';
+import { type Define, setUp } from './feature-fixture.ts';
 import type { Fleet } from './fleet.ts';
+import { queueControlErrors, queueControls } from './queue-control-suite.ts';
 import { numbers, rejects, whenAborted } from './virtual/rig.ts';
 import { all } from './virtual-cluster.ts';
-
-/** The current test's own queue, on two instances. */
-function setUp({ stores, pass }: Fleet, name: string, options: QueueOptions) {
-  const [a, b] = [stores[0]!, stores[1]!];
-  const open = (store: typeof a) =>
-    store.queue(name, json<number>(), { visibilityMs: 600_000, ...options });
-  const [queue, other] = [open(a), open(b)];
-  const stop = new AbortController();
-  const workers: Promise<void>[] = [];
-  let openGate = (): void => {};
-  const gate = new Promise<void>((resolve) => (openGate = resolve));
-  onTestFinished(async () => {
-    openGate();
-    stop.abort();
-    await Promise.all(workers);
-  });
-  const until = async (condition: () => boolean | Promise<boolean>): Promise<void> => {
-    for (const limit = new Limit(patienceMs); !(await condition()); await pass(10))
-      if (limit.isOver()) throw new Error(`timed out waiting for ${condition}`);
-  };
-  return {
-    a,
-    b,
-    queue,
-    other,
-    pass,
-    until,
-    gate,
-    openGate,
-    seen: [] as unknown[],
-    drained: () => until(async () => (await queue.size()) === 0),
-    work(handler: (value: number, run: ItemRun) => unknown, concurrency = 1, on = [other]): void {
-      for (const each of on) workers.push(each.work(handler, { concurrency, signal: stop.signal }));
-    },
-  };
-}
-
-type Define = (
-  name: string,
-  options: QueueOptions,
-  test: (t: ReturnType<typeof setUp>) => Promise<void>,
-) => void;
+import { workerControls } from './worker-control-suite.ts';
 
 export function featureSuite(fleet: () => Fleet, isNative: boolean): void {
   const define: Define = (name, options, test) =>
     it(name, () => test(setUp(fleet(), name, options)));
-  const groups = isNative ? [scheduling, management, stepsAndTopics] : [namedErrors];
-  for (const group of [everywhere, ...groups]) group(define);
+  const groups = isNative
+    ? [scheduling, management, stepsAndTopics, queueControls]
+    : [namedErrors, queueControlErrors];
+  for (const group of [everywhere, workerControls, ...groups]) group(define);
 }
 
 function everywhere(test: Define): void {
@@ -147,6 +109,11 @@ function namedErrors(test: Define): void {
     }
     for (const [feature, call] of calls)
       expect((await rejects(call, 'native-store-required')).details.feature).toContain(feature);
+    const workflow = t.a.workflow('flow');
+    for (const call of [workflow.push(1), workflow.work(() => {})].map((each) =>
+      rejects(each, 'native-store-required'),
+    ))
+      await call;
     expect(await queue.size()).toBe(0);
     await queue.push(1);
     t.work(async (_, run) => {
@@ -283,6 +250,40 @@ function stepsAndTopics(test: Define): void {
     await t.drained();
     expect(await t.queue.result(id)).toEqual([new Date(0).toISOString(), 'a', 'b', null, null]);
     expect(t.seen).toEqual(['charge', 'finally']);
+  });
+
+  test('retries the steps of a workflow, and compensates for a failed child', {}, async (t) => {
+    const orders = t.a.workflow('orders', json(), { retryMs: 10 });
+    const shipments = t.b.workflow('shipments', json(), { attempts: 2, retryMs: 10 });
+    const stop = new AbortController();
+    const note = (name: string, fails = false) => {
+      t.seen.push(name);
+      if (fails) throw Object.assign(new Error(`${name} failed`), { code: 'E_DOWN' });
+    };
+    const workers = [
+      shipments.work((_, run) => run.step('ship', () => note('ship', true)), {
+        signal: stop.signal,
+      }),
+      orders.work(
+        async (order, run) => {
+          await run.step('charge', () => note('charge', t.seen.length === 0));
+          await run.invoke('ship', shipments, order).catch(async (error) => {
+            await run.step('refund', () => note(`refund ${error.code}`));
+            throw error;
+          });
+        },
+        { signal: stop.signal },
+      ),
+    ];
+    try {
+      const id = await orders.push(1);
+      await t.until(async () => (await orders.counts()).failed === 1);
+      expect(await orders.get(id)).toMatchObject({ error: 'ship failed', failedStep: 'ship' });
+      expect([...new Set(t.seen)]).toEqual(['charge', 'ship', 'refund E_DOWN']);
+    } finally {
+      stop.abort();
+      await Promise.all(workers);
+    }
   });
 
   test('delivers a topic in one order, from now or from an offset', {}, async (t) => {

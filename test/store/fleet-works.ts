@@ -1,4 +1,4 @@
-/** What the instances of a simulated fleet do all the time, each on its own store. */
+/** The continuous workload of a simulated fleet's instances, each on its own store. */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
 import type { Clock } from '../../src/ports/clock.ts';
@@ -13,13 +13,16 @@ export interface Life {
   readonly store: Store;
 }
 
-/** The world in which they work. */
+/** The world that the workload runs in. */
 export interface WorkloadHost {
   readonly nowMs: number;
   readonly random: SeededRandom;
   readonly promises: Invariants;
   isAlive(life: Life): boolean;
-  /** Whether the process cannot be blamed for what it does not know: it stood still, for instance. */
+  /**
+   * Whether the process could not have known that it lost a lock, for example because it was
+   * paused.
+   */
   isExcused(life: Life): boolean;
 }
 
@@ -33,7 +36,7 @@ type Work = (ground: Ground) => Promise<unknown>;
 
 const limit = { points: 5, perMs: 3_000 };
 
-/** TaskTracker alone, as far as it knows, and writes its token where only holders may. */
+/** Works under a lock, and makes a fenced write of its token. */
 async function alone({ world, life }: Ground, name: string, held: Held): Promise<void> {
   const { signal, fencingToken } = held;
   const { promises } = world;
@@ -112,7 +115,7 @@ export const works: Readonly<Record<string, Work>> = {
       signal: controller.signal,
       concurrency: 2,
     });
-    // Until nothing is to be done any more.
+    // Runs until the workload is stopped.
     const look = async (): Promise<void> => {
       while (isActive() || (await queue.size().catch(() => 1)) > 0) {
         await new Promise<void>((resolve) => void life.clock.after(500, resolve));
@@ -147,6 +150,8 @@ export const works: Readonly<Record<string, Work>> = {
     };
     look();
     for await (const { revision, key } of store.watch(options)) {
+      // A killed instance can still be running here, concurrently with its successor.
+      if (!world.isAlive(life)) return;
       if (revision <= mine.next)
         world.promises.wrong.push(`${life.name} was told twice of ${revision}`);
       mine.next = revision;

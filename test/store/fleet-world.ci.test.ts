@@ -1,11 +1,11 @@
-/** What a fleet shares, through crashes, pauses longer than a lease, clocks apart and partitions. */
+/** A fleet's shared state under crashes, pauses longer than a lease, clock skew and partitions. */
 import { describe, expect, it } from 'vitest';
 import { Faults } from '../member-world/faults.ts';
 import { seedsOr } from '../member-world/run.ts';
 import { FleetWorld } from './fleet-world.ts';
 
-describe('a fleet through faults', () => {
-  it.each(seedsOr([1, 2, 3, 4]))('keeps its promises, seed %i', async (seed) => {
+describe('a fleet under faults', () => {
+  it.each(seedsOr([1, 2, 3, 4]))('upholds its invariants, seed %i', async (seed) => {
     const world = new FleetWorld(seed);
     const faults = new Faults(world);
     try {
@@ -22,7 +22,7 @@ describe('a fleet through faults', () => {
     }
     const kinds = ['lock', 'lead', 'once', 'count', 'transfer', 'limit', 'push'];
     for (const kind of kinds) expect(world.counts[kind], kind).toBeGreaterThan(10);
-    // The one that only connects takes part like the others.
+    // The connected instance does work like the embedded ones.
     expect([...world.promises.pushed].join()).toContain('visitor-');
   });
 });

@@ -1,7 +1,7 @@
 /**
- * Instances of a service in a simulated world: three are members with a store of their own, and one
- * connects to them. They lock, lead, schedule, count and queue, while a test does them harm; in the end
- * all promises are checked.
+ * Instances of a service in a simulated world: three embed a member, and one connects to them. They
+ * lock, lead, schedule, count and queue while a test injects faults, and all invariants are checked
+ * at the end.
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
@@ -69,7 +69,7 @@ export class FleetWorld extends SimulatedCluster implements WorkloadHost {
     return JSON.stringify(this.counts);
   }
 
-  /** Whether the process still runs that has begun something. */
+  /** Whether the process that started an operation is still running. */
   isAlive({ name, number }: Pick<Life, 'name' | 'number'>): boolean {
     const node = this.node(name);
     const process = this.#processes.get(name);
@@ -78,8 +78,8 @@ export class FleetWorld extends SimulatedCluster implements WorkloadHost {
   }
 
   /**
-   * Whether the process cannot be blamed for what it does not know: it stood still a moment ago, or
-   * clocks ran apart by more than leases allow for.
+   * Whether the process could not have known that it lost a lock: it was just paused, or clocks
+   * drifted more than leases allow.
    */
   isExcused(life: Life): boolean {
     this.#look();
@@ -95,7 +95,9 @@ export class FleetWorld extends SimulatedCluster implements WorkloadHost {
     }
   }
 
-  /** After all is well again: what is under way ends, what waits is done, and all of it is checked. */
+  /**
+   * Call it after healing. Waits for calls in flight and queued work, and checks the invariants.
+   */
   async finish(): Promise<void> {
     const all = (): Process[] => this.names.map((name) => this.#processes.get(name)!);
     const ready = (each: Process): boolean => this.isAlive(each) && each.life !== undefined;
@@ -132,7 +134,7 @@ export class FleetWorld extends SimulatedCluster implements WorkloadHost {
     }
   }
 
-  /** Does one kind of work again and again, as long as its process lives. */
+  /** Repeats one kind of work for as long as its process runs. */
   async #repeat(life: Life, kind: string, work: (typeof works)[string]): Promise<void> {
     while (this.isAlive(life)) {
       await new Promise<void>((resolve) => {
@@ -159,7 +161,7 @@ export class FleetWorld extends SimulatedCluster implements WorkloadHost {
     }
   }
 
-  /** A process that has crashed never answers: what it was at is over when it is seen to be gone. */
+  /** A crashed process never responds, so its work ends when the crash is detected. */
   #whenGone(life: Life, then: () => void): void {
     const look = (): void => {
       if (!this.isAlive(life)) then();

@@ -8,3 +8,5 @@ export interface Fleet {
   pass(durationMs: number): Promise<void>;
   close(): Promise<void>;
 }
+
+export type OpenFleet = (options: { readonly strict: boolean }) => Promise<Fleet>;

@@ -1,11 +1,11 @@
-/** What a fleet was promised, and what became of it. */
+/** Records what a fleet did, and checks it against the store's guarantees. */
 import { json, type Store } from '../../src/store.ts';
 
-/** Somebody at work who believes to be alone. */
+/** A handler that believes it holds a lock. */
 export interface Holder {
   readonly who: string;
   readonly fencingToken: number;
-  /** Whether he would have to know that he is not: told to end, dead, or standing still. */
+  /** Whether it may overlap with the next holder: it was signalled, has crashed, or is paused. */
   excused(): boolean;
 }
 
@@ -15,12 +15,12 @@ export class Invariants {
   readonly #results = new Map<string, string>();
   readonly counter = { added: 0, unsure: 0 };
   readonly pushed = new Set<string>();
-  /** For each listener: the changes that it was told of, as `revision key`. */
+  /** The changes that each listener received, as `revision key`. */
   readonly told = new Map<string, { next: number; readonly changes: string[] }>();
   /** Points that were taken, by the end of their window. */
   readonly #windows = new Map<string, number>();
 
-  /** Somebody begins to work under a lock. */
+  /** Records that a handler has started under a lock. */
   held(name: string, holder: Holder): void {
     const before = this.#holders.get(name);
     if (before !== undefined && before.fencingToken >= holder.fencingToken) {
@@ -38,7 +38,7 @@ export class Invariants {
     this.#holders.set(name, { ...holder, excused: () => true });
   }
 
-  /** Somebody was told what came of work that is done once. */
+  /** Records the result that a caller of `once` received. */
   result(name: string, result: string): void {
     const before = this.#results.get(name) ?? result;
     if (before !== result) this.wrong.push(`${name} came to ${before}, and to ${result}`);
@@ -52,7 +52,7 @@ export class Invariants {
     if (taken > points) this.wrong.push(`${taken} points were taken until ${key}`);
   }
 
-  /** After the end of all work. */
+  /** Call it after all work has ended. */
   async check(store: Store): Promise<void> {
     try {
       await this.#checkOnce(store);
@@ -72,7 +72,7 @@ export class Invariants {
     }
   }
 
-  /** What is written with the end of work is written once; all that was pushed was done. */
+  /** Completion writes are committed once, and every pushed item was processed. */
   async #checkOnce(store: Store): Promise<void> {
     for (const prefix of ['effects/', 'ticks/', 'items/']) {
       const done = new Set<string>();
@@ -91,7 +91,7 @@ export class Invariants {
     }
   }
 
-  /** Every listener has heard the same as the others, but for what is still on its way. */
+  /** All listeners received the same changes, except for those still in flight. */
   async #checkTold(store: Store): Promise<void> {
     const all = new Map<string, string>();
     for (const [who, { changes }] of this.told) {

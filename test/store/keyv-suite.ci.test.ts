@@ -1,4 +1,4 @@
-/** Keyv's own suite for storage adapters, on the versions of Keyv that people have. */
+/** Keyv's own test suite for storage adapters, on the Keyv versions in common use. */
 import { pathToFileURL } from 'node:url';
 import * as vitest from 'vitest';
 import { KeyvStorage } from '../../src/keyv.ts';
@@ -10,7 +10,7 @@ type Suite = (test: typeof vitest, Keyv: unknown, store: () => KeyvStorage) => v
 const project = new NewProject();
 vitest.afterAll(() => project.remove());
 project.npm('init', '-y');
-// The suite names what its authors test databases with, none of which is built here.
+// The suite depends on native database drivers, which need not be built here.
 project.npm(
   ...['install', '--ignore-scripts', '--no-audit', '--no-fund', '--legacy-peer-deps'],
   ...['@keyv/test-suite@2.1.2', 'keyv@5.6.0', 'keyv-6@npm:keyv@6.1.0'],
@@ -26,7 +26,7 @@ const suite = await load<{ default: Suite; keyvIteratorTests: Suite }>(
 const store = memoryStore();
 vitest.afterAll(() => store.close());
 
-/** Keyv 6 answers for each key, which is another answer than the suite knows. */
+/** Keyv 6 returns a result per key, which the suite does not expect. */
 const inSix = {
   ...vitest,
   it: (name: string, run: () => unknown) => {

@@ -1,6 +1,6 @@
 /**
- * Twenty clients of a cluster whose leader is killed ten times, each time after a hundred more answers,
- * while now and then a process that holds a lock stands still for longer than its lease.
+ * Twenty clients of a cluster whose leader is killed ten times, each time after a hundred more
+ * responses. Occasionally a process that holds a lock is paused for longer than its lease.
  */
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
@@ -12,10 +12,10 @@ import { until } from '../processes/waiting.ts';
 const script = fileURLToPath(new URL('./clients.mjs', import.meta.url));
 const kills = 10;
 const answersBetween = 100;
-/** A machine that is busy with much else answers some ten times a second. */
+/** A busy machine responds only about ten times a second. */
 const slowMs = 180_000;
 
-/** What one client says in the end: the revisions that it made, and those that it was told of. */
+/** A client's final report: the revisions that it wrote, and those that it received. */
 interface Report {
   readonly who: string;
   readonly wrote: readonly number[];
@@ -23,7 +23,7 @@ interface Report {
   readonly refused: number;
 }
 
-/** Who writes with which token, as the store has taken it. */
+/** The writer and token of each fenced write that the store accepted. */
 class Guards {
   answers = 0;
   /** The process that was the last to hold the lock. */
@@ -43,7 +43,7 @@ class Guards {
   }
 }
 
-/** Lets a hundred more be answered; every third time none of them to the process that holds the lock. */
+/** Waits for a hundred more responses. Every third time, the lock's holder is paused meanwhile. */
 async function letWork(programs: readonly Program[], guards: Guards, round: number): Promise<void> {
   await until('a holder', () => guards.holder !== '', slowMs);
   const { answers, holder } = guards;
@@ -58,7 +58,7 @@ async function letWork(programs: readonly Program[], guards: Guards, round: numb
   }
 }
 
-/** @returns how to start it again */
+/** @returns a function that restarts it */
 async function killLeader(cluster: QuorateCluster, store: Store): Promise<() => Promise<unknown>> {
   let name: string | undefined;
   await until('a leader', async () => {
@@ -70,7 +70,7 @@ async function killLeader(cluster: QuorateCluster, store: Store): Promise<() => 
   return () => leader.restart();
 }
 
-/** Nothing that was written is missing in what a client has heard, and nothing came twice. */
+/** Every client received every write exactly once. */
 function checkHeard(reports: readonly Report[]): void {
   const longest = reports.map(({ heard }) => heard).sort((a, b) => b.length - a.length)[0]!;
   const known = new Set(longest);
@@ -81,7 +81,7 @@ function checkHeard(reports: readonly Report[]): void {
   }
 }
 
-/** Each second has one run that is written down as completed, and no second is missing. */
+/** Each second has exactly one run that is recorded as completed. */
 async function checkSchedule(store: Store): Promise<void> {
   const seconds: number[] = [];
   for await (const entry of store.entries({ prefix: 'ticks/' })) {
@@ -92,7 +92,7 @@ async function checkSchedule(store: Store): Promise<void> {
   expect(seconds).toEqual(seconds.map((_, at) => seconds[0]! + at));
 }
 
-it('keeps all promises while leaders are killed and holders stand still', async () => {
+it('upholds its guarantees while leaders are killed and lock holders are paused', async () => {
   const cluster = await QuorateCluster.start(3);
   const store = connectStore({ endpoints: cluster.urls, timeoutMs: 60_000 });
   const guards = new Guards();

@@ -1,10 +1,10 @@
-/** What the store does about a bad network, lost answers, and instances that vanish. */
+/** How the store handles a faulty network, lost responses and crashed instances. */
 import { expect, it } from 'vitest';
 import { seedsOr } from '../member-world/run.ts';
 import { MemoryWorld } from './memory-world.ts';
 
 it.each(seedsOr([1], [2, 3, 4, 5, 6, 7, 8]))(
-  'keeps its promises behind a bad network, seed %i',
+  'upholds its invariants on a faulty network, seed %i',
   async (seed) => {
     const world = new MemoryWorld(seed);
     await world.run(12_000).catch((error: unknown) => {

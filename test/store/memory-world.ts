@@ -1,6 +1,6 @@
 /**
- * Instances of a service on one memory, behind a bad network, which are cut off or vanish now and then:
- * a quick world for what the store itself has to do about that.
+ * Instances of a service on one in-memory cluster behind a faulty network, which are occasionally
+ * partitioned or crash. This is a fast way to test the store's own fault handling.
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import { SeededRandom } from '../../src/base/seeded-random.ts';
@@ -52,7 +52,7 @@ export class MemoryWorld implements WorkloadHost {
       const instances = [...this.#instances.values()];
       const chosen = instances[this.random.below(instances.length)]!;
       if (this.random.below(2) === 0) {
-        // Its process dies: nobody tells the others.
+        // Simulates a crash, without notifying the other instances.
         chosen.ended = true;
         chosen.backend.connected = false;
         void chosen.store.close({ graceMs: 0 });

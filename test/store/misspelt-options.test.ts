@@ -1,4 +1,6 @@
-/** Misspelt options of the store are rejected by name, since a program in JavaScript has no compiler. */
+/**
+ * Misspelt store options are rejected with their name, because JavaScript callers have no compiler.
+ */
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +12,7 @@ const store = memoryStore();
 const nothing = (): void => {};
 afterAll(() => store.close());
 
-/** Each call with the names that it is given and that are meant; the types are told to look away. */
+/** Each call with its misspelt and intended option names. The casts bypass the type checker. */
 const calls: readonly (readonly [
   given: string,
   meant: string,
@@ -34,7 +36,7 @@ const calls: readonly (readonly [
   ['timezone', 'timeZone', (o) => store.schedule('a', '* * * * *', nothing, o)],
 ];
 
-it.each(calls)('%s means %s', async (given, meant, call) => {
+it.each(calls)('rejects %s and suggests %s', async (given, meant, call) => {
   const refusal = { code: 'invalid-config', message: expect.stringContaining(`mean \`${meant}\``) };
   const misspelt = { [given]: {} } as never;
   await expect((async () => call(misspelt))()).rejects.toMatchObject(refusal);

@@ -231,3 +231,27 @@ it('recovers from its quota when a restarted instance drains the queue', async (
   void store.queue('q').work(() => {}, { concurrency: 4 });
   await until('free space', async () => (await push()).startsWith('pushed'));
 });
+
+it('carries any number of watches and subscriptions within a few streams', async () => {
+  const { endpoint, stop } = await startServer(['--max-concurrent-streams', '8']);
+  onTestFinished(stop);
+  const store = closing(connectStore({ endpoints: endpoint, logger, timeoutMs: 60_000 }));
+  const after = await store.put('start', '');
+  const names = Array.from({ length: 30 }, (_, at) => `k${at}/`);
+  const open = (prefix: string) => store.watch({ prefix, after })[Symbol.asyncIterator]();
+  const changes = names.map((prefix) => open(prefix).next());
+  const messages = names.map((name) => store.topic(name).subscribe({ after: 0 }).next());
+  // A reader that falls behind pauses only its own watch, and misses nothing.
+  const slow = open('slow/');
+  const keys = Array.from({ length: 2_500 }, (_, at) => `slow/${at}`);
+  await Promise.all(keys.map((key) => store.put(key, '')));
+  await store.lock('l', async () => {
+    for (const name of names)
+      await Promise.all([store.put(name, name), store.topic(name).publish(name)]);
+  });
+  for (const results of [await Promise.all(changes), await Promise.all(messages)])
+    expect(results.map(({ value }) => value.value)).toEqual(names);
+  const seen: unknown[] = [];
+  while (seen.length < keys.length) seen.push((await slow.next()).value.key);
+  expect(seen).toEqual(keys);
+});

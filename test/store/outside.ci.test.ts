@@ -1,4 +1,4 @@
-/** A store whose backend is an embedded member of another process: all that stores promise holds there. */
+/** The shared suite on a store that connects to an embedded member of another process. */
 import { connect } from '../../src/client.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
@@ -6,7 +6,7 @@ import { connectStore, openStore } from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
 import { storeSuite } from './store-suite.ts';
 
-storeSuite('a member from outside', async () => {
+storeSuite('a member from outside', async ({ strict }) => {
   const directory = await temporaryDirectory();
   const [port] = await freePorts(1);
   const listen = `127.0.0.1:${port}`;
@@ -21,7 +21,7 @@ storeSuite('a member from outside', async () => {
   const store = await openStore(options);
   const stores = [0, 1].map(() => {
     const client = connect({ endpoints: [listen], secret: 'secret', logger });
-    return connectStore({ client, logger });
+    return connectStore({ client, logger, strict });
   });
   return {
     stores,

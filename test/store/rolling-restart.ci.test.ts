@@ -1,4 +1,4 @@
-/** Instances that hold a store are restarted one after the other: whoever only connects notices nothing. */
+/** A connected instance is unaffected by a rolling restart of the instances that host the store. */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client.ts';
@@ -10,7 +10,7 @@ import { until } from '../processes/waiting.ts';
 
 const secret = 'secret';
 
-it('all that a connected instance asks is done, through a restart of all members', async () => {
+it('every call of a connected instance succeeds during a rolling restart', async () => {
   const directory = await temporaryDirectory();
   const ports = await freePorts(3);
   const peers = ports.map((port, at) => ({ name: `m${at}`, address: `127.0.0.1:${port}` }));

@@ -27,7 +27,7 @@ function shiftClock(shiftMs: number): void {
   });
 }
 
-it('gives a time up after its attempts have crashed', async () => {
+it('records a scheduled time as failed after all its attempts have crashed', async () => {
   const { store } = setUp();
   const work = vi.fn(never);
   for (let round = 0; round < 4; round++) {
@@ -163,6 +163,25 @@ it.each([
   ['*/20 2,3 * * *', 'Europe/Berlin', '2027-10-31T01:10Z', ['31T02:00']],
   ['30 1-3 * * *', 'America/New_York', '2027-03-14T06:00Z', ['14T06:30', '14T07:00', '14T07:30']],
   ['15 2 * * *', 'Australia/Lord_Howe', '2027-10-02T12:00Z', ['02T15:30', '03T15:15']],
+  [
+    '*/30 * * * *',
+    'Europe/Berlin',
+    '2027-10-31T00:10Z',
+    ['31T00:30', '31T01:00', '31T01:30', '31T02:00'],
+  ],
+  ['@hourly', 'Europe/Berlin', '2027-10-30T23:30Z', ['31T00:00', '31T01:00', '31T02:00']],
+  ['0 0 0-23 * * *', 'Europe/Berlin', '2027-10-30T23:30Z', ['31T00:00', '31T01:00', '31T02:00']],
+  ['30 */2 * * *', 'Europe/Berlin', '2027-10-30T23:00Z', ['31T00:30', '31T01:30', '31T03:30']],
+  ['30 */2 * * *', 'Europe/Berlin', '2027-03-27T23:00Z', ['27T23:30', '28T02:30']],
+  ['30 * * * *', 'Europe/Berlin', '2027-03-28T00:00Z', ['28T00:30', '28T01:30']],
+  ['30 */2 31 10 *', 'Europe/Berlin', '2027-01-01T00:00Z', ['30T22:30', '31T00:30', '31T01:30']],
+  [
+    '*/15 * * * *',
+    'Australia/Lord_Howe',
+    '2027-04-03T14:40Z',
+    ['03T14:45', '03T15:00', '03T15:15'],
+  ],
+  ['15 * * * *', 'Australia/Lord_Howe', '2027-10-02T14:00Z', ['02T14:45', '02T16:15']],
   ['2027-03-28T02:30:00', 'Europe/Berlin', '2027-03-01T00:00Z', ['28T01:00']],
   ['2027-03-28T02:30:00+05:00', 'Europe/Berlin', '2027-03-01T00:00Z', ['27T21:30']],
 ])('follows daylight saving time for %s in %s from %s', (cron, zone, from, expected) => {

@@ -11,6 +11,7 @@ import { scanRows } from '../../src/primitives/records/record-table.ts';
 import { LayeredStore } from '../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../src/storage/memory-ordered-store.ts';
 import { json, type Store } from '../../src/store.ts';
+import { expectInOrder } from './call-order.ts';
 import { faultyBackend } from './faulty-backend.ts';
 import { type Outcome, outcomeOf, SimulatedFeatures } from './simulated-features.ts';
 import { all, VirtualCluster } from './virtual-cluster.ts';
@@ -58,6 +59,7 @@ describe.each(['native', 'optimistic', 'finalized midway'] as const)('%s', (mode
     const pushes = new Map<number, Outcome>();
     const sums: number[] = [];
     const holders = { l: [] as AbortSignal[], semaphore: [] as AbortSignal[] };
+    const orders = new Map<unknown, (number | Outcome)[]>();
     const tokens: number[] = [];
     const violations: unknown[] = [];
     const loops: Promise<void>[] = [];
@@ -99,6 +101,21 @@ describe.each(['native', 'optimistic', 'finalized midway'] as const)('%s', (mode
         }
       };
       if (mode === 'native') loops.push(repeat(features.start(store, at)));
+      if (mode === 'native') {
+        // Overlapping calls are pipelined, and the sums show the order in which they applied.
+        const counter = store.counter(`order${unique++}`);
+        loops.push(
+          repeat(async (limits) => {
+            const adds: Promise<number | Outcome>[] = [];
+            for (let left = 5; left > 0; left--) {
+              adds.push(counter.add(1, limits).catch((error) => isUnsure(error) && 'unsure'));
+              await cluster.sleep(random.below(8));
+            }
+            const before = orders.get(counter) ?? [];
+            orders.set(counter, before.concat(await Promise.all(adds)));
+          }),
+        );
+      }
       loops.push(
         repeat(async (limits) => {
           const value = unique++;
@@ -181,6 +198,7 @@ describe.each(['native', 'optimistic', 'finalized midway'] as const)('%s', (mode
       if (pushed !== 'unsure') expect(done.includes(`${value}`), `item ${value}`).toBe(pushed);
     for (const value of done)
       expect(done.includes(`-${value}`), `the push by ${value}`).toBe(Number(value) % 8 === 1);
+    for (const outcomes of orders.values()) expectInOrder(outcomes);
     expect(done.length).toBeGreaterThan(10);
     expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
     const count = await store.counter('c').get();

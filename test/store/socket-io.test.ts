@@ -1,62 +1,12 @@
 /** The Socket.IO adapter with real servers and clients, on an in-memory store. */
 import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { Server, type ServerOptions } from 'socket.io';
-import { io as connect } from 'socket.io-client';
-import { expect, it, onTestFinished } from 'vitest';
-import { type AdapterOptions, createAdapter } from '../../src/socket.io.ts';
+import { Server } from 'socket.io';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { createAdapter, createEmitter } from '../../src/socket.io.ts';
+import { Topic } from '../../src/store/topics/topic.ts';
 import { type MemoryStore, memoryStore } from '../../src/store.ts';
 import { patienceMs, until } from '../processes/waiting.ts';
-
-async function instance(
-  store: MemoryStore,
-  server: Partial<ServerOptions>,
-  options: AdapterOptions,
-) {
-  const http = createServer().listen(0, '127.0.0.1');
-  const io = new Server(http, { ...server, adapter: createAdapter(store, options) });
-  const errors: unknown[] = [];
-  io.of('/').adapter.on('error', (error) => errors.push(error.code ?? error.name));
-  onTestFinished(async () => {
-    await store.close();
-    await io.close();
-  });
-  await once(http, 'listening');
-  const client = async (nsp = '/', auth = {}) => {
-    const url = `http://127.0.0.1:${(http.address() as AddressInfo).port}${nsp}`;
-    const socket = connect(url, {
-      auth,
-      transports: ['websocket'],
-      forceNew: true,
-      reconnection: false,
-    });
-    onTestFinished(() => void socket.close());
-    const seen: unknown[] = [];
-    const resume = { pid: '', offset: '' };
-    socket.on('event', (value, last) => {
-      seen.push(value);
-      if (typeof last === 'function') last(value);
-      else resume.offset = last;
-    });
-    await new Promise<void>((resolve) => socket.once('connect', resolve));
-    resume.pid = Reflect.get(socket, '_pid');
-    const received = (count: number) =>
-      until(`${count} events`, () => seen.length >= count).then(() => seen);
-    return { socket, resume, received, remote: io.of(nsp).sockets.get(socket.id!)! };
-  };
-  return { store, io, errors, client, ...(await client()) };
-}
-
-async function pair(server: Partial<ServerOptions> = {}, options: AdapterOptions = {}) {
-  const store = memoryStore();
-  const both = await Promise.all([
-    instance(store, server, options),
-    instance(store.another(), server, options),
-  ]);
-  await store.advance(0);
-  return both;
-}
+import { instance, pair } from './socket-io-rig.ts';
 
 it('delivers in one order, with and without acknowledgements', async () => {
   const [a, b] = await pair();
@@ -198,6 +148,59 @@ it('closes the connections of an instance that has missed messages', async () =>
   expect(await back.received(1)).toEqual(['again']);
 });
 
+async function fallBehind(store: MemoryStore, sender: Server): Promise<void> {
+  store.disconnect();
+  for (let sent = 0; sent < 20; sent++) {
+    sender.emit('event', sent);
+    await store.advance(0);
+  }
+  store.reconnect();
+  await store.advance(2_000);
+}
+
+it('does not recover a client whose connection outlasts missed messages', async () => {
+  const [a, b] = await pair({ connectionStateRecovery: {} }, { keep: { count: 10 } });
+  a.io.emit('event', 'first');
+  await b.received(1);
+  // Engine.IO closes a connection only after a slow client has taken its buffered packets.
+  b.remote.conn.close = () => b.remote.conn;
+  await fallBehind(b.store, a.io);
+  b.socket.io.engine.close();
+  await once(b.remote, 'disconnect');
+  expect((await a.client('/', b.resume)).remote.recovered).toBe(false);
+});
+
+it('closes a recovering connection if messages are missed during its middleware', async () => {
+  const recovery = { connectionStateRecovery: { skipMiddlewares: false } };
+  const [a, b] = await pair(recovery, { keep: { count: 10 } });
+  a.io.emit('event', 'first');
+  await a.received(1);
+  a.socket.io.engine.close();
+  await once(a.remote, 'disconnect');
+  b.io.use((_, next) => void fallBehind(b.store, a.io).then(() => next()));
+  const state = new Promise((resolve) => b.io.on('connection', (s) => resolve(s.conn.readyState)));
+  void b.client('/', a.resume);
+  expect(await state).not.toBe('open');
+});
+
+it('fetches sockets without flags, as Socket.IO 4.5 does', async () => {
+  const [a] = await pair();
+  expect(
+    await a.io.of('/').adapter.fetchSockets({ rooms: new Set(), except: new Set() }),
+  ).toHaveLength(2);
+});
+
+it('stops its timers with the store, since older servers do not close their adapters', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'setInterval', 'clearTimeout', 'clearInterval'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const store = memoryStore();
+  const io = new Server({ adapter: createAdapter(store) });
+  await store.advance(0);
+  await store.close();
+  io.emit('event');
+  expect(vi.getTimerCount()).toBe(0);
+});
+
 it('delivers what was sent while its store was connecting, and nothing older', async () => {
   const a = await instance(memoryStore(), {}, {});
   a.io.emit('event', 'old');
@@ -286,4 +289,181 @@ it('ignores acknowledgements through a server that it had not counted', async ()
   answerB!('b');
   answerA!('a');
   expect(await acks).toEqual(['a']);
+});
+
+it('fetches a list larger than a request, and keeps handshakes out of backups', async () => {
+  const [a, b] = await pair();
+  const clients = await Promise.all([1, 2, 3].map(() => b.client('/', { token: 'a-secret' })));
+  for (const { remote } of clients) remote.data = 'x'.repeat(3 * 2 ** 20);
+  const fetched = await a.io.timeout(patienceMs).fetchSockets();
+  expect(fetched.filter(({ handshake }) => handshake.auth.token === 'a-secret')).toHaveLength(3);
+  expect(fetched).toHaveLength(5);
+  for await (const part of a.store.backup())
+    expect(Buffer.from(part).includes('a-secret')).toBe(false);
+});
+
+it('fetches a list for as long as its parts keep arriving', async () => {
+  const [a, b] = await pair();
+  for (const { remote } of await Promise.all([1, 2, 3].map(() => b.client())))
+    remote.data = 'x'.repeat(2 ** 18);
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const { adapter } = a.io.of('/');
+  const onResponse = Reflect.get(adapter, 'onResponse').bind(adapter);
+  Reflect.set(adapter, 'onResponse', (part: object) => {
+    vi.advanceTimersByTime(3_000);
+    onResponse(part);
+  });
+  expect(await a.io.fetchSockets()).toHaveLength(5);
+  await expect(a.io.timeout(5_000).fetchSockets()).rejects.toThrow('timeout reached');
+  b.remote.data = b.remote;
+  const reported = once(b.io.of('/').adapter, 'error');
+  a.io.fetchSockets().catch(() => {});
+  expect((await reported)[0].message).toContain(`cannot send socket ${b.remote.id}`);
+});
+
+it('recovers a client whose last event is no longer retained', async () => {
+  const [a, b] = await pair({ connectionStateRecovery: {} });
+  a.io.emit('event', 0);
+  await a.received(1);
+  let { remote, socket } = a;
+  // The second time, it has received nothing since it recovered.
+  for (const missed of [[], [1]]) {
+    await a.store.advance(3_700_000);
+    socket.io.engine.close();
+    await once(remote, 'disconnect');
+    for (const value of missed) a.io.emit('event', value);
+    const back = await b.client('/', a.resume);
+    expect(await back.received(missed.length)).toEqual(missed);
+    expect(back.remote.recovered).toBe(true);
+    ({ remote, socket } = back);
+  }
+});
+
+it('replays what a quiet client lost in flight, from its last answered ping', async () => {
+  const [a, b] = await pair({ connectionStateRecovery: {}, pingInterval: 20 });
+  a.io.emit('event', 0);
+  await a.received(1);
+  await a.store.advance(3_700_000);
+  // The first of these may answer a ping that is older than the event.
+  for (let pongs = 0; pongs < 2; pongs++) await once(a.remote.conn, 'heartbeat');
+  // From here on the connection is dead, which the server has not noticed yet.
+  a.remote.conn.transport.send = () => {};
+  a.io.emit('event', 1);
+  await b.received(2);
+  a.socket.io.engine.close();
+  await once(a.remote, 'disconnect');
+  expect(await (await b.client('/', a.resume)).received(1)).toEqual([1]);
+});
+
+it('reads the topic a few times for many clients that return together', async () => {
+  const [a, b] = await pair({ connectionStateRecovery: {} });
+  const clients = await Promise.all(Array.from({ length: 20 }, () => a.client()));
+  a.io.emit('event', 0);
+  for (const { received, socket, remote } of clients) {
+    await received(1);
+    socket.io.engine.close();
+    await once(remote, 'disconnect');
+    a.io.to(remote.id).to('other').emit('event', remote.id);
+  }
+  const passes = vi.spyOn(Topic.prototype, 'subscribe');
+  onTestFinished(() => passes.mockRestore());
+  const { adapter } = b.io.of('/');
+  const sessions = await Promise.all(
+    clients.map(({ resume }) => adapter.restoreSession(resume.pid, resume.offset)),
+  );
+  for (const { sid, missedPackets } of sessions)
+    expect(missedPackets).toEqual([['event', sid, expect.any(String)]]);
+  expect(passes.mock.calls.length).toBeLessThanOrEqual(3);
+});
+
+it('neither writes nor reads the topic for a client that has missed nothing', async () => {
+  const [a, b] = await pair({ connectionStateRecovery: {} });
+  a.io.emit('event', 0);
+  await Promise.all([a.received(1), b.received(1)]);
+  a.socket.io.engine.close();
+  await once(a.remote, 'disconnect');
+  await a.store.advance(0);
+  const uses = [vi.spyOn(Topic.prototype, 'subscribe'), vi.spyOn(Topic.prototype, 'append')];
+  for (const use of uses) onTestFinished(() => use.mockRestore());
+  const session = await b.io.of('/').adapter.restoreSession(a.resume.pid, a.resume.offset);
+  expect(session.missedPackets).toEqual([]);
+  expect(uses.map(({ mock }) => mock.calls.length)).toEqual([0, 0]);
+});
+
+it('emits without a server, and close() waits for the event', async () => {
+  const [a, b] = await pair();
+  const store = a.store.another();
+  const emitter = createEmitter<{ event(value: unknown): void }>(store);
+  const heard = once(b.io, 'news');
+  await emitter.in(a.remote.id).socketsJoin('room');
+  await emitter.to('room').compress(false).emit('event', Buffer.of(1));
+  await emitter.except(['room']).emit('event', 2);
+  await emitter.of('other').volatile.emit('event', 'no');
+  await emitter.socketsLeave('room');
+  await emitter.to('room').emit('event', 'no');
+  await emitter.serverSideEmit('news', 7);
+  expect(() => emitter.emit('event', () => {})).toThrow('acknowledgements');
+  expect(() => createEmitter(store).emit('disconnect')).toThrow('reserved');
+  void emitter.emit('event', 3);
+  void emitter.disconnectSockets();
+  await store.close();
+  await until('disconnects', () => a.socket.disconnected && b.socket.disconnected);
+  expect([await a.received(2), await b.received(2)]).toEqual([
+    [Buffer.of(1), 3],
+    [2, 3],
+  ]);
+  expect([await heard, await a.io.of('/').adapter.serverCount()]).toEqual([[7], 2]);
+});
+
+it('warns if the store closes before it has confirmed an event', async () => {
+  const store = memoryStore();
+  const warn = vi.spyOn(store.core.logger, 'warn').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  store.disconnect();
+  const sent = createEmitter(store).emit('event');
+  await store.close();
+  await expect(sent).rejects.toMatchObject({ code: 'closing' });
+  await until('a warning', () =>
+    warn.mock.calls.some(([, text]) => /close the store last/.test(text)),
+  );
+});
+
+it('writes nothing while idle, and still knows which servers are alive', async () => {
+  vi.useFakeTimers({
+    toFake: ['setTimeout', 'setInterval', 'clearTimeout', 'clearInterval', 'Date'],
+  });
+  onTestFinished(() => void vi.useRealTimers());
+  const store = memoryStore();
+  const stores = [store, store.another(), store.another()];
+  const start = (at: number, options = {}) =>
+    new Server({ adapter: createAdapter(stores[at]!, options) });
+  const [a, b] = [start(0), start(1)];
+  const writesIn = async (seconds: number): Promise<number> => {
+    const lastOffset = () => store.topic('socket.io').subscribe({ signal: ended.signal }).ready;
+    const ended = new AbortController();
+    const before = await lastOffset();
+    for (let second = 0; second < seconds; second++) {
+      vi.advanceTimersByTime(1_000);
+      await store.advance(1_000);
+    }
+    return (await lastOffset().finally(() => ended.abort())) - before;
+  };
+  const count = (io: Server, nsp = '/') => io.of(nsp).adapter.serverCount();
+  b.of('/late');
+  await writesIn(15);
+  expect([await writesIn(60), await count(a)]).toEqual([0, 2]);
+
+  // Its session outlasts its heartbeat timeout, so it has no key and needs everyone's heartbeats.
+  const c = start(2, { heartbeatTimeout: 9_000 });
+  expect(await writesIn(30)).toBeGreaterThan(5);
+  expect([await count(a), await count(c), await count(c, '/late')]).toEqual([3, 3, 2]);
+
+  for (const at of [1, 2]) stores[at]!.disconnect();
+  await writesIn(15);
+  expect([await writesIn(30), await count(a)]).toEqual([0, 1]);
+  stores[1]!.reconnect();
+  await writesIn(20);
+  expect([await writesIn(30), await count(a), await count(b)]).toEqual([0, 2, 2]);
+  for (const each of stores) await each.close();
 });

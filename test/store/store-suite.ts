@@ -1,12 +1,14 @@
 /**
- * The whole interface of a store, as it must work wherever its backend is. One fleet serves all tests of
- * a backend, so each has names and keys of its own.
+ * The store's entire interface, as it must work on every backend. One fleet serves all tests of a
+ * backend, so each test uses its own names and keys.
  */
 import * as v from 'valibot';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { bytes, type ItemRun, json, type Store, text } from '../../src/store.ts';
 import { featureSuite } from './feature-suite.ts';
-import type { Fleet } from './fleet.ts';
+import type { Fleet, OpenFleet } from './fleet.ts';
+import { ownFleetSuite } from './worker-control-suite.ts';
+import { writesSuite } from './writes-suite.ts';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
@@ -18,24 +20,26 @@ async function take<T>(from: AsyncIterable<T>, count: number): Promise<T[]> {
 
 export function storeSuite(
   backend: string,
-  open: () => Promise<Fleet>,
-  { isNative = true } = {},
+  open: OpenFleet,
+  { isNative = true, opensTwice = true } = {},
 ): void {
-  describe(`a store, its backend ${backend}`, () => {
+  describe(`a store on the backend ${backend}`, () => {
     let fleet: Fleet;
     let a: Store;
     let b: Store;
 
     beforeAll(async () => {
-      fleet = await open();
+      fleet = await open({ strict: false });
       [a, b] = fleet.stores as [Store, Store];
     });
 
     afterAll(() => fleet.close());
 
     featureSuite(() => fleet, isNative);
+    writesSuite(() => fleet, isNative);
+    if (opensTwice) ownFleetSuite(open);
 
-    it('keeps text, JSON and bytes', async () => {
+    it('stores text, JSON and bytes', async () => {
       expect(await b.get('greeting')).toBeUndefined();
       await a.put('greeting', 'hello');
       expect(await b.get('greeting')).toBe('hello');
@@ -77,7 +81,7 @@ export function storeSuite(
       expect(seen).toEqual([id, id, id]);
     });
 
-    it('deletes many keys at once, but none of its own', async () => {
+    it('deletes many keys at once, but no internal keys', async () => {
       const many = a.keyspace('many/', text);
       for (let hundred = 0; hundred < 11; hundred++) {
         await many.transaction((txn) => {
@@ -97,7 +101,7 @@ export function storeSuite(
       expect(await b.counter('kept').get()).toBe(7);
     });
 
-    it('changes a key only if it is what was expected', async () => {
+    it('writes a key only if its condition holds', async () => {
       const owners = a.keyspace('owners/', json<{ name: string; since: number }>());
       const ada = { name: 'Ada', since: 1 };
       expect(await owners.compareAndSet('x', { expected: undefined, value: ada })).toBe(true);
@@ -111,7 +115,7 @@ export function storeSuite(
       expect(await owners.get('x')).toBeUndefined();
     });
 
-    it('walks through entries in order, in pages, both ways', async () => {
+    it('iterates over entries in pages, in both directions', async () => {
       const numbers = a.keyspace('numbers/', json<number>());
       await Promise.all(
         Array.from({ length: 6 }, (_, page) =>
@@ -133,7 +137,7 @@ export function storeSuite(
       expect(begun).toHaveLength(10);
     });
 
-    it('tells of changes from the call on, in order, and goes on where one left off', async () => {
+    it('delivers changes in order from the call on, and can resume after a revision', async () => {
       const jobs = b.keyspace('jobs/', text);
       const changes = jobs.watch();
       await b.put('jobs/1', 'new');
@@ -148,14 +152,14 @@ export function storeSuite(
       expect(await take(changes, 1)).toEqual([]);
     });
 
-    it('ends a watch with its signal, also one that waits', async () => {
+    it('ends a watch when its signal fires, even while it is waiting', async () => {
       const controller = new AbortController();
       const next = a.watch({ key: 'never', signal: controller.signal }).next();
       controller.abort();
       await expect(next).rejects.toMatchObject({ code: 'aborted' });
     });
 
-    it('makes transactions that lose nothing to each other', async () => {
+    it('loses no update between concurrent transactions', async () => {
       const accounts = [a, b].map((store) => store.keyspace('accounts/', json<number>()));
       await accounts[0]!.put('ada', 100);
       const transfer = (at: number): Promise<void> =>
@@ -169,7 +173,7 @@ export function storeSuite(
       expect(await accounts[1]!.get('bob')).toBe(10);
     });
 
-    it('writes nothing of a transaction that fails', async () => {
+    it('writes nothing if a transaction fails', async () => {
       const failing = a.transaction((txn) => {
         txn.put('half', 'done');
         throw new Error('no');
@@ -178,7 +182,7 @@ export function storeSuite(
       expect(await a.get('half')).toBeUndefined();
     });
 
-    it('shows its own keys only to who asks for them, and lets nobody write them', async () => {
+    it('lists internal keys only on request, and rejects writes to them', async () => {
       await expect(a.put('quorate/lock/x', '')).rejects.toMatchObject({ code: 'reserved-key' });
       await a.once('hidden', () => a.put('zebra', ''));
       for await (const { key } of b.entries()) expect(key).not.toContain('quorate/');
@@ -187,7 +191,7 @@ export function storeSuite(
       expect(keys).toEqual(['quorate/once/hidden']);
     });
 
-    it('runs one at a time under a lock', async () => {
+    it('runs one handler at a time under a lock', async () => {
       const log: string[] = [];
       const tokens: number[] = [];
       const work = (store: Store, who: string) =>
@@ -203,7 +207,7 @@ export function storeSuite(
       expect(tokens).toEqual([...tokens].sort((x, y) => x - y));
     });
 
-    it('does not wait for a lock longer than it was told to', async () => {
+    it('waits for a lock no longer than waitMs', async () => {
       await a.lock('busy', async () => {
         const refused = { code: 'lock-taken' };
         await expect(b.lock('busy', () => {}, { waitMs: 0 })).rejects.toMatchObject(refused);
@@ -219,7 +223,7 @@ export function storeSuite(
       expect(await b.lock('busy', () => 'free', { waitMs: 1_000 })).toBe('free');
     });
 
-    it('refuses what is written with a lock that is not held any more', async () => {
+    it('rejects a fenced write after the lock is released', async () => {
       const held = await a.lock('fence', async (lock) => {
         await a.put('fenced', 'by a', { holding: lock });
         return { key: lock.key, fencingToken: lock.fencingToken };
@@ -229,7 +233,7 @@ export function storeSuite(
       expect(await a.get('fenced')).toBe('by a');
     });
 
-    it('lets one lead, and the next when it has ended', async () => {
+    it('elects one leader, and the next when it has finished', async () => {
       const log: string[] = [];
       let end: () => void = () => {};
       const first = a.lead('mail', async () => {
@@ -247,7 +251,7 @@ export function storeSuite(
       expect(log).toEqual(['a leads', 'b leads']);
     });
 
-    it('does work once, and gives everybody its result', async () => {
+    it('runs once() a single time, and returns its result to every caller', async () => {
       let count = 0;
       const work = () => ({ receipt: ++count });
       const all = await Promise.all([a, b, a, b].map((store) => store.once('pay/42', work)));
@@ -255,7 +259,7 @@ export function storeSuite(
       expect(await b.once('pay/42', work)).toEqual({ receipt: 1 });
     });
 
-    it('does work anew that has failed, and keeps only the writes of what completed', async () => {
+    it('reruns a failed once(), and commits only the writes of the completed run', async () => {
       const failing = a.once('mails', ({ writes }) => {
         writes.put('mails/failed', 'yes');
         throw new Error('no route');
@@ -266,7 +270,7 @@ export function storeSuite(
       expect(await a.get('mails/sent')).toBe('yes');
     });
 
-    it('has settings that all follow', async () => {
+    it('propagates settings to all instances', async () => {
       const prices = v.object({ shipping: v.number() });
       const initial = { shipping: 5 };
       const [mine, theirs] = [
@@ -284,7 +288,7 @@ export function storeSuite(
       theirs.close();
     });
 
-    it('counts exactly', async () => {
+    it('counts without losing or repeating an addition', async () => {
       const counters = [a.counter('visits'), b.counter('visits'), a.counter('visits')];
       const sums = await Promise.all(
         Array.from({ length: 30 }, (_, at) => counters[at % 3]!.add(at % 2 === 0 ? 1 : 2)),
@@ -297,7 +301,7 @@ export function storeSuite(
       expect(await counters[2]!.add(-1)).toBe(2 ** 53 - 2);
     });
 
-    it('limits all instances together', async () => {
+    it('applies a rate limit across instances', async () => {
       const rate = { points: 5, perMs: 600_000 };
       const answers = await Promise.all([a, b, a, b, a, b, a].map((s) => s.limit('ip/1', rate)));
       expect(answers.filter(({ allowed }) => allowed)).toHaveLength(5);
@@ -310,7 +314,7 @@ export function storeSuite(
       expect((await b.limit('ip/1', rate)).used).toBe(1);
     });
 
-    it('works through a queue, and sets aside what fails too often', async () => {
+    it('processes a queue, and dead-letters items that fail too often', async () => {
       const options = { attempts: 2, retryMs: 0 };
       const queues = [a, b].map((store) => store.queue('mails', json<number>(), options));
       const controller = new AbortController();
@@ -336,7 +340,7 @@ export function storeSuite(
       expect(await queues[0]!.size()).toBe(1);
     });
 
-    it('runs a job once for each time', async () => {
+    it('runs a job once per scheduled time', async () => {
       const times: string[] = [];
       const schedules = [a, b].map((store) =>
         store.schedule('every second', '* * * * * *', ({ time, writes }) => {
@@ -364,7 +368,7 @@ export function storeSuite(
       await expect(b.runSchedule('unknown')).rejects.toMatchObject({ code: 'job-not-scheduled' });
     });
 
-    it('knows the members', async () => {
+    it('lists the members', async () => {
       const members = await a.members();
       expect(members.filter(({ leader }) => leader)).toHaveLength(1);
       expect(members.every(({ reachable, voter }) => reachable && voter)).toBe(true);

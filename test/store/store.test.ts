@@ -4,10 +4,10 @@ import { silentLogger } from '../../src/ports/logger.ts';
 import { openStore } from '../../src/store.ts';
 import { storeSuite } from './store-suite.ts';
 
-storeSuite('one member', async () => {
+storeSuite('one member', async ({ strict }) => {
   const directory = await temporaryDirectory();
   const options = { name: 'a', dataDir: directory.path, tickMs: 10, logger: silentLogger };
-  const store = await openStore(options);
+  const store = await openStore({ ...options, strict });
   return {
     stores: [store, store],
     pass: (durationMs) => new Promise((resolve) => setTimeout(resolve, durationMs)),

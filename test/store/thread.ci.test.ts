@@ -32,9 +32,9 @@ async function open(options: Partial<OpenStoreOptions> = {}): Promise<Store> {
   return store;
 }
 
-storeSuite('on a worker thread', async () => {
+storeSuite('on a worker thread', async ({ strict }) => {
   const made = await temporaryDirectory();
-  const store = await openStore({ ...defaults, dataDir: made.path });
+  const store = await openStore({ ...defaults, dataDir: made.path, strict });
   return {
     stores: [store, store],
     pass: sleep,

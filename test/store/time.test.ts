@@ -1,8 +1,8 @@
-/** What a store does as time passes: in memory, where a test moves the clock. */
+/** Time-dependent store behavior, in memory with a manual clock. */
 import { expect, it } from 'vitest';
 import { memoryStore } from '../../src/store.ts';
 
-it('tells work that its lock will be lost, before another process gets it', async () => {
+it('signals a handler that its lock will be lost before another process gets it', async () => {
   const store = memoryStore();
   const other = store.another();
   const log: string[] = [];
@@ -26,7 +26,7 @@ it('tells work that its lock will be lost, before another process gets it', asyn
   await Promise.all([store.close(), other.close()]);
 });
 
-it('forgets what was to be kept for a time', async () => {
+it('expires data after its TTL', async () => {
   const store = memoryStore();
   await store.put('code', '1234', { ttlMs: 60_000 });
   await store.once('mail', () => {}, { keepMs: 60_000 });
@@ -43,7 +43,7 @@ it('forgets what was to be kept for a time', async () => {
   await store.close();
 });
 
-it('opens a limit again when its time is up', async () => {
+it('resets a rate limit when its window ends', async () => {
   const store = memoryStore();
   const rate = { points: 1, perMs: 60_000 };
   await store.limit('x', rate);
@@ -54,7 +54,7 @@ it('opens a limit again when its time is up', async () => {
   await store.close();
 });
 
-it('keeps to the local time of a job when the clocks are put forward and back', async () => {
+it("follows a job's local time across daylight saving changes", async () => {
   const run = async (startAt: string): Promise<string[]> => {
     const store = memoryStore({ startAt: new Date(startAt) });
     const times: string[] = [];
@@ -69,7 +69,7 @@ it('keeps to the local time of a job when the clocks are put forward and back', 
   expect(await run('2026-10-25T00:00:00Z')).toEqual(['2026-10-25T00:30:00.000Z']);
 });
 
-it('makes up for missed times by the rule', async () => {
+it('catches up on missed times according to the missed option', async () => {
   const missed = ['latest', 'each', 'none'] as const;
   const counts: number[] = [];
   for (const rule of missed) {
@@ -91,7 +91,7 @@ it('makes up for missed times by the rule', async () => {
   expect(counts).toEqual([1, 5, 0]);
 });
 
-it('tries a run that fails again, and then gives its time up', async () => {
+it('retries a failing run, and then records it as failed', async () => {
   const store = memoryStore({ startAt: new Date('2026-06-01T12:00:00Z') });
   const attempts: number[] = [];
   store.schedule('bad', '0 * * * *', ({ attempt }) => {

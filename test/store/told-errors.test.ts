@@ -1,4 +1,4 @@
-/** What a store says when something is wrong: what it was, and not only that it was. */
+/** The store's errors and logs name the specific cause. */
 import { afterEach, expect, it } from 'vitest';
 import { connect } from '../../src/client.ts';
 import { openMember } from '../../src/index.ts';
@@ -29,7 +29,7 @@ const positive: StandardSchema<number> = {
   },
 };
 
-it('logs for when a run was that has failed, and an initial value that could not be set', async () => {
+it('logs the due time of a failed run, and an initial value that could not be set', async () => {
   const lines: { readonly facts: object; readonly text: string }[] = [];
   const warn = (facts: object, text: string): void => void lines.push({ facts, text });
   const logger: Logger = { ...silentLogger, warn, child: () => logger };
@@ -46,11 +46,11 @@ it('logs for when a run was that has failed, and an initial value that could not
   await until('a failed run', () => found('a run of a job') !== undefined);
   const facts = found('a run of a job');
   expect(facts).toMatchObject({ job: 'print', due: expect.stringMatching(/^2.*Z$/), attempt: 1 });
-  // That is when the line was written.
+  // `time` is the log line's own timestamp.
   expect(facts).not.toHaveProperty('time');
 });
 
-it('names the directory that another process works in', async () => {
+it('names a directory that another process has locked', async () => {
   const dataDir = await directory();
   const store = await openStore({ name: 'a', dataDir });
   ends.push(() => store.close());
@@ -58,7 +58,7 @@ it('names the directory that another process works in', async () => {
   await expect(openMember({ name: 'a', dataDir })).rejects.toMatchObject(refusal);
 });
 
-it('is aborted where opening was given up, before or while it waits for others', async () => {
+it('rejects with aborted if opening is aborted before or while it waits for peers', async () => {
   const peers = [
     { name: 'a', address: '127.0.0.1:0' },
     { name: 'b', address: '127.0.0.1:1' },
@@ -69,14 +69,14 @@ it('is aborted where opening was given up, before or while it waits for others',
   await expect(openStore(late)).rejects.toMatchObject({ code: 'aborted' });
 });
 
-it('tells what the last attempt to reach a server failed with', async () => {
+it('reports the error of the last attempt to reach a server', async () => {
   const store = connectStore({ endpoints: 'http://127.0.0.1:1' });
   ends.push(() => store.close());
   const refusal = { code: 'timeout', message: expect.stringContaining('ECONNREFUSED') };
   await expect(store.get('a', { timeoutMs: 300 })).rejects.toMatchObject(refusal);
 });
 
-it('says what is wrong with the port of a member, where that of a server is meant', async () => {
+it("explains the mistake when a member's port is used as a server endpoint", async () => {
   const member = await openMember({ name: 'a', dataDir: await directory() });
   ends.push(() => member.close());
   const { host, port } = member.address;
@@ -86,7 +86,7 @@ it('says what is wrong with the port of a member, where that of a server is mean
   await expect(store.get('a', { timeoutMs: 1_000 })).rejects.toMatchObject(refusal);
 });
 
-it('says how a member would have keys', async () => {
+it('explains how to make a member serve a store', async () => {
   const member = await openMember({ name: 'a', dataDir: await directory() });
   ends.push(() => member.close());
   const { host, port } = member.address;
@@ -96,7 +96,7 @@ it('says how a member would have keys', async () => {
   await expect(operator.store.get('a')).rejects.toMatchObject(refusal);
 });
 
-it('says that a member was removed, also when that comes back with its directory', async () => {
+it('reports that a member was removed, also after it restarts with its directory', async () => {
   const ports = await freePorts(3);
   const peers = ['a', 'b', 'c'].map((name, at) => ({ name, address: `127.0.0.1:${ports[at]}` }));
   const directories = await Promise.all(peers.map(directory));
@@ -114,7 +114,7 @@ it('says that a member was removed, also when that comes back with its directory
   await expect(open(2)).rejects.toMatchObject({ code: 'removed-member' });
 });
 
-it('does not doubt that nothing is counted once a store has closed', async () => {
+it('reports an addition on a closed store as definitely not applied', async () => {
   const store = memoryStore();
   await store.close();
   const refusal = { code: 'closing', maybeApplied: false };

@@ -7,6 +7,7 @@ import {
 } from '@opentelemetry/sdk-trace-node';
 import { expect, it, onTestFinished } from 'vitest';
 import { memoryStore } from '../../src/store.ts';
+import { captureWarnings } from '../member/warnings.ts';
 
 function setUp(registration: Parameters<NodeTracerProvider['register']>[0] = {}) {
   const exporter = new InMemorySpanExporter();
@@ -141,4 +142,67 @@ it('drops large baggage, and links nothing to a push outside a trace', async () 
     [ids('send a')[0], undefined],
     [],
   ]);
+});
+
+it('gives a span processor a complete parent span', async () => {
+  const { store } = setUp({ propagator: null });
+  const tracer = trace.getTracer('quorate');
+  const startSpan = tracer.startSpan.bind(tracer);
+  const recording: unknown[] = [];
+  tracer.startSpan = (name, options, parent) => {
+    if (name === 'process a')
+      recording.push(trace.getSpan(parent!)!.addEvent('child').isRecording());
+    return startSpan(name, options, parent);
+  };
+  await store.queue('a').push(1);
+  void store.queue('a').work(() => {});
+  await store.advance(100);
+  expect(recording).toEqual([false]);
+});
+
+it.each(['startSpan', 'end'])('runs items although the SDK throws in %s', async (method) => {
+  const { store } = setUp();
+  const warnings = captureWarnings();
+  const tracer = trace.getTracer('quorate');
+  const startSpan = tracer.startSpan.bind(tracer);
+  const fail = (): never => {
+    throw new Error('the span processor is broken');
+  };
+  tracer.startSpan =
+    method === 'end' ? (...args) => Object.assign(startSpan(...args), { end: fail }) : fail;
+  const id = await store.queue('a').push(1);
+  void store.queue('a').work((_, run) => run.step('only', () => 'done'));
+  await store.advance(100);
+  expect(await store.queue('a').get(id)).toMatchObject({ state: 'completed', attempts: 1 });
+  expect(warnings).toEqual([expect.stringContaining('the span processor is broken')]);
+});
+
+it.each(['active', 'with'])(
+  'runs items although the context manager throws in %s',
+  async (method) => {
+    const { store } = setUp();
+    captureWarnings();
+    const manager = Reflect.get(globalThis, Symbol.for('opentelemetry.js.api.1')).context;
+    manager[method] = (): never => {
+      throw new Error('the context manager is broken');
+    };
+    const id = await store.queue('a').push(1);
+    void store.queue('a').work((_, run) => run.step('only', () => 'done'));
+    await store.advance(100);
+    expect(await store.queue('a').get(id)).toMatchObject({ state: 'completed', attempts: 1 });
+  },
+);
+
+it('pushes and runs items although spans have no span context', async () => {
+  const { store } = setUp();
+  captureWarnings();
+  const { propagation: propagator } = Reflect.get(globalThis, Symbol.for('opentelemetry.js.api.1'));
+  const broken = trace.setSpan(context.active(), {} as never);
+  const ids = [await store.queue('a').push(1)];
+  ids.push(await context.with(broken, () => store.queue('a').push(2)));
+  propagator.extract = () => broken;
+  void store.queue('a').work(() => {});
+  await store.advance(100);
+  for (const id of ids)
+    expect(await store.queue('a').get(id)).toMatchObject({ state: 'completed' });
 });

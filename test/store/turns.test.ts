@@ -1,4 +1,4 @@
-/** Processes that change the same key all the time: the one nearest to the leader must not be the only one. */
+/** Fairness on a contended key: the process nearest to the leader must not starve the others. */
 import { describe, expect, it } from 'vitest';
 import { nativeRequired } from '../../src/primitives/view.ts';
 import type { Backend } from '../../src/store/backends/backend.ts';
@@ -7,7 +7,7 @@ import { MemoryBackend } from '../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../src/store/backends/memory-cluster.ts';
 import { Store } from '../../src/store/store.ts';
 
-/** A backend that is so far away, in either direction. */
+/** A backend with this latency in each direction. */
 function distant(backend: MemoryBackend, latencyMs: number): Backend {
   const pass = (): Promise<void> =>
     new Promise((resolve) => void backend.clock.after(latencyMs, resolve));
@@ -37,7 +37,7 @@ function distant(backend: MemoryBackend, latencyMs: number): Backend {
   };
 }
 
-/** How often each of them got through in five seconds, and how long it waited at most. */
+/** How many writes each process committed in five seconds, and its longest wait. */
 async function contend(work: (store: Store) => Promise<unknown>, latenciesMs: readonly number[]) {
   const clock = new ManualClock(Date.UTC(2027, 0, 1));
   const memory = new MemoryCluster(clock);
@@ -67,11 +67,11 @@ async function contend(work: (store: Store) => Promise<unknown>, latenciesMs: re
   return { figures, sum: await sum };
 }
 
-describe('a key that everybody changes', () => {
+describe('a contended key', () => {
   it.each([
     { where: 'in one site', latenciesMs: [1, 4, 5] },
     { where: 'in three sites', latenciesMs: [1, 20, 60] },
-  ])('is open to those who are further from the leader, $where', async ({ latenciesMs }) => {
+  ])('does not starve processes further from the leader, $where', async ({ latenciesMs }) => {
     const { figures, sum } = await contend((store) => store.counter('hits').add(), latenciesMs);
     expect(sum).toBe(figures.reduce((all, { times }) => all + times, 0));
     for (const { times, longestMs } of figures) {
@@ -80,13 +80,13 @@ describe('a key that everybody changes', () => {
     }
   });
 
-  it('lets everybody take points of a limit', async () => {
+  it('lets every process take points of a rate limit', async () => {
     const options = { points: 1_000_000, perMs: 60_000 };
     const { figures } = await contend((store) => store.limit('ip', options), [1, 4, 5]);
     for (const { times } of figures) expect(times).toBeGreaterThan(10);
   });
 
-  it('costs one process alone nothing', async () => {
+  it('adds no delay for a single process', async () => {
     const { figures } = await contend((store) => store.counter('hits').add(), [5]);
     expect(figures[0]?.longestMs).toBeLessThan(50);
     expect(figures[0]?.times).toBeGreaterThan(900);

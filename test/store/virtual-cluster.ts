@@ -5,7 +5,7 @@ import type { Backend } from '../../src/store/backends/backend.ts';
 import { ManualClock } from '../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../src/store/backends/memory-backend.ts';
 import { MemoryCluster } from '../../src/store/backends/memory-cluster.ts';
-import { Store } from '../../src/store/store.ts';
+import { Store, type StoreOptions } from '../../src/store/store.ts';
 
 export const modes = ['native', 'optimistic'] as const;
 
@@ -23,7 +23,10 @@ export class VirtualCluster {
     this.memory = new MemoryCluster(this.clock, logger);
   }
 
-  open(wrap: (backend: MemoryBackend) => Backend = (backend) => backend): Store {
+  open(
+    wrap: (backend: MemoryBackend) => Backend = (backend) => backend,
+    options: StoreOptions = {},
+  ): Store {
     const number = this.#backends.size + 1;
     const backend = new MemoryBackend(this.memory, number);
     const native = backend.native.bind(backend);
@@ -31,7 +34,11 @@ export class VirtualCluster {
       this.mode === 'native'
         ? native(request, limits)
         : Promise.reject(nativeRequired('native commands'));
-    const store = new Store(wrap(backend), { instance: `i${number}`, sessionTtlMs: 4_000 });
+    const store = new Store(wrap(backend), {
+      instance: `i${number}`,
+      sessionTtlMs: 4_000,
+      ...options,
+    });
     this.#backends.set(store, backend);
     return store;
   }

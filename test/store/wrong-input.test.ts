@@ -1,4 +1,4 @@
-/** What a store is given by mistake: refused at once, by name, rather than found out later. */
+/** Invalid input is rejected immediately with a specific error, instead of failing later. */
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -61,18 +61,18 @@ const refused: Readonly<Record<string, readonly [code: string, Call]>> = {
   'a name that is empty': ['invalid-name', (s) => s.lock('', nothing)],
 };
 
-it.each(Object.keys(refused))('refuses %s', async (what) => {
+it.each(Object.keys(refused))('rejects %s', async (what) => {
   const store = memoryStore();
   const [code, call] = refused[what]!;
   await expect((async () => call(store))()).rejects.toMatchObject({ code });
   await store.close();
 });
 
-it('refuses a session that would be over at once', () => {
+it('rejects a session TTL that is too short', () => {
   expect(() => memoryStore({ sessionTtlMs: 0 })).toThrow('sessionTtlMs is 0');
 });
 
-it('refuses a member without a name, or without a directory', async () => {
+it('rejects a member without a name or a directory', async () => {
   const unset = undefined as unknown as string;
   const refusal = { code: 'invalid-config' };
   await expect(openStore({ name: 'a', dataDir: unset })).rejects.toMatchObject(refusal);
@@ -81,14 +81,14 @@ it('refuses a member without a name, or without a directory', async () => {
   expect(existsSync(dataDir)).toBe(false);
 });
 
-it('takes endpoints as environment variables have them', async () => {
+it('accepts endpoints as a comma-separated string', async () => {
   const store = connectStore({ endpoints: 'http://127.0.0.1:1, localhost:2' });
   await store.close();
   expect(() => connectStore({ endpoints: '' })).toThrow('at least one is required');
   expect(() => connectStore({ endpoints: 'etcd.example:2379' })).toThrow('another host');
 });
 
-it('shows items that nobody could read among those that were given up', async () => {
+it('lists undecodable items among the failed ones', async () => {
   const store = memoryStore();
   await store.queue('mails', text).push('no JSON');
   const mails = store.queue('mails', json(), { attempts: 1 });
@@ -106,7 +106,7 @@ it('shows items that nobody could read among those that were given up', async ()
   await store.close();
 });
 
-it('says at which change a watch has met a value that is none', async () => {
+it('names the change at which a watch met an invalid value', async () => {
   const store = memoryStore();
   const numbers = store.keyspace('numbers/', json<number>());
   const changes = numbers.watch();

@@ -9,7 +9,7 @@ import { type Project, readProject } from './project.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
-/** What the compiler has to say, with the examples' places instead of file names. */
+/** The compiler's diagnostics, with the examples' source locations instead of file names. */
 function compile(examples: readonly Example[]): string {
   const cache = join(root, '.cache');
   mkdirSync(cache, { recursive: true });
@@ -17,7 +17,7 @@ function compile(examples: readonly Example[]): string {
   try {
     const settings = {
       extends: '../../tsconfig.json',
-      // An example shows what it shows; that a name is left over is no fault of it.
+      // Unused variables are fine in an example.
       compilerOptions: { noUnusedLocals: false, noUnusedParameters: false, rootDir: '../..' },
       include: ['*.ts'],
     };
@@ -76,7 +76,7 @@ describe('examples', () => {
     ]);
   });
 
-  it('that are wrong are shown with their places', () => {
+  it('that do not compile are reported with their locations', () => {
     const wrong = [
       { place: 'README.md:3', code: 'const a: number = 1;' },
       { place: 'README.md:9', code: "const a: number = 'one';" },

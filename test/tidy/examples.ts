@@ -12,8 +12,8 @@ export interface Example {
 }
 
 /**
- * All examples of the project. One in Markdown must import what it uses; one in a docstring that
- * imports nothing sees what its own module exports, as its reader does.
+ * All examples in the project. One in Markdown must import what it uses. One in a docstring that
+ * has no imports gets its own module's exports.
  */
 export function examplesOf(project: Project): Example[] {
   return [...project.files].flatMap(([path, text]) => {

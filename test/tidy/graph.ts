@@ -1,4 +1,4 @@
-/** Which module leads to which: imports resolved to files, what can be reached, and circles. */
+/** The module graph: imports resolved to files, reachability and cycles. */
 import { posix } from 'node:path';
 import { isModule, type Project, syntaxOf } from './project.ts';
 
@@ -26,8 +26,8 @@ function resolve(project: Project, from: string, specifier: string): string | un
 }
 
 /**
- * The sources behind an entry of package.json's exports or bin: `./dist/src/x.js` → `src/x.ts`, and of
- * the bundled program `./dist/cli/x.js` → `src/cli/x.ts`.
+ * The source files of an `exports` or `bin` entry in package.json: `./dist/src/x.js` → `src/x.ts`,
+ * and for the bundled CLI `./dist/cli/x.js` → `src/cli/x.ts`.
  */
 export function sourcesOf(target: unknown): string[] {
   if (typeof target === 'object' && target !== null) {
@@ -50,7 +50,7 @@ export function reachable(project: Project, roots: Iterable<string>): Set<string
   return found;
 }
 
-/** Circles among the given modules, each as its files in order; at most one through each file. */
+/** The import cycles among the given modules, each as a list of files. At most one per file. */
 export function cycles(project: Project, paths: readonly string[]): string[][] {
   const finished = new Set<string>();
   const trail: string[] = [];

@@ -1,13 +1,12 @@
 /**
- * What the tidiness rules look at: the files of a checkout as text, and its package.json. The
- * rules take a {@link Project} and not a folder, so that each can be shown on a few planted lines
- * that it bites.
+ * The input of the tidiness rules: a checkout's files as text, and its package.json. Rules take a
+ * {@link Project} instead of a folder, so that each can be tested on a few synthetic lines.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { parseModule, type SyntaxFacts } from './syntax.ts';
 
-/** The parts of package.json that rules ask for. */
+/** The parts of package.json that the rules use. */
 export interface Manifest {
   readonly exports?: Readonly<Record<string, unknown>>;
   readonly bin?: Readonly<Record<string, string>>;
@@ -25,13 +24,13 @@ export interface Project {
   readonly programs: readonly string[];
 }
 
-/** A rule gives one line for each place that breaks it, `path:line problem`; none means tidy. */
+/** A rule returns one `path:line problem` line per violation. */
 export type Rule = (project: Project) => string[];
 
-/** What git ignores, and git's own. */
+/** Names that git ignores, and git's own folder. */
 const namesIgnored = new Set(['node_modules', 'dist', 'coverage', '.cache', '.git']);
 
-/** Binary files have nothing to say to the rules. */
+/** The rules ignore binary files. */
 const textFile = /(\.(ts|tsx|mjs|json|md|txt|yml|proto|sh|html|css)|\/[^./]+|^\.[a-z]+|\/run)$/;
 
 export function readProject(root: string, programs: readonly string[]): Project {
@@ -46,7 +45,7 @@ export function readProject(root: string, programs: readonly string[]): Project 
 function pathsBelow(folder: string): string[] {
   return readdirSync(folder, { withFileTypes: true }).flatMap((item) => {
     const path = join(folder, item.name);
-    // In a second working tree .git is a file.
+    // In a linked worktree, .git is a file.
     if (namesIgnored.has(item.name)) return [];
     if (item.isDirectory()) return pathsBelow(path);
     return item.isFile() && !item.name.endsWith('.log') ? [path] : [];
@@ -55,10 +54,10 @@ function pathsBelow(folder: string): string[] {
 
 export const isModule = (path: string): boolean => /\.(tsx?|mjs)$/.test(path);
 export const isTest = (path: string): boolean => path.endsWith('.test.ts');
-/** Product code: what is shipped, and no test. */
+/** Product code: shipped files, without tests. */
 export const isSource = (path: string): boolean =>
   path.startsWith('src/') && path.endsWith('.ts') && !isTest(path);
-/** Generated code is committed but follows its generator's taste. */
+/** Generated code is committed, but follows its generator's style. */
 export const isGenerated = (path: string): boolean => /(^|\/)gen\//.test(path);
 
 const parsed = new WeakMap<Project, Map<string, SyntaxFacts>>();

@@ -1,6 +1,6 @@
 /**
- * The rooms of src/ and who may stand on whom: the table behind "Direction of imports" in
- * ARCHITECTURE.md. Each room names what it may import besides itself.
+ * The layers ("rooms") of src/ and their allowed dependencies, as summarized in ARCHITECTURE.md.
+ * Each layer lists the other layers that it may import.
  */
 const ports = ['base'];
 const cores = ['base', 'ports'];
@@ -23,7 +23,9 @@ const cli = [
 ];
 const sim = [...services, 'client', 'gossip', 'recording'];
 
-/** What each room may import, beside its own files. `doors` are the files directly in src/. */
+/**
+ * What each layer may import besides its own files. `doors` are the entry points directly in src/.
+ */
 export const mayImport: Readonly<Record<string, readonly string[]>> = {
   base: [],
   ports,
@@ -43,23 +45,25 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   etcd: services,
   server: [...services, 'etcd', 'console'],
   client: services,
-  store: [...services, 'etcd', 'client'],
+  cluster: [...services, 'client'],
+  store: [...services, 'etcd', 'client', 'cluster'],
   operator: [...services, 'etcd', 'client', 'store'],
-  // Read by whoever plays it, in a browser too.
+  // Replay code reads it, also in a browser.
   recording: ['base'],
   sim,
   lab: [...sim, 'sim'],
   cli,
   // The program that a store's worker thread runs.
   worker: [...cores, 'console', 'store', 'platform'],
-  // It fills in the ports, and knows nothing of those who use them.
+  // It implements the ports, and does not depend on their users.
   platform: [...cores, 'http2'],
-  // `sim` is the business of its own door alone: see the rule.
+  // Only its own entry point may import `sim`; the `direction` rule enforces that.
   doors: [
     ...services,
     'console',
     'server',
     'client',
+    'cluster',
     'etcd',
     'store',
     'operator',
@@ -69,7 +73,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** Rooms that only compute: no world in them, so that the same input gives the same output. */
+/** Layers without I/O, in which the same input always gives the same output. */
 export const pureRooms: ReadonlySet<string> = new Set([
   'base',
   'raft',
@@ -81,12 +85,12 @@ export const pureRooms: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Rooms that are being built before the door that will lead to them, by that door. While it is not
- * there, dead files are to be expected in them; once it is, the line has to go.
+ * Layers whose entry point does not exist yet, keyed by that entry point. Their unreachable files
+ * are allowed until it exists, and then the entry must be removed.
  */
 export const underConstruction: Readonly<Record<string, readonly string[]>> = {};
 
-/** The room that a file of src/ lies in; undefined for any other file. */
+/** The layer of a file in src/; undefined for any other file. */
 export function roomOf(path: string): string | undefined {
   const parts = path.split('/');
   if (parts[0] !== 'src') return undefined;

@@ -1,4 +1,5 @@
-/** Shows of each rule, on a few planted lines, that it bites, and that it lets good work pass. */
+/** Tests that each rule rejects synthetic violations and accepts valid code. */
+
 import { describe, expect, it } from 'vitest';
 import type { Manifest, Project } from './project.ts';
 import { direction, outsideImports, systemsUseDoors } from './rules/direction.ts';
@@ -6,6 +7,7 @@ import { doorsAreDocumented, doorsAreExported } from './rules/doors.ts';
 import { assertionTexts, fileLengths, fileNames, forbiddenWords, openings } from './rules/files.ts';
 import { purity } from './rules/purity.ts';
 import { importsResolve, noCycles, noDeadFiles } from './rules/reach.ts';
+import { hostIndependence } from './rules/replicated.ts';
 
 function project(
   files: Record<string, string>,
@@ -15,7 +17,7 @@ function project(
   return { files: new Map(Object.entries(files)), manifest, programs };
 }
 
-/** One module that imports `to`, with the file that this names. */
+/** A project in which `from` imports `to`. */
 function importing(from: string, specifier: string, to: string): Project {
   return project({
     [from]: `import { a } from '${specifier}';\na();`,
@@ -42,7 +44,7 @@ describe('direction', () => {
     ['src/member/a.ts', '../index.ts', 'src/index.ts', 'member may not import doors'],
     ['src/raft/a.ts', './a.test.ts', 'src/raft/a.test.ts', 'product code imports a test'],
     ['src/raft/a.ts', '../../test/b.ts', 'test/b.ts', 'outside'],
-  ])('refuses that %s imports %s', (from, specifier, to, problem) => {
+  ])('rejects %s importing %s', (from, specifier, to, problem) => {
     expect(direction(importing(from, specifier, to)).join('\n')).toContain(problem);
   });
 
@@ -82,7 +84,7 @@ describe('direction', () => {
     expect(direction(project({ 'src/raft/a.ts': text }))).toEqual([]);
   });
 
-  it('refuses a folder that is no room', () => {
+  it('rejects a folder that is not a known layer', () => {
     expect(direction(project({ 'src/attic/a.ts': '' }))).toEqual([
       'src/attic/a.ts:1 "attic" is no room of the house',
     ]);
@@ -93,19 +95,19 @@ describe('outsideImports', () => {
   const found = (path: string, specifier: string, manifest: Manifest = {}) =>
     outsideImports(project({ [path]: `import '${specifier}';` }, manifest));
 
-  it('lets platform/ alone import modules of Node', () => {
+  it('allows Node modules only in platform/', () => {
     expect(found('src/platform/a.ts', 'node:fs')).toEqual([]);
     expect(found('src/member/a.ts', 'node:fs')[0]).toContain('src/platform/ only');
     expect(found('src/cli/a.ts', 'node:fs')[0]).toContain('src/platform/ only');
   });
 
-  it('wants every package among the dependencies', () => {
+  it('requires every imported package to be a dependency', () => {
     expect(found('src/platform/a.ts', 'lmdb')[0]).toContain('lmdb is not among');
     expect(found('src/platform/a.ts', '@x/y/z')[0]).toContain('@x/y is not among');
     expect(found('src/platform/a.ts', 'lmdb', { dependencies: { lmdb: '3.5.1' } })).toEqual([]);
   });
 
-  it('refuses that the package imports itself by name', () => {
+  it('rejects the package importing itself by name', () => {
     expect(found('src/client/a.ts', 'quorate/raft')[0]).toContain('by name');
   });
 });
@@ -120,12 +122,12 @@ describe('systemsUseDoors', () => {
       ),
     );
 
-  it('lets a system import its own files and doors by name', () => {
+  it('lets a system import its own files and the public entry points', () => {
     expect(found('./routes.ts')).toEqual([]);
     expect(found('quorate')).toEqual([]);
   });
 
-  it.each(['../../src/index.ts', '../../src/raft/a.ts'])('refuses %s', (specifier) => {
+  it.each(['../../src/index.ts', '../../src/raft/a.ts'])('rejects %s', (specifier) => {
     expect(found(specifier)[0]).toContain('behind the doors');
   });
 });
@@ -152,7 +154,7 @@ describe('purity', () => {
     'export const ref = new WeakRef({});',
     "import { readFileSync } from 'node:fs';\nreadFileSync('x');",
     "import { pack } from 'msgpackr';\npack(1);",
-  ])('refuses %s', (line) => {
+  ])('rejects %s', (line) => {
     for (const room of ['raft', 'swim', 'mvcc', 'engine', 'base']) {
       expect(purity(project({ [`src/${room}/a.ts`]: line }))).not.toEqual([]);
     }
@@ -167,24 +169,39 @@ describe('purity', () => {
     'export const f = (crypto: { hash(n: number): number }) => crypto.hash(1);',
     'export const f = ({ process }: { process: number }) => process;',
     'export const floor = Math.floor(1.5);',
-  ])('lets pass %s', (line) => {
+  ])('accepts %s', (line) => {
     expect(purity(project({ 'src/raft/a.ts': line }))).toEqual([]);
   });
 
-  it('leaves rooms that act, and tests, alone', () => {
+  it('ignores tests and layers that do I/O', () => {
     const line = 'setTimeout(async () => Date.now(), 1);';
     expect(purity(project({ 'src/member/a.ts': line, 'src/raft/a.test.ts': line }))).toEqual([]);
   });
 
-  it('says where', () => {
+  it('reports the location', () => {
     expect(purity(project({ 'src/raft/a.ts': '\n\nexport const now = Date.now();' }))).toEqual([
       'src/raft/a.ts:3 Date is a clock',
     ]);
   });
 });
 
+describe('hostIndependence', () => {
+  it.each([
+    'for (const name in {}) f(name);',
+    'export const text = JSON.stringify({});',
+    "export const order = 'a'.localeCompare('b');",
+    'export const text = (1).toLocaleString();',
+    'export const format = new Intl.Collator();',
+    'export const hour = new Date(0).getHours();',
+  ])('rejects %s, in replicated code only', (line) => {
+    for (const path of ['src/machine/a.ts', 'src/primitives/a.ts', 'src/kv/machine.ts'])
+      expect(hostIndependence(project({ [path]: line }))).toHaveLength(1);
+    expect(hostIndependence(project({ 'src/cli/a.ts': line }))).toEqual([]);
+  });
+});
+
 describe('noCycles', () => {
-  it('finds a circle, of types too', () => {
+  it('finds a cycle, including one through type imports', () => {
     const circle = project({
       'src/raft/a.ts': "import { b } from './b.ts';",
       'src/raft/b.ts': "import type { C } from './c.ts';",
@@ -195,7 +212,7 @@ describe('noCycles', () => {
     ]);
   });
 
-  it('lets two ways lead to one file', () => {
+  it('accepts a diamond dependency', () => {
     const diamond = project({
       'src/raft/a.ts': "import './b.ts';\nimport './c.ts';",
       'src/raft/b.ts': "import './d.ts';",
@@ -228,7 +245,7 @@ describe('noDeadFiles', () => {
   const found = (more: Record<string, string>, exceptions: Record<string, string[]> = {}) =>
     noDeadFiles(project({ ...files, ...more }, manifest, ['test/suite/run.ts']), exceptions);
 
-  it('lets pass what a door, a program, a test, a bench or a script needs', () => {
+  it('accepts files used by an entry point, a program, a test, a benchmark or a script', () => {
     expect(found({})).toEqual([]);
   });
 
@@ -247,7 +264,7 @@ describe('noDeadFiles', () => {
     expect(found(more)).toEqual(['src/raft/b.ts:1 only tests need this file']);
   });
 
-  it('lets a room be while its door is missing, and wants the line gone afterwards', () => {
+  it('exempts a layer until its entry point exists, and then requires removing the exemption', () => {
     const exceptions = { 'src/gossip.ts': ['swim'] };
     expect(found({ 'src/swim/a.ts': '' }, exceptions)).toEqual([]);
     expect(found({ 'src/raft/b.ts': '' }, exceptions)).toHaveLength(1);
@@ -265,15 +282,15 @@ describe('importsResolve', () => {
 
 describe('fileNames', () => {
   it.each(['src/raft/ReadIndex.ts', 'src/raft/read_index.ts', 'test/Raft/a.ts'])(
-    'refuses %s',
+    'rejects %s',
     (path) => expect(fileNames(project({ [path]: '' }))[0]).toContain('kebab-case'),
   );
 
-  it.each(['src/utils/a.ts', 'src/raft/helpers.ts', 'test/common.ts'])('refuses %s', (path) => {
+  it.each(['src/utils/a.ts', 'src/raft/helpers.ts', 'test/common.ts'])('rejects %s', (path) => {
     expect(fileNames(project({ [path]: '' }))[0]).toContain('says nothing');
   });
 
-  it('lets good names pass', () => {
+  it('accepts valid names', () => {
     const names = ['src/raft/read-index.ts', 'src/raft/log.soak.test.ts', 'vitest.config.ts'];
     expect(fileNames(project(Object.fromEntries(names.map((name) => [name, '']))))).toEqual([]);
   });
@@ -282,19 +299,19 @@ describe('fileNames', () => {
 describe('fileLengths', () => {
   const long = 'export const a = 1;\n'.repeat(501);
 
-  it('refuses more than 500 lines', () => {
+  it('rejects more than 500 lines', () => {
     expect(fileLengths(project({ 'src/raft/a.ts': long }))[0]).toContain('has 501 lines');
     expect(fileLengths(project({ 'src/raft/a.ts': long.slice(20) }))).toEqual([]);
   });
 
-  it('takes a reason, if it stands in the opening comment', () => {
+  it('accepts a long file whose opening comment gives a reason', () => {
     const reason = '/** Length: one table. */\n';
     expect(fileLengths(project({ 'src/raft/a.ts': reason + long }))).toEqual([]);
     expect(fileLengths(project({ 'src/raft/a.ts': long + reason }))).toHaveLength(1);
   });
 });
 
-it('refuses texts of assertions that are made though all is well', () => {
+it('rejects assertion messages that are built even when the assertion holds', () => {
   const asserting = (what: string): Project => project({ 'src/raft/a.ts': `assert(a, ${what});` });
   const text = '`$'.concat('{a} is odd`');
   expect(assertionTexts(asserting(text))).toHaveLength(1);
@@ -303,7 +320,7 @@ it('refuses texts of assertions that are made though all is well', () => {
 });
 
 describe('openings', () => {
-  it('wants a comment before the code that says something', () => {
+  it('requires a meaningful comment before any code', () => {
     const bare = 'export const a = 1;\n/** Something said too late to be an opening. */';
     expect(openings(project({ 'src/raft/a.ts': bare }))).toHaveLength(1);
     expect(openings(project({ 'src/raft/a.ts': `/** The log. */\n${bare}` }))).toHaveLength(1);
@@ -313,7 +330,7 @@ describe('openings', () => {
 });
 
 describe('forbiddenWords', () => {
-  // Put together here, so that this file does not break the rule that it tests.
+  // The words are concatenated so that this file does not violate the rule that it tests.
   const join = (...parts: string[]) => parts.join('');
 
   it.each([
@@ -324,11 +341,11 @@ describe('forbiddenWords', () => {
     join('see /wo', 'rk/quorate'),
     join('https://registry', '.npmjs.org/vite'),
     join('"resol', 'ved": "https://example.org/vite.tgz"'),
-  ])('refuses %s', (line) => {
+  ])('rejects %s', (line) => {
     expect(forbiddenWords(project({ 'README.md': `fine\n${line}` }))[0]).toMatch(/^README.md:2 /);
   });
 
-  it('lets ordinary words pass', () => {
+  it('accepts ordinary words', () => {
     const text = 'The registry of members; the key /home; a promise is resolved; network/work/x.';
     expect(forbiddenWords(project({ 'README.md': text }))).toEqual([]);
   });
@@ -337,7 +354,7 @@ describe('forbiddenWords', () => {
 describe('doorsAreExported', () => {
   const entry = (name: string) => ({ default: `./dist/src/${name}.js` });
 
-  it('finds a door that is not exported, and an export that is no door', () => {
+  it('finds an entry point that is not exported, and an export that is not an entry point', () => {
     const doors = project({ 'src/raft.ts': '' }, { exports: { '.': entry('index') } });
     expect(doorsAreExported(doors)).toEqual([
       'src/raft.ts:1 package.json does not export it as "./raft"',
@@ -345,7 +362,7 @@ describe('doorsAreExported', () => {
     ]);
   });
 
-  it('lets pass what agrees', () => {
+  it('accepts exports that match the entry points', () => {
     const exports = {
       '.': entry('index'),
       './raft': entry('raft'),
@@ -380,7 +397,7 @@ describe('doorsAreDocumented', () => {
     expect(found).toHaveLength(count);
   });
 
-  it('says where the docstring is missing', () => {
+  it('reports where the docstring is missing', () => {
     const files = {
       'src/raft.ts': "export * from './raft/log.ts';",
       'src/raft/log.ts': `\n${bare}`,

@@ -1,10 +1,10 @@
 /**
- * Facts about one module, from a real parser: what it imports, which global names it uses, where
- * it waits, what it exports. Text search would trip over strings and comments.
+ * Parses a module to find its imports, the globals it uses, its awaits and its exports. A text
+ * search would be misled by strings and comments.
  */
 import { parseSync } from 'oxc-parser';
 
-/** One place where a module names another. */
+/** One reference to another module. */
 export interface Import {
   readonly specifier: string;
   readonly line: number;
@@ -12,7 +12,7 @@ export interface Import {
 
 /** A use of a name that the module itself does not declare, or of a member of such a name. */
 export interface Use {
-  /** `Date`, `Math.random`, or `.localeCompare` for a member of anything. */
+  /** `Date`, `Math.random`, `for…in`, or `.localeCompare` for a member of anything. */
   readonly name: string;
   readonly line: number;
 }
@@ -45,7 +45,7 @@ export interface SyntaxFacts {
   readonly opening: string;
 }
 
-/** A node of the syntax tree, as far as the walk needs to know it. */
+/** The fields of a syntax tree node that the traversal uses. */
 interface Node {
   readonly type: string;
   readonly start: number;
@@ -96,7 +96,7 @@ export function parseModule(path: string, text: string): SyntaxFacts {
   };
 }
 
-/** Goes through a syntax tree once and notes what the rules ask for. */
+/** Traverses a syntax tree once and collects what the rules need. */
 class Walk {
   readonly imports: Import[] = [];
   readonly uses: Use[] = [];
@@ -149,6 +149,9 @@ class Walk {
         break;
       case 'ForOfStatement':
         if (node.await === true) this.waits.push({ name: 'for await', line });
+        break;
+      case 'ForInStatement':
+        this.uses.push({ name: 'for…in', line });
         break;
       case 'CatchClause':
         this.#declare(node.param);

@@ -1,4 +1,5 @@
-/** Holds this repository against the rules of test/tidy/rules/. HACKING.md says how to read them. */
+/** Checks this repository against the rules in test/tidy/rules/, which HACKING.md explains. */
+
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { programs } from '../../scripts/programs.mjs';
@@ -16,6 +17,7 @@ import {
 } from './rules/files.ts';
 import { purity } from './rules/purity.ts';
 import { importsResolve, noCycles, noDeadFiles } from './rules/reach.ts';
+import { hostIndependence } from './rules/replicated.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const project = readProject(root, [...Object.values(programs), 'src/worker/main.ts']);
@@ -30,6 +32,7 @@ it.each([
   ['the outside enters by platform/ and dependencies only', outsideImports],
   ['systems use public doors only', systemsUseDoors],
   ['pure rooms know no clock, chance, timer, promise or platform', purity],
+  ['replicated code does not depend on its host', hostIndependence],
   ['no module imports itself by way of others', noCycles],
   ['every import leads somewhere', importsResolve],
   ['no file is dead', noDeadFiles],

@@ -1,8 +1,8 @@
 /**
- * Whole conversations in the form of the conformance suite, for what that leaves out: reads, crashes,
- * the window by bytes, quiescence; and scenarios of our own beside it. Each script says what to see
- * in it. What the commands mean is written in test/raft-suite/; after a change of behaviour,
- * `npm run raft-suite -- --rewrite test/transcripts` writes what comes out now, to be read line by line.
+ * Transcripts in the conformance suite's format, for what that suite omits: reads, crashes, the
+ * byte-based window, quiescence and our own scenarios. Each script explains what it shows, and
+ * test/raft-suite/ defines the commands. After a behavior change, regenerate them with `npm run
+ * raft-suite -- --rewrite test/transcripts` and review the diff line by line.
  */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -14,7 +14,7 @@ const folder = fileURLToPath(new URL('.', import.meta.url));
 const scripts = scriptsIn(folder);
 
 describe('transcripts', () => {
-  it('are there', () => {
+  it('include at least one script', () => {
     expect(scripts.length).toBeGreaterThan(0);
   });
 

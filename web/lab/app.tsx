@@ -24,7 +24,7 @@ export function App() {
   const [isOver, setOver] = useState(false);
   const isField = moment.value.members.size > ringMax;
   return (
-    // biome-ignore lint/a11y/noStaticElementInteractions: the button beside it does the same by keyboard.
+    // biome-ignore lint/a11y/noStaticElementInteractions: a button offers the same action to keyboard users.
     <div
       class={isOver ? 'laboratory dropping' : 'laboratory'}
       data-drop={text.dropHere}

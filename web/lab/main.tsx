@@ -1,4 +1,4 @@
-/** The laboratory's page: one file, which needs neither a server nor a network. */
+/** The laboratory's entry point. The page is one file and needs no server or network. */
 import { render } from 'preact';
 import '../design/tokens.css';
 import '../design/base.css';

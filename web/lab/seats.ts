@@ -5,33 +5,33 @@ export interface Point {
   readonly y: number;
 }
 
-/** The size of a picture in its own units; a narrow one is for narrow screens. */
+/** A diagram's size in SVG units. The narrow variants are for small screens. */
 export interface Frame {
   readonly width: number;
   readonly height: number;
-  /** Of a member. */
+  /** The radius of a member's circle. */
   readonly radius: number;
 }
 
 export const wideFrame: Frame = { width: 760, height: 460, radius: 36 };
 export const narrowFrame: Frame = { width: 360, height: 400, radius: 29 };
 
-/** How many have room around a ring; more than that stand in a field. */
+/** The most members that fit on the ring. Larger clusters are drawn as a field of dots. */
 export const ringMax = 12;
 
 export const wideField: Frame = { width: 760, height: 460, radius: 9 };
 export const narrowField: Frame = { width: 360, height: 400, radius: 7 };
 
-/** Room for what is written below a member. */
+/** Space for the label below a member. */
 const labelHeight = 34;
 const margin = 8;
 
-/** The first stands at the top, the others follow clockwise. */
+/** Places members on a ring, clockwise from the top. */
 export function seatsOf(names: readonly string[], frame: Frame): ReadonlyMap<string, Point> {
   const { width, height, radius } = frame;
   const across = width / 2 - 1.6 * radius - margin;
   const upright = (height - labelHeight) / 2 - radius - margin;
-  // An odd number has nobody at the bottom.
+  // With an odd count, no member is at the very bottom, so the ring is re-centred.
   const lowest = names.length % 2 === 1 ? Math.cos(Math.PI / Math.max(3, names.length)) : 1;
   const middle = (height - labelHeight) / 2 + (upright * (1 - lowest)) / 2;
   return new Map(
@@ -44,7 +44,7 @@ export function seatsOf(names: readonly string[], frame: Frame): ReadonlyMap<str
   );
 }
 
-/** The way from one member's edge to another's; there and back lie beside each other. */
+/** The line between two members' edges. `aside` shifts it so the two directions do not overlap. */
 export function wayBetween(
   from: Point,
   to: Point,
@@ -67,14 +67,14 @@ export function pointOn([begin, end]: readonly [Point, Point], fraction: number)
   };
 }
 
-/** How far the sides of a split move apart. */
+/** How far the two sides of a network partition move apart. */
 const splitGap = 40;
-/** The angle at which a sunflower sets its seeds: no two ever stand in line. */
+/** The angle of a sunflower spiral, which spreads points evenly without lining them up. */
 const goldenAngle = Math.PI * (3 - Math.sqrt(5));
 
 /**
- * A field of many members, evenly strewn over an ellipse. Those on the left and on the right can move
- * apart, for a split.
+ * Spreads many members evenly over an ellipse. `isSplit` moves the left and right halves apart to
+ * show a partition.
  */
 export function fieldOf(
   names: readonly string[],

@@ -5,7 +5,7 @@ export function runningIn(now: Moment): readonly MemberMoment[] {
   return [...now.members.values()].filter(({ process }) => process === 'running');
 }
 
-/** Who leads in the highest term: one that was cut off may not know yet that it no longer does. */
+/** The leader with the highest term. A partitioned leader may not know that it was replaced. */
 export function leaderOf(now: Moment): MemberMoment | undefined {
   const leaders = runningIn(now).filter(({ role }) => role === 'leader');
   return leaders.reduce<MemberMoment | undefined>((latest, each) => {
@@ -13,7 +13,7 @@ export function leaderOf(now: Moment): MemberMoment | undefined {
   }, undefined);
 }
 
-/** Whether some do not reach others. */
+/** Whether the network is partitioned or any link is cut. */
 export function isParted({ links, sides }: Moment): boolean {
   return sides.length > 1 || [...links.values()].some(({ state }) => state === 'cut');
 }

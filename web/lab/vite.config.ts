@@ -13,7 +13,7 @@ export default defineConfig({
   plugins: [metricsAlone(), oneFile()],
   build: {
     outDir: fileURLToPath(new URL('../../dist/console', import.meta.url)),
-    // The console's own page lies there.
+    // The console's build output is in the same folder.
     emptyOutDir: false,
     modulePreload: false,
     reportCompressedSize: false,
@@ -26,11 +26,14 @@ export default defineConfig({
   },
 });
 
-/** Members count what they do. The rest of that library measures a process, of which there is none. */
+/**
+ * Reduces prom-client to the metric classes that members use. The rest of it measures a Node
+ * process, which a browser does not have.
+ */
 function metricsAlone(): Plugin {
   const parts = ['Counter', 'Gauge', 'Histogram', 'Registry'];
   const name = 'prom-client';
-  // Of Node it only wants to put its errors into words.
+  // Those classes need Node's `util` only to format error messages.
   const words = "export const format = (...parts) => parts.join(' ');";
   return {
     name: 'metrics-alone',
@@ -45,7 +48,7 @@ function metricsAlone(): Plugin {
   };
 }
 
-/** Moves script and style into the page. */
+/** Inlines the script and the styles into the HTML page. */
 function oneFile(): Plugin {
   return {
     name: 'one-file',

@@ -1,7 +1,7 @@
 /** Basic components that all views share. */
 import type { ComponentChildren } from 'preact';
 
-/** A heading with what belongs to it, and tools at its side. */
+/** A titled section, with optional tools next to the heading. */
 export function Section({
   title,
   tools,
@@ -22,7 +22,7 @@ export function Section({
   );
 }
 
-/** Something that has to be seen; `bad` is read out at once. */
+/** A status message. Screen readers announce a `bad` one immediately. */
 export function Notice({
   kind = 'plain',
   children,
@@ -37,7 +37,7 @@ export function Notice({
   );
 }
 
-/** One of a few, all of which are seen. */
+/** A single choice among a few options, all of them visible. */
 export function Choice<Name extends string>({
   label,
   options,

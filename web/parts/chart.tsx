@@ -5,10 +5,10 @@ import 'uplot/dist/uPlot.min.css';
 import { theme } from '../state/appearance.ts';
 import { numberText } from '../words/words.ts';
 
-/** One line. */
+/** One data series. */
 export interface Line {
   readonly name: string;
-  /** Whether it is drawn in the accent: the leader's. */
+  /** Whether it is drawn in the accent colour, which marks the leader. */
   readonly isMain: boolean;
   readonly points: readonly { readonly at: number; readonly value: number | null }[];
 }
@@ -76,7 +76,7 @@ function optionsFor(parent: HTMLElement, lines: readonly Line[]): UPlot.Options 
     cursor: { show: false },
     padding: [8, 0, 0, 0],
     scales: {
-      // Grows with what there is to see, and moves on from then.
+      // The x axis grows with the data up to `secondsMax`, then scrolls.
       x: {
         range: (_plot, first, last) => {
           const seconds = Math.min(Math.max(last - first, secondsMin), secondsMax);
@@ -101,7 +101,7 @@ function optionsFor(parent: HTMLElement, lines: readonly Line[]): UPlot.Options 
   };
 }
 
-/** Places for times: round stretches before the latest moment, a few of them. */
+/** Tick positions for the time axis: a few round intervals before the latest sample. */
 function placesOf(_plot: UPlot, _axis: number, first: number, last: number): number[] {
   const seconds = last - first;
   const step = [5, 15, 60].find((each) => seconds / each <= 5) ?? 60;
@@ -116,7 +116,7 @@ function timesAgo({ scales }: UPlot, places: readonly number[]): string[] {
   });
 }
 
-/** All lines over the same moments, as the chart wants them. */
+/** Aligns all series on the same timestamps, as uPlot requires. */
 function tableOf(lines: readonly Line[]): UPlot.AlignedData {
   const moments = [...new Set(lines.flatMap(({ points }) => points.map(({ at }) => at)))].sort(
     (a, b) => a - b,

@@ -7,16 +7,16 @@ import { Notice } from './basics.tsx';
 
 export interface DialogProps {
   readonly title: string;
-  /** On the button that does it. */
+  /** The label of the submit button. */
   readonly action: string;
   /** Replaces "Cancel" where that could be mistaken for the action. */
   readonly dismiss?: string | undefined;
   readonly isDangerous?: boolean;
-  /** Does it; what it throws is shown, and the dialog stays. */
+  /** Performs the action. If it throws, the dialog shows the error and stays open. */
   readonly run: () => Promise<unknown>;
   readonly close: () => void;
   readonly children: ComponentChildren;
-  /** What is to be said when it is done; without, the dialog closes. */
+  /** Shown after the action succeeds. Without it, the dialog closes. */
   readonly done?: ComponentChildren;
 }
 
@@ -65,7 +65,7 @@ export function Dialog(props: DialogProps) {
   );
 }
 
-/** What went wrong, for people. */
+/** A human-readable message for an error. */
 export function problemOf(error: unknown): string {
   if (error instanceof CallError) return error.message || error.code;
   return error instanceof Error ? error.message : String(error);

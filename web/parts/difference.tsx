@@ -2,7 +2,7 @@
 import { type DifferentLine, differenceOf } from '../state/difference.ts';
 import { words } from '../words/words.ts';
 
-/** So many lines that are the same stay around each change. */
+/** How many unchanged lines are shown around each change. */
 const around = 3;
 
 export function Difference({ before, after }: { readonly before: string; readonly after: string }) {

@@ -8,7 +8,9 @@ import { Notice } from './basics.tsx';
 
 interface PagesProps<Item> {
   readonly call: string;
-  /** Change the component's key with them, to return to the first page. */
+  /**
+   * Request arguments. When they change, change the component's `key` to return to the first page.
+   */
   readonly fields?: Readonly<Record<string, unknown>>;
   readonly empty: string;
   readonly children: (items: readonly Item[]) => ComponentChildren;

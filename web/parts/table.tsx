@@ -4,13 +4,13 @@ import type { ComponentChildren } from 'preact';
 export interface Column {
   readonly title: string;
   readonly isNumber?: boolean;
-  /** Buttons: their title is only read out. */
+  /** A column of buttons, whose title is only for screen readers. */
   readonly isTools?: boolean;
 }
 
 export interface Row {
   readonly key: string;
-  /** One for each column, of which the first names the row; what is left over is not shown. */
+  /** One per column. The first is the row's header, and extra cells are ignored. */
   readonly cells: readonly ComponentChildren[];
 }
 

@@ -10,7 +10,7 @@ export function bytesOf(base64: Base64): Uint8Array {
 
 export function base64Of(bytes: Uint8Array): Base64 {
   let text = '';
-  // In pieces: a call takes only so many arguments.
+  // Convert in chunks, because the number of arguments in a call is limited.
   for (let at = 0; at < bytes.length; at += 8192) {
     text += String.fromCharCode(...bytes.subarray(at, at + 8192));
   }
@@ -21,12 +21,12 @@ export function base64OfText(text: string): Base64 {
   return base64Of(encoder.encode(text));
 }
 
-/** Control characters beside tab and ends of lines. */
+/** Whether the byte is a control character other than tab, LF and CR. */
 function isUnseen(byte: number): boolean {
   return (byte < 0x20 && byte !== 9 && byte !== 10 && byte !== 13) || byte === 0x7f;
 }
 
-/** The text that bytes stand for; undefined where they are none, or hold what cannot be seen. */
+/** Decodes bytes as text. Returns undefined for invalid UTF-8 or non-printable characters. */
 export function textOf(bytes: Uint8Array): string | undefined {
   try {
     const text = decoder.decode(bytes);
@@ -36,7 +36,7 @@ export function textOf(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** Bytes on one line: as text, with `\xNN` for what is none, and `\\` for a backslash. */
+/** Formats bytes as one line of text, with `\xNN` for non-text bytes and `\\` for a backslash. */
 export function lineOf(bytes: Uint8Array): string {
   const text = textOf(bytes);
   if (text !== undefined && !/[\n\r\t\\]/.test(text)) return text;
@@ -57,7 +57,7 @@ const escapes: Readonly<Record<string, string>> = {
   '\t': '\\t',
 };
 
-/** The bytes that a line stands for; the way back from {@link lineOf}. */
+/** The inverse of {@link lineOf}. */
 export function bytesOfLine(line: string): Uint8Array {
   const parts = line.split(/(\\(?:\\|n|r|t|x[0-9a-fA-F]{2}))/);
   const bytes = parts.flatMap((part, at) => {

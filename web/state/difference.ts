@@ -1,12 +1,12 @@
 /** Computes a minimal line diff. */
 
-/** A line that both have, or only one of them. */
+/** One line of a diff. */
 export interface DifferentLine {
   readonly kind: 'same' | 'added' | 'removed';
   readonly text: string;
 }
 
-/** Beyond so many pairs of lines the whole is called changed: a page must not hang. */
+/** Above this many line pairs, everything is reported as changed, so the page does not hang. */
 const pairsMax = 4_000_000;
 
 export function differenceOf(before: string, after: string): DifferentLine[] {
@@ -28,11 +28,11 @@ export function differenceOf(before: string, after: string): DifferentLine[] {
   return [...old.slice(0, start).map(same), ...middle, ...old.slice(old.length - end).map(same)];
 }
 
-/** By the longest list of lines that both have in common. */
+/** Diffs by longest common subsequence. */
 function changedLines(old: readonly string[], now: readonly string[]): DifferentLine[] {
   if (old.length * now.length > pairsMax) return [...old.map(removed), ...now.map(added)];
   const width = now.length + 1;
-  // How many lines the rest of both have in common, from each pair of places on.
+  // Cell (i, j) is the length of the longest common subsequence of `old[i..]` and `now[j..]`.
   const common = new Uint32Array((old.length + 1) * width);
   for (let i = old.length - 1; i >= 0; i--) {
     for (let j = now.length - 1; j >= 0; j--) {

@@ -4,17 +4,17 @@ import { type Counts, latencyBoundsMs, type Update } from '../../src/console/pro
 
 const secondsKept = 300;
 
-/** What a member did between two updates, a second. */
+/** A member's per-second rates and latencies between two updates. */
 export interface Moment {
   readonly atSeconds: number;
   readonly requests: number;
   readonly syncs: number;
-  /** Of the requests, within this time half and nearly all were answered; null without requests. */
+  /** Median and tail request latency, or null if there were no requests. */
   readonly medianMs: number | null;
   readonly slowestMs: number | null;
 }
 
-/** By member; the oldest first. */
+/** Samples by member, oldest first. */
 export const moments = signal<ReadonlyMap<number, readonly Moment[]>>(new Map());
 
 const last = new Map<number, { readonly atMs: number; readonly counts: Counts }>();
@@ -24,7 +24,7 @@ export function rememberFigures({ atMs, reports }: Update): void {
   for (const { number, counts } of reports) {
     const before = last.get(number);
     last.set(number, { atMs, counts });
-    // A member that was started anew counts from 0.
+    // A restarted member's counters start again from 0.
     if (before === undefined || counts.syncs < before.counts.syncs || atMs <= before.atMs) continue;
     const kept = (next.get(number) ?? []).slice(1 - secondsKept);
     next.set(number, [...kept, momentOf(before.counts, counts, { from: before.atMs, to: atMs })]);
@@ -48,7 +48,7 @@ function momentOf(
   };
 }
 
-/** The bound within which such a share of the requests lies. */
+/** The upper bound of the histogram bucket that contains the given quantile. */
 function quantile(counts: readonly number[], share: number): number | null {
   const total = counts.reduce((sum, count) => sum + count, 0);
   if (total === 0) return null;

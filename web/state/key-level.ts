@@ -7,17 +7,17 @@ import { update } from './live.ts';
 import { CallError, call } from './server.ts';
 
 export interface OpenLevel {
-  /** Undefined until the first answer. */
+  /** Undefined until the first response. */
   readonly nodes: readonly TreeNode[] | undefined;
   readonly problem: CallError | undefined;
-  /** Loads what did not fit; undefined where all is here. */
+  /** Loads the next page. Undefined if everything is loaded. */
   readonly more: (() => void) | undefined;
 }
 
-/** A level that was lengthened further is not loaded anew by itself. */
+/** A level with more pages loaded than this is not reloaded automatically. */
 const pagesRenewedMax = 5;
 
-/** @param range what may be seen of the prefix */
+/** @param range the part of the prefix that the user may read */
 export function useLevel(prefix: Uint8Array, range: KeyRange): OpenLevel {
   const [state, setState] = useState<{ nodes?: TreeNode[]; next?: string; problem?: CallError }>(
     {},
@@ -27,7 +27,7 @@ export function useLevel(prefix: Uint8Array, range: KeyRange): OpenLevel {
   const separator = separatorBytes.value;
   const place = base64Of(prefix);
 
-  /** Loads so many pages, the first of them from `from` on, behind the nodes that are kept. */
+  /** Loads `count` pages starting at `from`, and appends them to `kept`. */
   const load = async (count: number, from: string, kept: readonly TreeNode[]): Promise<void> => {
     const turn = ++asked.current;
     try {
@@ -39,7 +39,7 @@ export function useLevel(prefix: Uint8Array, range: KeyRange): OpenLevel {
         nodes.push(...level.nodes);
         next = level.next;
       }
-      // A later question may have been answered sooner.
+      // Ignore this response if a newer request has been sent.
       if (turn === asked.current) setState({ nodes, ...(next === undefined ? {} : { next }) });
     } catch (error) {
       if (!(error instanceof CallError)) throw error;

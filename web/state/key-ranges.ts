@@ -6,7 +6,7 @@ import { session } from './session.ts';
 
 const place = 'quorate-separator';
 
-/** What ends the name of a folder; empty for a plain list. */
+/** The folder separator in key names. Empty for a flat list. */
 export const separator = signal(localStorage.getItem(place) ?? '/');
 
 export function separateBy(text: string): void {
@@ -14,7 +14,7 @@ export function separateBy(text: string): void {
   separator.value = text;
 }
 
-/** A stretch of keys, as in etcd's ranges. */
+/** A key range, with etcd's semantics. */
 export interface KeyRange {
   readonly key: Base64;
   readonly end: Base64;
@@ -22,7 +22,7 @@ export interface KeyRange {
 
 const noEnd = base64Of(Uint8Array.of(0));
 
-/** What may be read: everything, or what the user's roles allow. */
+/** The readable ranges: all keys, or those that the user's roles allow. */
 export const readable = computed<readonly KeyRange[]>(() => {
   const user = session.value?.user;
   if (user === undefined || user.everything) return [{ key: '', end: noEnd }];
@@ -40,7 +40,7 @@ export function rangeOfPrefix(prefix: Uint8Array): KeyRange {
   return { key: base64Of(prefix), end: base64Of(end) };
 }
 
-/** The prefix that a range is all of; undefined for any other range, or a single key. */
+/** The prefix that the range covers exactly, or undefined for a single key or any other range. */
 export function prefixOf(range: KeyRange): Uint8Array | undefined {
   const key = bytesOf(range.key);
   return rangeOfPrefix(key).end === range.end ? key : undefined;

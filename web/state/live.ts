@@ -3,6 +3,7 @@ import { computed, effect, signal } from '@preact/signals';
 import type {
   GroupState,
   LiveRequest,
+  ManagedStatus,
   MemberReport,
   MemberState,
   Update,
@@ -13,33 +14,45 @@ import { logout, session } from './session.ts';
 
 /** The latest update; undefined before the first. */
 export const update = signal<Update | undefined>(undefined);
-/** Why there are no updates at the moment. */
+/** The error that interrupted the stream, while it is disconnected. */
 export const offline = signal<CallError | undefined>(undefined);
-/** What is wanted beside the overview. */
+/** The updates to subscribe to in addition to the overview. */
 export const wanted = signal<LiveRequest>({});
+
+/** Whether any update has come from a self-managing cluster. */
+export const isManaged = signal(false);
+/** The roles, while a leader reports them. */
+export const managed = computed<ManagedStatus | undefined>(() => {
+  const status = update.value?.managed;
+  return status === 'unknown' ? undefined : status;
+});
+/** A replica can change between member and client after the session was loaded. */
+export const hasMember = computed(() =>
+  update.value === undefined ? (session.value?.hasMember ?? true) : update.value.self !== 0,
+);
 
 export const members = computed<readonly MemberState[]>(() => update.value?.members ?? []);
 export const reports = computed<ReadonlyMap<number, MemberReport>>(
   () => new Map((update.value?.reports ?? []).map((report) => [report.number, report])),
 );
-/** The member that leads the store; undefined for none. */
+/** The store's leader, or undefined if there is none. */
 export const leader = computed<MemberState | undefined>(() => {
   const number = mainGroup(reports.value.get(update.value?.self ?? 0))?.leader;
   return members.value.find((member) => member.number === number && number !== 0);
 });
 
-/** The store's group; that of the application where there is no store. */
+/** The store's Raft group, or the application's first group if there is no store. */
 export function mainGroup(report: MemberReport | undefined): GroupState | undefined {
   return report?.groups.find(({ name }) => name === 'kv') ?? report?.groups[0];
 }
 
 const againMs = 1_000;
 
-/** Begins to listen; called once. */
+/** Starts the update stream. Call it once. */
 export function keepUpdated(): void {
   effect(() => {
     const fields = wanted.value;
-    // Who logs in or out sees something else.
+    // Reading `session` restarts the stream on login and logout, which change what is visible.
     if (session.value === undefined) return;
     const controller = new AbortController();
     void follow(fields, controller.signal);
@@ -63,7 +76,7 @@ async function follow(fields: LiveRequest, signal: AbortSignal): Promise<void> {
   }
 }
 
-/** Takes events of the form `data: JSON`, each followed by an empty line. */
+/** Parses server-sent events: `data: JSON`, each followed by an empty line. */
 async function read(response: Response, signal: AbortSignal): Promise<void> {
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   let text = '';
@@ -77,6 +90,7 @@ async function read(response: Response, signal: AbortSignal): Promise<void> {
       const latest = JSON.parse(event.replace(/^data: /, '')) as Update;
       offline.value = undefined;
       rememberFigures(latest);
+      if (latest.managed !== undefined) isManaged.value = true;
       update.value = latest;
     }
   }

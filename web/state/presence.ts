@@ -2,7 +2,7 @@
 import { computed } from '@preact/signals';
 import { members, reports, update } from './live.ts';
 
-/** The members that this one reaches, itself among them. */
+/** The members that the connected member can reach, including itself. */
 export const present = computed<ReadonlySet<number>>(() => {
   const self = update.value?.self ?? 0;
   const links = reports.value.get(self)?.links ?? [];

@@ -1,13 +1,13 @@
 /** Routing by URL fragment, which is never sent to the server. */
 import { signal } from '@preact/signals';
 
-/** The views, in the order in which they are offered. */
+/** The views, in navigation order. */
 export const views = ['overview', 'keys', 'queues', 'locks', 'machines', 'access'] as const;
 export type View = (typeof views)[number];
 
 export interface Route {
   readonly view: View;
-  /** What the view is to show, such as a key. */
+  /** The view's parameters, such as the selected key. */
   readonly details: URLSearchParams;
 }
 

@@ -3,7 +3,7 @@ import type { Failure } from '../../src/console/protocol.ts';
 
 const tokenPlace = 'quorate-token';
 
-/** What the server refused, or that it could not be reached (`unreachable`). */
+/** An error response from the server, or a network failure (code `unreachable`). */
 export class CallError extends Error {
   readonly code: string;
 
@@ -12,7 +12,7 @@ export class CallError extends Error {
     this.code = code;
   }
 
-  /** Whether one has to log in, or to do so again. */
+  /** Whether the user must log in, or log in again. */
   get wantsLogin(): boolean {
     return ['user-name-empty', 'invalid-auth-token', 'auth-revision-old'].includes(this.code);
   }
@@ -26,7 +26,7 @@ export function setToken(given: string): void {
   else sessionStorage.setItem(tokenPlace, given);
 }
 
-/** Sends a request; throws a {@link CallError} for whatever is no success. */
+/** Sends a request, and throws a {@link CallError} unless it succeeds. */
 export async function request(
   name: string,
   fields: Readonly<Record<string, unknown>> = {},
@@ -49,12 +49,12 @@ async function failureOf(response: Response): Promise<Failure> {
   try {
     return JSON.parse(text) as Failure;
   } catch {
-    // A proxy, or a guard, has answered.
+    // The response came from a proxy or a request guard, not from the API.
     return { code: `http-${response.status}`, message: text.trim() };
   }
 }
 
-/** Asks for something that is answered at once. */
+/** Sends a non-streaming request and parses its JSON response. */
 export async function call<Answer>(
   name: string,
   fields?: Readonly<Record<string, unknown>>,

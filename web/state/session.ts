@@ -5,25 +5,25 @@ import { CallError, call, setToken } from './server.ts';
 
 const againMs = 1_000;
 
-/** Undefined until the server has said it, and while somebody has to log in. */
+/** Undefined until the server responds, and while a login is required. */
 export const session = signal<Session | undefined>(undefined);
 /** Whether a login is needed before anything is shown. */
 export const loginNeeded = signal(false);
-/** Why nothing can be shown at all. */
+/** The error that prevented the session from loading. */
 export const refused = signal<CallError | undefined>(undefined);
 
-/** Whether something may be changed; of a user's keys the roles say which. */
+/** Whether the console allows writes. A user's roles further restrict which keys. */
 export const mayWrite = computed(() => session.value?.rights === 'write');
-/** Members, alarms, history and the rules of access are root's, where there are users. */
+/** With access control on, only root may manage members, alarms, compaction and permissions. */
 export const mayAdminister = computed(() => {
   return mayWrite.value && (session.value?.user?.everything ?? true);
 });
-/** Without a store nothing here changes members. */
+/** The console can change membership only if there is a store. */
 export const mayChangeMembers = computed(() => {
   return mayAdminister.value && session.value?.hasStore === true;
 });
 
-/** Asks who one is; again after each login. */
+/** Fetches the current session. Called again after each login. */
 export async function loadSession(): Promise<void> {
   try {
     const found = await call<Session>('session');
@@ -34,7 +34,7 @@ export async function loadSession(): Promise<void> {
     if (!(error instanceof CallError)) throw error;
     if (error.wantsLogin) return logout();
     refused.value = error;
-    // A member that is being started may answer soon.
+    // Retry, because the member may still be starting.
     if (error.code === 'unreachable') setTimeout(() => void loadSession(), againMs);
   }
 }

@@ -4,14 +4,14 @@ import { textOf } from './bytes.ts';
 export const valueForms = ['text', 'json', 'bytes'] as const;
 export type ValueForm = (typeof valueForms)[number];
 
-/** The forms that a value can be shown in, the fittest first. */
+/** The formats that can display a value, best first. */
 export function formsOf(value: Uint8Array): ValueForm[] {
   const text = textOf(value);
   if (text === undefined) return ['bytes'];
   return /^\s*[[{]/.test(text) && isJson(text) ? ['json', 'text', 'bytes'] : ['text', 'bytes'];
 }
 
-/** Undefined where the value has no such form. */
+/** Formats a value. Falls back to hexadecimal or plain text if it does not fit the format. */
 export function shownAs(value: Uint8Array, form: ValueForm): string {
   const text = textOf(value);
   if (form === 'bytes' || text === undefined) return hexOf(value);
@@ -19,8 +19,8 @@ export function shownAs(value: Uint8Array, form: ValueForm): string {
 }
 
 /**
- * The bytes of what was typed; throws where it does not have its form. JSON that was on one line is
- * on one line again.
+ * Encodes the user's input, and throws if it is invalid for the format. If the previous value was
+ * compact JSON, the new one is compacted too.
  */
 export function typedValue(typed: string, form: ValueForm, before: Uint8Array): Uint8Array {
   if (form === 'bytes') return bytesOfHex(typed);
@@ -32,7 +32,7 @@ export function typedValue(typed: string, form: ValueForm, before: Uint8Array): 
   return new TextEncoder().encode(typed);
 }
 
-/** The parts of JSON, each as it is written. */
+/** Splits JSON into tokens, preserving their exact text. */
 function tokensOf(text: string): string[] {
   return text.match(/"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g) ?? [];
 }
@@ -47,8 +47,8 @@ function isJson(text: string): boolean {
 }
 
 /**
- * JSON with its lines indented, and otherwise letter by letter as it is: numbers too large for this
- * language, and names that occur twice, stay what they are.
+ * Indents JSON without parsing it, which preserves duplicate keys and numbers too large for
+ * JavaScript.
  */
 function indented(text: string): string {
   const tokens = tokensOf(text);

@@ -10,7 +10,7 @@ import { loadSession } from '../state/session.ts';
 import { words } from '../words/words.ts';
 import { rangeText } from './range-text.ts';
 
-/** A change that somebody has begun. */
+/** A change that the user has started but not yet confirmed. */
 export type AccessChange =
   | { readonly kind: 'enable' | 'disable' | 'add-user' | 'add-role' }
   | {
@@ -51,7 +51,7 @@ export function AccessDialog({ change, rules, close }: Props) {
   }
 }
 
-/** What needs nothing but a yes. */
+/** The dialog for changes that need only a confirmation. */
 function Confirm({ change, close }: Pick<Props, 'change' | 'close'>) {
   const text = words.value;
   const [title, means, fields] = ((): readonly [string, string, Record<string, string>] => {
@@ -76,7 +76,7 @@ function Confirm({ change, close }: Pick<Props, 'change' | 'close'>) {
   const isSwitch = change.kind === 'enable' || change.kind === 'disable';
   const run = async (): Promise<void> => {
     await call(isSwitch ? `${change.kind}-access` : change.kind, fields);
-    // Now one may have to say who one is.
+    // Turning access control on or off changes whether a login is required.
     if (isSwitch) await loadSession();
   };
   const action = isSwitch ? (change.kind === 'enable' ? text.turnOn : text.turnOff) : text.remove;
@@ -128,7 +128,7 @@ function GiveRole({ name, rules, close }: Omit<Props, 'change'> & { readonly nam
   const text = words.value;
   const own = rules.users.find((user) => user.name === name)?.roles ?? [];
   const options = rules.roles.map((role) => role.name).filter((role) => !own.includes(role));
-  // The role root is there whether or not it was made.
+  // The root role can be granted even if it was never created.
   if (!options.includes('root') && !own.includes('root')) options.push('root');
   const [role, choose] = useState(options[0] ?? '');
   const run = async (): Promise<void> => {
@@ -154,7 +154,7 @@ function Allow({ name, close }: Pick<Props, 'close'> & { readonly name: string }
   const run = async (): Promise<void> => {
     const bytes = bytesOfLine(key);
     const range = isPrefix ? rangeOfPrefix(bytes) : { key: base64Of(bytes), end: '' };
-    // All keys: from the first that there can be.
+    // An empty key means all keys, so start at the lowest one, a zero byte.
     const first = range.key === '' ? { ...range, key: 'AA==' } : range;
     await call('grant-permission', { name, type, ...first });
   };

@@ -84,7 +84,7 @@ export function Access() {
   );
 }
 
-/** Something that was given, and can be taken back. */
+/** A granted role or permission, with a button that revokes it. */
 function Chip({ label, remove }: { readonly label: string; readonly remove: () => void }) {
   const text = words.value;
   return (

@@ -49,7 +49,7 @@ export function Groups() {
   );
 }
 
-/** How far each member is with a group. */
+/** Each member's state in the group. */
 function places(name: string) {
   return members.value
     .flatMap(({ number, name: member }) => {

@@ -87,7 +87,7 @@ function Last({ job: { running, last } }: { readonly job: ScheduledJob }) {
   );
 }
 
-/** As `quorate/store` writes names into keys. */
+/** Extracts the job's name from its lock name, which `quorate/store` URL-encodes. */
 function nameOf(lockName: string): string {
   const name = lineOf(bytesOf(lockName)).slice(jobLock.length);
   try {

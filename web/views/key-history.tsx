@@ -78,7 +78,7 @@ export function KeyHistory({
   );
 }
 
-/** One revision beside the one before it. */
+/** Compares a revision with the previous one. */
 function Change({
   change,
   before,

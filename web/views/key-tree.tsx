@@ -29,7 +29,7 @@ export function KeyTree() {
   );
 }
 
-/** What a role allows, as a root of its own. */
+/** A key range that a role grants, shown as its own tree root. */
 function Granted({ range }: { readonly range: KeyRange }) {
   const key = bytesOf(range.key);
   if (range.end === '') return <Leaf name={lineOf(key)} path={key} depth={0} />;
@@ -112,7 +112,7 @@ function Folder({
   );
 }
 
-/** Who comes by a link to a key finds it in the tree. */
+/** Whether the folder contains the key in the URL, so that a link reveals that key in the tree. */
 function holdsChosen(prefix: Uint8Array): boolean {
   const chosen = route.value.details.get('key');
   return chosen !== null && prefix.length > 0 && startsWith(bytesOfLine(chosen), prefix);

@@ -75,7 +75,7 @@ function Editor({
   readonly close: () => void;
 }) {
   const text = words.value;
-  // Editing goes on from the value that it began with, whatever comes in meanwhile.
+  // The edit is based on the value at its start, and ignores live updates.
   const [base, setBase] = useState<KeyState>(state);
   const [typed, setTyped] = useState(shownAs(bytesOf(state.value), form));
   const [theirs, setTheirs] = useState<KeyState | null>();
@@ -94,7 +94,7 @@ function Editor({
     }
   };
   const goOn = (): void => {
-    // Their revision is known now: to save means to put this in its place.
+    // Adopt the other writer's revision, so that the next save overwrites it.
     setBase(theirs ?? { ...base, modRevision: 0 });
     setTheirs(undefined);
   };
@@ -129,7 +129,7 @@ function Editor({
   );
 }
 
-/** Somebody else has saved first: whose value is to stay? */
+/** Asks which value to keep after a concurrent write. */
 function Conflict({
   isDeleted,
   keepMine,

@@ -52,7 +52,7 @@ export function Keys() {
   );
 }
 
-/** Straight to a key whose name one knows, and how the tree is cut. */
+/** A form that jumps to a key by name, and selects the folder separator. */
 function GoTo() {
   const text = words.value;
   const [typed, setType] = useState('');

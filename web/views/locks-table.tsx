@@ -31,7 +31,7 @@ export function LocksTable({ locks }: { readonly locks: readonly Lock[] }) {
   );
 }
 
-/** Those of `quorate/store` lie under `quorate/KIND/`. */
+/** The locks of `quorate/store` are stored under `quorate/KIND/`. */
 function LockName({ name }: { readonly name: string }) {
   const text = words.value;
   const [, kind = '', own] = /^quorate\/(lock|lead|once)\/(.+)$/.exec(name) ?? [];
@@ -59,7 +59,7 @@ export function Waiting({ waiting }: { readonly waiting: readonly Holder[] }) {
   );
 }
 
-/** By what it says of itself, else by its lease. */
+/** Labels a holder with its key's value, or with its lease id if the value is empty. */
 export function HolderLink({ holder: { key, value, lease } }: { readonly holder: Holder }) {
   const name = lineOf(bytesOf(value)) || BigInt(lease).toString(16);
   return <a href={linkTo('keys', { key: lineOf(bytesOf(key)) })}>{name}</a>;

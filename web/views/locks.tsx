@@ -8,6 +8,7 @@ import { type KnownAnswer, useAnswer } from '../state/answer.ts';
 import { bytesOf, lineOf } from '../state/bytes.ts';
 import { route } from '../state/route.ts';
 import { call } from '../state/server.ts';
+import { session } from '../state/session.ts';
 import { numberText, words } from '../words/words.ts';
 import { jobLock } from './job-lock.ts';
 import { JobRuns } from './job-runs.tsx';
@@ -19,26 +20,29 @@ export function Locks() {
   const text = words.value;
   const leases = useAnswer<Leases>('leases');
   const jobs = useAnswer<Listed<ScheduledJob>>('jobs');
+  const hasMember = session.value?.hasMember !== false;
   const [ending, end] = useState<LeaseState>();
   const { locks = [] } = leases.value ?? {};
   const selected = jobs.value?.items.find(({ name }) => name === route.value.details.get('job'));
   const isOfJob = ({ name }: Lock): boolean => lineOf(bytesOf(name)).startsWith(jobLock);
   return (
     <div class="stack">
-      {leases.value !== undefined && (
+      {hasMember && leases.value !== undefined && (
         <Section title={text.locksAndElections}>
           <LocksTable locks={locks.filter((lock) => !isOfJob(lock))} />
         </Section>
       )}
-      {(jobs.value?.items.length ?? 0) > 0 && (
-        <List title={text.jobs} none="" answer={jobs}>
+      {(!hasMember || (jobs.value?.items.length ?? 0) > 0) && (
+        <List title={text.jobs} none={text.noJobs} answer={jobs}>
           {(items) => <JobsTable jobs={items} locks={locks.filter(isOfJob)} />}
         </List>
       )}
       {selected !== undefined && <JobRuns key={selected.name} name={selected.name} />}
-      <List title={text.leases} none={text.noLeases} answer={leases}>
-        {(items) => <LeasesTable leases={items} end={end} />}
-      </List>
+      {hasMember && (
+        <List title={text.leases} none={text.noLeases} answer={leases}>
+          {(items) => <LeasesTable leases={items} end={end} />}
+        </List>
+      )}
       {ending !== undefined && <EndLease lease={ending} close={() => end(undefined)} />}
     </div>
   );

@@ -65,7 +65,7 @@ function State({ machine }: { readonly machine: MachineState }) {
   );
 }
 
-/** Loaded again when a command has changed something, unless more than the first entries are shown. */
+/** One state field. Reloads after each change, unless the user has loaded more entries. */
 function Part({
   group,
   part,

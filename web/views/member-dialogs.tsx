@@ -7,7 +7,7 @@ import { members } from '../state/live.ts';
 import { call } from '../state/server.ts';
 import { words } from '../words/words.ts';
 
-/** A change that somebody has begun. */
+/** A change that the user has started but not yet confirmed. */
 export type MemberChange =
   | { readonly kind: 'add' }
   | { readonly kind: 'lead' | 'promote' | 'remove'; readonly member: MemberState };
@@ -21,14 +21,16 @@ const calls = { lead: 'move-leader', promote: 'promote-member', remove: 'remove-
 
 export function MemberDialog({ change, close }: Props) {
   const text = words.value;
+  const [force, setForce] = useState(false);
   if (change.kind === 'add') return <AddMember close={close} />;
   const { kind, member } = change;
   const name = member.name || member.peerUrls.join();
   const run = async (): Promise<void> => {
-    // One that has just started may have got the id that it was announced with meanwhile.
+    // Look up the id again: a member that just started may since have taken the id it was added
+    // with.
     const { number } = member;
     const latest = members.value.find((each) => number !== 0 && each.number === number) ?? member;
-    await call(calls[kind], { member: latest.id });
+    await call(calls[kind], { member: latest.id, ...(force && { force }) });
   };
   return (
     <Dialog
@@ -39,6 +41,7 @@ export function MemberDialog({ change, close }: Props) {
       close={close}
     >
       <p>{text.memberMeans[kind]}</p>
+      {kind === 'remove' && <Check label={text.forceRemoval} checked={force} change={setForce} />}
     </Dialog>
   );
 }

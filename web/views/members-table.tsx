@@ -1,7 +1,7 @@
 /** Members with their role, replication progress and connectivity. */
 import type { MemberReport, MemberState } from '../../src/console/protocol.ts';
 import { type Column, type Row, Table } from '../parts/table.tsx';
-import { leader, mainGroup, members, reports, update } from '../state/live.ts';
+import { leader, mainGroup, managed, members, reports, update } from '../state/live.ts';
 import { present } from '../state/presence.ts';
 import { mayChangeMembers } from '../state/session.ts';
 import { numberText, sizeText, spanText, words } from '../words/words.ts';
@@ -85,8 +85,10 @@ function Tools({ member, begin }: { readonly member: MemberState; readonly begin
   );
 }
 
-/** What can be done with a member as it is now. */
+/** The actions available for a member in its current state. */
 function actionsFor({ number, role }: MemberState): ('lead' | 'promote' | 'remove')[] {
+  // A self-managing cluster chooses its own voters.
+  if (managed.value !== undefined && role !== 'voter') return ['remove'];
   if (role === 'announced' || role === 'learner') return ['promote', 'remove'];
   const couldLead = number !== leader.value?.number && present.value.has(number);
   return couldLead ? ['lead', 'remove'] : ['remove'];
@@ -101,6 +103,18 @@ function Role({
 }) {
   const text = words.value;
   if (member.role === 'announced') return <span class="soft">{text.announced}</span>;
+  const replica = managed.value?.roles.find(({ name }) => name === member.name);
+  if (replica !== undefined) {
+    return (
+      <>
+        {text.replicaRole[replica.role]}
+        {member.number === leader.value?.number && (
+          <strong class="leads">{` · ${text.leader}`}</strong>
+        )}
+        {!replica.responding && <span class="bad">{` · ${text.away}`}</span>}
+      </>
+    );
+  }
   if (!present.value.has(member.number)) return <span class="bad">{text.away}</span>;
   if (member.number === leader.value?.number) return <strong class="leads">{text.leader}</strong>;
   if (member.role !== 'voter') return <>{text[member.role]}</>;

@@ -5,7 +5,7 @@ import { Notice, Section } from '../parts/basics.tsx';
 import { Chart, type Line } from '../parts/chart.tsx';
 import { Dialog } from '../parts/dialog.tsx';
 import { type Moment, moments } from '../state/figures.ts';
-import { leader, members, reports, update } from '../state/live.ts';
+import { hasMember, leader, managed, members, reports, update } from '../state/live.ts';
 import { call } from '../state/server.ts';
 import { mayAdminister, mayChangeMembers, session } from '../state/session.ts';
 import { words } from '../words/words.ts';
@@ -13,6 +13,7 @@ import { Groups } from './groups-table.tsx';
 import { type MemberChange, MemberDialog } from './member-dialogs.tsx';
 import { MembersTable } from './members-table.tsx';
 import { Quorum } from './quorum.tsx';
+import { Roles } from './roles.tsx';
 import { StoreFigures } from './store-figures.tsx';
 import { Timeline } from './timeline.tsx';
 import { UpkeepTools } from './upkeep.tsx';
@@ -21,14 +22,17 @@ export function Overview() {
   const text = words.value;
   const [change, begin] = useState<MemberChange>();
   if (update.value === undefined) return <p class="empty">{text.loading}</p>;
+  if (!hasMember.value) return <Roles />;
   return (
     <div class="overview">
       <Quorum />
       <Alarms />
+      <Roles />
       <Section
         title={text.members}
         tools={
-          mayChangeMembers.value && (
+          mayChangeMembers.value &&
+          managed.value === undefined && (
             <button type="button" class="button" onClick={() => begin({ kind: 'add' })}>
               {text.addMember}
             </button>

@@ -7,7 +7,7 @@ export function Quorum() {
   const text = words.value;
   const { voters, needed, isThere, present: count } = quorum.value;
   const leads = leader.value;
-  // Those who are there come first, so that the line shows at a glance whether they are enough.
+  // Reachable voters come first, so that the underline shows whether they form a majority.
   const seats = [...voters].sort(
     (a, b) => Number(present.value.has(b.number)) - Number(present.value.has(a.number)),
   );

@@ -27,14 +27,14 @@ export function Timeline() {
   );
 }
 
-/** All members tell of a new leader, or of one that came or went: once is enough. */
+/** A filter that drops duplicates: every member reports each leader or membership change. */
 function isFirstToTell(): (told: { readonly event: TimelineEvent }) => boolean {
   const known = new Set<string>();
   return ({ event: { kind, text, facts } }) => {
     if (kind !== 'leader' && kind !== 'members') return true;
     const what = `${text} ${facts.term ?? ''} ${facts.name ?? ''}`;
     const isNew = !known.has(what);
-    // One who left may come back.
+    // A member that left may rejoin, which is not a duplicate.
     if (kind === 'members') known.clear();
     known.add(what);
     return isNew;

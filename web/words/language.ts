@@ -1,7 +1,7 @@
 /** The selected language. It defaults to the browser's. */
 import { signal } from '@preact/signals';
 
-/** Each by its own name. */
+/** Each language is labelled with its native name. */
 export const languages = { en: 'English', zh: '中文' } as const;
 export type Language = keyof typeof languages;
 

@@ -7,7 +7,7 @@ import { zh } from './zh.ts';
 
 const all = { en, zh } as const;
 
-/** What to say, as `words.value.…`. */
+/** The labels in the selected language, read as `words.value.…`. */
 export const words = computed<Words>(() => all[language.value]);
 
 const tag = computed(() => (language.value === 'zh' ? 'zh-CN' : 'en-GB'));
@@ -25,14 +25,14 @@ export function sizeText(bytes: number): string {
   return sizeIn(bytes, numberText);
 }
 
-/** The time of day; with the date where it was another day. */
+/** The time of day, with the date unless it is today. */
 export function timeText(atMs: number): string {
   const at = new Date(atMs);
   const isToday = at.toDateString() === new Date().toDateString();
   return (isToday ? clockTimes : days).value.format(at);
 }
 
-/** The largest one or two units of a stretch of time. */
+/** Formats a duration with its largest one or two units. */
 export function spanText(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1000));
   const parts = [

@@ -1,5 +1,5 @@
-// One member of a cluster of hashicorp/raft with BoltDB over TCP, told what to do by its parent:
-// the same conversation as ../worker.ts has.
+// One member of a hashicorp/raft cluster with BoltDB over TCP, controlled by its parent process
+// through the same protocol as ../worker.ts.
 //
 //	hashicorp-raft NAME DIRECTORY NAME=HOST:PORT,...
 package main
@@ -24,7 +24,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb"
 )
 
-// counter counts, and keeps nothing.
+// counter is a state machine that only counts commands.
 type counter struct{ applied uint64 }
 
 func (c *counter) Apply(*raft.Log) interface{} {
@@ -69,7 +69,7 @@ type answer map[string]interface{}
 
 const latenciesMax = 100_000
 
-// drive keeps inFlight writes under way until the time is over or enough are done.
+// drive keeps inFlight writes running until the duration or the count limit is reached.
 func drive(node *raft.Raft, load ask) answer {
 	command := make([]byte, load.Bytes)
 	var begun, done int64

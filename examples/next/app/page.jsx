@@ -1,4 +1,4 @@
-/** Rendered for each request, with what all instances share. */
+/** Rendered on each request, from state that all instances share. */
 import { connection } from 'next/server';
 import { sharedStore } from '../store.mjs';
 

@@ -5,23 +5,31 @@ const labels = {
   packing: 'Pack',
   shipped: 'Shipped',
 };
+const stateStyles = { up: 'done', starting: 'active', stopping: 'active', down: 'failed' };
 const problem = document.querySelector('#problem');
 const cards = new Map();
 
 document.querySelector('#products').addEventListener('submit', (event) => {
   event.preventDefault();
-  post('orders', { id: crypto.randomUUID(), product: event.submitter.value });
+  // An instance can stop during the request. The id makes it safe to repeat.
+  post('orders', { id: crypto.randomUUID(), product: event.submitter.value }, { retries: 5 });
+});
+document.querySelector('#operations').addEventListener('submit', (event) => {
+  event.preventDefault();
+  post('demo/operations', { operation: event.submitter.value });
 });
 new EventSource('updates').addEventListener('message', ({ data }) => showUpdate(JSON.parse(data)));
 pollDemo();
 
-async function post(path, body) {
+async function post(path, body, { retries = 0 } = {}) {
   try {
     const headers = { 'content-type': 'application/json' };
     const response = await fetch(path, { method: 'POST', headers, body: JSON.stringify(body) });
+    if (response.status >= 500) throw new Error(`status ${response.status}`);
     problem.textContent = response.ok ? '' : (await response.json()).error;
   } catch (error) {
-    problem.textContent = `The request failed: ${error.message}`;
+    if (retries > 0) setTimeout(() => post(path, body, { retries: retries - 1 }), 500);
+    else problem.textContent = `The request failed: ${error.message}`;
   }
 }
 
@@ -61,12 +69,17 @@ function addCard(id, product) {
 async function pollDemo() {
   const list = document.querySelector('#instances');
   try {
-    const { instances, charges } = await (await fetch('demo/status')).json();
+    const response = await fetch('demo/status');
+    const { instances, activity, failure, possible, charges } = await response.json();
     list.replaceChildren(
       ...instances.map(({ name, state }) =>
-        listItem(`Instance ${name}: ${state}`, state === 'up' ? 'done' : 'failed'),
+        listItem(`Instance ${name}: ${state}`, stateStyles[state]),
       ),
     );
+    setText(document.querySelector('#activity'), activity === '' ? failure : `${activity}…`);
+    for (const button of document.querySelectorAll('#operations button')) {
+      button.disabled = !possible.includes(button.value);
+    }
     for (const [id, card] of cards) {
       const count = charges.filter(({ order }) => order === id).length;
       setText(
@@ -74,9 +87,10 @@ async function pollDemo() {
         ['Not charged', 'Charged once'][count] ?? `Charged ${count} times`,
       );
       const kill = card.querySelector('button');
-      kill.disabled = instances.some(({ state }) => state !== 'up');
-      const isDead = instances.some(({ name, state }) => name === kill.value && state !== 'up');
-      if (isDead) setText(kill, 'Killed. Waiting for failover…');
+      const state = instances.find(({ name }) => name === kill.value)?.state;
+      kill.disabled = state !== 'up' || !possible.includes('kill');
+      if (state === 'down') setText(kill, 'Killed. Waiting for failover…');
+      if (state === undefined) setText(kill, 'Stopped. Waiting for another instance…');
     }
   } catch (error) {
     list.replaceChildren(listItem(`The demo is not reachable: ${error.message}`, 'failed'));

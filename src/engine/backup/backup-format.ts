@@ -23,7 +23,7 @@ import { writeUint32 } from '../../base/fixed-numbers.ts';
 import type { Position } from '../../raft/entry.ts';
 import type { MachineFacts } from '../group/machine.ts';
 
-/** The newest form that this program writes and reads. */
+/** The newest format version that this release writes and reads. */
 export const backupFormat = 1;
 
 export const backupKinds = [
@@ -39,21 +39,21 @@ export const backupKinds = [
 
 export type BackupKind = (typeof backupKinds)[number];
 
-/** Kinds of a group's contents, in the order in which they come. */
+/** The kinds of a group's content frames, in stream order. */
 export type ContentKind = 'engine' | 'chunk' | 'entries' | 'pairs';
 
 export const backupPieceHeadBytes = 9;
 
-/** Nothing that is written is larger; a longer length is damage. */
+/** The maximum payload size of a frame. A larger length indicates corruption. */
 export const backupPieceBytesMax = 64 * 2 ** 20;
 
-/** Contents are cut into pieces of this size. */
+/** Content is split into frames of this size. */
 export const backupCutBytes = 256 * 2 ** 10;
 
 /** The backup's header, which identifies its origin. */
 export interface BackupHead {
   readonly clusterId: number;
-  /** The member that made it. */
+  /** The member that created the backup. */
   readonly member: string;
   readonly memberId: number;
   /** When the backup started, in Unix milliseconds on that member's clock. */
@@ -88,19 +88,19 @@ export interface BackupGroupHead {
 /** A group's size in bytes, by content kind. */
 export type BackupGroupTotals = Readonly<Record<ContentKind, number>>;
 
-/** What the last piece says. */
+/** The payload of the final frame. */
 export interface BackupEnd {
   readonly groups: number;
-  /** Of all bytes before that piece, in hex: it names the backup. */
+  /** The hex digest of all bytes before the final frame. It identifies the backup. */
   readonly sha256: string;
 }
 
-/** The checksum of a piece, going on from the one before. */
+/** Computes a frame's checksum, chained to that of the previous frame. */
 export function backupChecksum(head: Uint8Array, content: Uint8Array, before: number): number {
   return crc32c(content, 0, content.length, crc32c(head, 0, 5, before));
 }
 
-/** A piece, and its checksum. */
+/** Encodes a frame and returns it with its checksum. */
 export function encodeBackupPiece(
   kind: BackupKind,
   content: Uint8Array,

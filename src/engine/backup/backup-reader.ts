@@ -2,9 +2,11 @@
  * A streaming backup parser that accepts any chunking. It checks each frame's integrity, checksum
  * chain and order. Discard its output if {@link BackupReader.finish} throws.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import { readUint32 } from '../../base/fixed-numbers.ts';
 import { hexOf } from '../../base/hex.ts';
+import { parseJson } from '../../base/json.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
 import {
   type BackupEnd,
@@ -21,7 +23,7 @@ import {
   type ContentKind,
 } from './backup-format.ts';
 
-/** What a backup says, piece by piece. */
+/** A parsed frame of a backup. */
 export type BackupPiece =
   | { readonly kind: 'backup'; readonly head: BackupHead }
   | { readonly kind: 'group'; readonly head: BackupGroupHead }
@@ -47,7 +49,10 @@ export class BackupReader {
     this.#sum = sum;
   }
 
-  /** The pieces that are whole with these bytes. @throws QuorateError `backup-damaged`, `format-too-new` */
+  /**
+   * Yields the frames that these bytes complete.
+   * @throws QuorateError `backup-damaged`, `format-too-new`
+   */
   *push(bytes: Uint8Array): Generator<BackupPiece, void> {
     let all = bytes;
     if (this.#rest.length > 0) {
@@ -71,7 +76,7 @@ export class BackupReader {
     this.#rest = all.slice(at);
   }
 
-  /** All bytes were pushed. @throws QuorateError `backup-damaged` where they are not all there */
+  /** Ends the input. @throws QuorateError `backup-damaged` if the backup is truncated */
   finish(): BackupEnd {
     if (this.#end === undefined || this.#rest.length > 0)
       throw this.#damaged('unexpected end of data');
@@ -164,7 +169,7 @@ export class BackupReader {
 
   #json(content: Uint8Array): Record<string, unknown> {
     try {
-      return JSON.parse(new TextDecoder().decode(content)) as Record<string, unknown>;
+      return parseJson(new TextDecoder().decode(content)) as Record<string, unknown>;
     } catch {
       throw this.#damaged('a header is not valid JSON');
     }

@@ -18,7 +18,7 @@ export class BackupWriter {
   #checksum = 0;
   #groups = 0;
   #totals: Record<ContentKind, number> | undefined;
-  /** Known once {@link end} was called. */
+  /** Set by {@link end}. */
   sha256 = '';
 
   constructor(sum: Sha256) {
@@ -35,7 +35,7 @@ export class BackupWriter {
     return this.#json('group', head);
   }
 
-  /** Contents of the group, of any length. */
+  /** Yields the frames for content of any length in the current group. */
   *content(kind: ContentKind, bytes: Uint8Array): Generator<Uint8Array, void> {
     assert(this.#totals !== undefined, 'backup data was written outside a group');
     this.#totals[kind] += bytes.length;

@@ -1,4 +1,4 @@
-/** The form of a backup: every byte of it counts. */
+/** Tests the backup format, including that corruption of any byte is detected. */
 import { describe, expect, it } from 'vitest';
 import { crypto } from '../../../test/backup/crypto.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
@@ -22,7 +22,7 @@ function small(): Uint8Array {
   return joined(parts);
 }
 
-/** Reads all of it, cut into steps. */
+/** Parses a complete backup in chunks of `step` bytes. */
 function read(bytes: Uint8Array, step = bytes.length): BackupPiece[] {
   const reader = new BackupReader(crypto.createSha256());
   const pieces: BackupPiece[] = [];
@@ -33,7 +33,7 @@ function read(bytes: Uint8Array, step = bytes.length): BackupPiece[] {
   return pieces;
 }
 
-/** Pieces that follow each other rightly, whatever is in them. */
+/** Encodes arbitrary frames with a valid checksum chain. */
 function chained(...pieces: readonly (readonly [BackupKind, object])[]): Uint8Array {
   let checksum = 0;
   return joined(
@@ -46,7 +46,7 @@ function chained(...pieces: readonly (readonly [BackupKind, object])[]): Uint8Ar
 }
 
 describe('a backup', () => {
-  it('is read as it was written, however it is cut', () => {
+  it('round-trips with any chunk size', () => {
     const bytes = small();
     const kinds = ['group', 'engine', 'chunk', 'group-end'];
     for (const step of [1, 2, 7, bytes.length]) {
@@ -59,7 +59,7 @@ describe('a backup', () => {
     }
   });
 
-  it('is refused as damaged with any byte changed', () => {
+  it('is rejected as corrupt if any byte changes', () => {
     const bytes = small();
     for (let at = 0; at < bytes.length; at++) {
       for (const bit of [1, 128]) {
@@ -72,7 +72,7 @@ describe('a backup', () => {
     }
   });
 
-  it('is refused as damaged when it ends at any byte, or goes on', () => {
+  it('is rejected as corrupt if it is truncated or has trailing bytes', () => {
     const bytes = small();
     const damage = expect.objectContaining({ code: 'backup-damaged' });
     for (let end = 0; end < bytes.length; end++) {
@@ -82,7 +82,7 @@ describe('a backup', () => {
     expect(() => read(joined([bytes, bytes]))).toThrow(damage);
   });
 
-  it('of a later form is refused by name, and what is no backup as such', () => {
+  it('is rejected with a specific error if its format is newer or it is not a backup', () => {
     const later = chained(['backup', { quorate: 'backup', format: 2, other: 'things' }]);
     expect(() => read(later)).toThrow(expect.objectContaining({ code: 'format-too-new' }));
     for (const head of [{}, { quorate: 'export', format: 1 }, { quorate: 'backup' }]) {
@@ -93,7 +93,7 @@ describe('a backup', () => {
     );
   });
 
-  it('has its pieces in order', () => {
+  it('is rejected if its frames are out of order or inconsistent', () => {
     const head = { quorate: 'backup', format: 1 };
     const group = { name: 'a', id: 1, index: 1, term: 1, source: 'machine' };
     const rows: (readonly [BackupKind, object])[][] = [

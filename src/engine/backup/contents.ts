@@ -8,10 +8,10 @@ import type { StorePair } from '../../ports/store.ts';
 import { type Entry, emptyBytes } from '../../raft/entry.ts';
 import { unwrap } from '../group/envelope.ts';
 
-/** About so many bytes are gathered before they become a piece. */
+/** Roughly this many bytes are buffered before they are written as a frame. */
 export const gatherBytes = 128 * 2 ** 10;
 
-/** An entry: type, term, data. Indexes follow each other from the base on. */
+/** Writes an entry's type, term and data. Indexes are implicit: they count up from the base. */
 export function writeEntry(writer: ByteWriter, { type, term, data }: Entry): void {
   writer
     .flag(type === 'configuration')
@@ -23,7 +23,7 @@ export function writePair(writer: ByteWriter, { key, value }: StorePair): void {
   writer.bytes(key).bytes(value);
 }
 
-/** Takes fields apart that were cut anywhere. */
+/** A streaming record parser that accepts any chunking. */
 class Fields<Item> {
   readonly #read: (reader: ByteReader) => Item;
   #rest: Uint8Array = emptyBytes;
@@ -32,7 +32,7 @@ class Fields<Item> {
     this.#read = read;
   }
 
-  /** The items that are whole with these bytes. */
+  /** Yields the records that these bytes complete. */
   *push(bytes: Uint8Array): Generator<Item, void> {
     const all = new Uint8Array(this.#rest.length + bytes.length);
     all.set(this.#rest);
@@ -53,7 +53,7 @@ class Fields<Item> {
     this.#rest = all.slice(at);
   }
 
-  /** @throws QuorateError `backup-damaged` where something is left over */
+  /** @throws QuorateError `backup-damaged` if an incomplete record remains */
   finish(): void {
     if (this.#rest.length === 0) return;
     throw new QuorateError('backup-damaged', "a group's data in the backup is truncated");
@@ -67,8 +67,8 @@ export function pairFields(): Fields<StorePair> {
 }
 
 /**
- * Entries as a new cluster has them: what changed who votes in the old one, and what its replicas
- * compared, takes no effect any more, and leaves its place empty.
+ * Parses entries for a new cluster. The old cluster's configuration changes and hash checks no
+ * longer apply, so they become empty entries.
  */
 export function entryFields(base: number): Fields<Entry> {
   let index = base;

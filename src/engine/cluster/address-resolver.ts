@@ -10,14 +10,14 @@ import type { CallResult } from '../peers/calls.ts';
 import type { PeerRecord } from '../peers/handshake.ts';
 import { decodeJoined, type Joined } from './join-call.ts';
 
-/** What a member is told at its start. */
+/** The peer addresses configured at startup. */
 export interface Hints {
   readonly named: ReadonlyMap<string, string>;
-  /** Where members may be, as far as is known now. */
+  /** The currently known addresses at which members may be found. */
   readonly addresses: () => readonly string[];
 }
 
-/** Between two addresses that are asked; it doubles while nobody new is found. */
+/** The delay between probes. It doubles while no new member is found. */
 const ASK_MS_MIN = 250;
 const ASK_MS_MAX = 10_000;
 const ANSWER_MS_MAX = 2000;
@@ -26,10 +26,10 @@ const STRANGE_MS = 60_000;
 export class AddressResolver {
   readonly #context: Context;
   readonly #hints: Hints;
-  /** Told who the members are, when somebody new was found. */
+  /** Receives the member list when a member is found at a new address. */
   readonly #found: (answer: Joined) => void;
   readonly #byId = new Map<MemberId, string>();
-  /** When to ask again where this member itself answers, or somebody who is none of the others. */
+  /** When to retry addresses that reached this member itself or an unrelated process. */
   readonly #laterMs = new Map<string, number>();
   #next = 0;
   #askMs = 0;
@@ -42,12 +42,12 @@ export class AddressResolver {
     this.#found = found;
   }
 
-  /** Where a member may be beside the address that the cluster knows. */
+  /** An alternative to a member's registered address. */
   hint(id: MemberId, name: string): string | undefined {
     return this.#byId.get(id) ?? this.#hints.named.get(name);
   }
 
-  /** Time has passed: while members are missing, somebody is asked who may be one of them. */
+  /** While any member is disconnected, probes the next address that might reach it. */
   look(records: ReadonlyMap<MemberId, PeerRecord>): void {
     const { nowMs, peers, self } = this.#context;
     if (this.#isAsking || nowMs < this.#askMs) return;

@@ -2,7 +2,9 @@
  * The status that a process reports to a peer with an empty directory, which uses it to decide
  * between bootstrapping a cluster and joining an existing one.
  */
+
 import { QuorateError } from '../../base/errors.ts';
+import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { CallResult } from '../peers/calls.ts';
 import type { MemberRecord, SystemState } from './system-machine.ts';
@@ -10,13 +12,13 @@ import type { MemberRecord, SystemState } from './system-machine.ts';
 export interface BootstrapStatus {
   readonly name: string;
   readonly incarnation: number;
-  /** Whom it was told to found a cluster with, by name; of a process with an empty directory. */
+  /** The names of the configured initial members. Set by a process with an empty directory. */
   readonly founders?: readonly string[];
   readonly token?: string;
-  /** Of a member. */
+  /** Set by a process that is already a member. */
   readonly cluster?: {
     readonly members: readonly Pick<MemberRecord, 'id' | 'name' | 'incarnation'>[];
-    /** The cluster's first state, where it was among the founders. */
+    /** The cluster's initial state, if this was one of the initial members. */
     readonly beginning?: SystemState;
   };
 }
@@ -25,7 +27,7 @@ export function encodeBootstrapStatus(standing: BootstrapStatus): Uint8Array {
   return encodeJson(standing);
 }
 
-/** What somebody has answered of itself, or why it has not. */
+/** Decodes a peer's status from a call result, or returns the error. */
 export function standingIn(result: CallResult): BootstrapStatus | QuorateError {
   if (!result.ok) return result.error;
   try {
@@ -40,7 +42,7 @@ export function standingIn(result: CallResult): BootstrapStatus | QuorateError {
 export function decodeBootstrapStatus(payload: Uint8Array): BootstrapStatus {
   let value: Partial<BootstrapStatus> | null;
   try {
-    value = JSON.parse(new TextDecoder().decode(payload)) as Partial<BootstrapStatus> | null;
+    value = parseJson(new TextDecoder().decode(payload)) as Partial<BootstrapStatus> | null;
   } catch (cause) {
     throw new QuorateError('malformed-message', 'the message is not valid JSON', { cause });
   }

@@ -25,7 +25,7 @@ export interface BootstrapInit {
     readonly mac: Self['mac'];
   };
   readonly nowMs: number;
-  /** Takes what is to be done. */
+  /** The array that effects are appended to. */
   readonly effects: Effect[];
   /** Called once. */
   readonly decided: (verdict: Exclude<Verdict, { readonly type: 'wait' }>) => void;
@@ -37,7 +37,7 @@ const ANSWER_MS_MAX = 1500;
 interface Asked extends Heard {
   said: Heard['said'];
   link: number | undefined;
-  /** Infinite while an answer is waited for. */
+  /** When to send the next request. Infinity while one is in flight. */
   askMs: number;
 }
 
@@ -114,7 +114,7 @@ export class Bootstrap implements PeerHandler {
     this.#init.effects.push({ type: 'log', level: 'warn', facts: {}, message });
   }
 
-  /** A name that nobody has announced is often one that changes with each start, as a container's. */
+  /** Warns about an unlisted name, which often changes on every start, as a container's does. */
   #sayOneMore(): void {
     const { own, founders, effects } = this.#init;
     const names = founders.map(({ name }) => name);
@@ -127,7 +127,7 @@ export class Bootstrap implements PeerHandler {
     effects.push({ type: 'log', level: 'warn', facts: { name: own.name, peers: names }, message });
   }
 
-  /** Others with an empty directory ask as well. */
+  /** Serves status requests from peers that also have an empty directory. */
   call({ kind }: Question, answer: (result: CallResult) => void): void {
     if (kind === callKinds.standing) {
       const { address: _, ...own } = this.#init.own;
@@ -144,6 +144,6 @@ export class Bootstrap implements PeerHandler {
 
   dropped(): void {}
 
-  /** Why a question has failed is what it is answered with. */
+  /** Nothing to do: the pending call fails with the same error. */
   refused(): void {}
 }

@@ -10,7 +10,8 @@ import type { Replica } from '../group/replica.ts';
 import { SYSTEM_GROUP } from '../ids.ts';
 import type { PeerRecord } from '../peers/handshake.ts';
 import { AddressResolver, type Hints } from './address-resolver.ts';
-import { allVote, nextStep, type Wanted } from './reconcile.ts';
+import { hasAssignedVoters, nextAssignedStep } from './assigned-voters.ts';
+import { allVote, nextStep, type Step, type Wanted } from './reconcile.ts';
 import type { RemovedGroups } from './removed-groups.ts';
 import {
   encodeSystemCommand,
@@ -19,25 +20,25 @@ import {
   type SystemMachine,
 } from './system-machine.ts';
 
-/** How this member presents itself. */
+/** The metadata that this member publishes. */
 export interface Presence {
   readonly incarnation: number;
   readonly address: string;
-  /** Whether a member that has been here before tells another address than the cluster knows. */
+  /** Whether `address` replaces the registered address of an existing member. */
   readonly moves: boolean;
   readonly tags: Readonly<Record<string, string>>;
 }
 
-/** Ticks between two looks at what may be behind; changes are looked at when they come. */
+/** Ticks between periodic reconciliations. A change triggers one without this delay. */
 const LOOK_EVERY_TICKS = 4;
 
 export interface ClusterInit {
   readonly system: SystemMachine;
   readonly presence: Presence;
   readonly removedGroups: RemovedGroups;
-  /** The members as this one was told when it joined: its own state may be behind that. */
+  /** The member list received at join, which may be newer than the local state. */
   readonly membersAtJoin: readonly MemberRecord[];
-  /** Where members may be as well: what the application was told at its start. */
+  /** Alternative member addresses from the startup configuration. */
   readonly hints: Hints;
 }
 
@@ -48,10 +49,10 @@ export class Cluster {
   readonly #removedGroups: RemovedGroups;
   readonly #addressResolver: AddressResolver;
   #records: ReadonlyMap<MemberId, PeerRecord> = new Map();
-  /** Members that the system group's state may not know here yet. */
+  /** Members that may be missing from the local copy of the system group's state. */
   #membersAhead: readonly MemberRecord[];
   #registering = false;
-  /** Done once in a life: an address that is set for this member afterwards is meant. */
+  /** Registration happens once per process, so that it does not undo a later address change. */
   #registered = false;
   #ticksToLook = 0;
 
@@ -66,7 +67,7 @@ export class Cluster {
     );
   }
 
-  /** The members, and whoever is still part of a group here. */
+  /** The current members, plus removed ones that are still in a local group's configuration. */
   get participants(): readonly MemberId[] {
     const records = [...this.#peerRecords()];
     return records.filter(([, { removed }]) => !removed).map(([id]) => id);
@@ -87,14 +88,14 @@ export class Cluster {
     for (const replica of this.#context.replicas.values()) this.#reconcile(replica, wanted);
   }
 
-  /** The members, as far as this one has heard: its own state may be behind that. */
+  /** All known members, including those that the local state does not list yet. */
   get members(): readonly MemberRecord[] {
-    // The state of who was away, or is new, is on its way through the past: it lacks who came since.
+    // A new or returning member is still replaying the log, so its state lacks recent members.
     const { members, nextMemberId } = this.system.state;
     return [...members, ...this.#membersAhead.filter(({ id }) => id >= nextMemberId)];
   }
 
-  /** A member says who the members are: of some this one's own state may not know yet. */
+  /** Merges a peer's member list, which may include members missing from the local state. */
   heard(members: readonly MemberRecord[]): void {
     const byId = new Map([...this.#membersAhead, ...members].map((member) => [member.id, member]));
     const { nextMemberId } = this.system.state;
@@ -102,25 +103,26 @@ export class Cluster {
     this.#tellPeers();
   }
 
-  /** A group has another configuration. */
+  /** Called when a group's configuration changes. */
   configured(replica: Replica): void {
     this.#context.observer?.configured(replica);
-    // Members that all come back without knowing that the change was committed would count the votes
-    // of the configuration before, some of whose members may be gone for good.
+    // Persist the commit index. Otherwise, if all members restarted, they would count votes under
+    // the previous configuration, some of whose members may be permanently gone.
     this.#context.log.keepCommit(replica.id);
     this.changed();
   }
 
   /** The system group's state or a group's configuration has changed. */
   changed(): void {
-    // Who was removed, or came back with another directory, is turned away after a loss of power too.
+    // Persist the commit index, so that removed or replaced members stay rejected after a power
+    // loss.
     this.#context.log.keepCommit(SYSTEM_GROUP);
     this.look();
     this.#context.emit({ type: 'membership' });
     if (this.#removedGroups.look()) this.#context.emit({ type: 'turn' });
   }
 
-  /** Talks to whom there is, and ends where this member is not part of anything any more. */
+  /** Updates the peer links, and stops this member once it is removed from all of its groups. */
   look(): void {
     this.#ticksToLook = 0;
     this.#context.peers.require(this.#context.system.state.features);
@@ -133,7 +135,7 @@ export class Cluster {
     this.#context.peers.setPeers(this.#records);
   }
 
-  /** Who may talk to us: the members, and whoever still is part of a group here. */
+  /** The allowed peers: current members, and removed ones that are still in a local group. */
   #peerRecords(): ReadonlyMap<MemberId, PeerRecord> {
     const records = new Map<MemberId, PeerRecord>();
     for (const { id, name, address, incarnation } of this.members) {
@@ -148,7 +150,7 @@ export class Cluster {
     return records;
   }
 
-  /** Whether a group that this member has counts a member. */
+  /** Whether a member is in the configuration of any locally open group. */
   takesPart(member: MemberId): boolean {
     for (const { configuration } of this.#context.replicas.values()) {
       const { voters, votersOutgoing, learners } = configuration;
@@ -162,7 +164,7 @@ export class Cluster {
     return this.system.state.removed.includes(self) && !this.takesPart(self);
   }
 
-  /** Tells the cluster this directory's incarnation, and where we are now. */
+  /** Registers this member's incarnation, address and tags with the cluster. */
   #register(): void {
     const known = this.self;
     if (known === undefined || this.#registering || this.#registered) return;
@@ -183,8 +185,8 @@ export class Cluster {
   }
 
   #reconcile(replica: Replica, wanted: Wanted): void {
-    if (replica.role !== 'leader' || allVote(replica.configuration, wanted)) return;
-    const step = nextStep(replica.raft.status(), wanted, this.#context.peers);
+    if (replica.role !== 'leader' || replica.isFrozen) return;
+    const step = this.#nextStep(replica, wanted);
     if (step === undefined) return;
     if (step.type === 'transfer') {
       replica.step({ type: 'transfer-leadership', target: step.target });
@@ -192,6 +194,24 @@ export class Cluster {
     }
     const entries = [{ type: 'configuration' as const, data: encodeChange(step.change) }];
     replica.step({ type: 'propose', entries });
+  }
+
+  #nextStep(replica: Replica, wanted: Wanted): Step | undefined {
+    const { peers, system, log } = this.#context;
+    const { configuration } = replica;
+    const bytesAt = (index: number): number => log.group(replica.id)?.bytesAt(index) ?? 0;
+    const { roles } = this.system;
+    // While it replays the log, this member would act on an assignment that has been replaced.
+    if (system.appliedIndex < system.raft.core.log.committed) return undefined;
+    if (roles?.voters === undefined) {
+      if (allVote(configuration, wanted)) return undefined;
+      return nextStep(replica.raft.status(), wanted, peers, bytesAt);
+    }
+    const assignment = { members: wanted.members, voters: roles.voters };
+    const isComplete =
+      configuration.voters.length + configuration.learners.length === wanted.members.size;
+    if (isComplete && hasAssignedVoters(configuration, assignment)) return undefined;
+    return nextAssignedStep(replica.raft.status(), assignment, peers, bytesAt);
   }
 }
 

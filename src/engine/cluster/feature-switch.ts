@@ -24,7 +24,7 @@ export class FeatureSwitch {
   readonly #context: Context;
   readonly #cluster: Cluster;
   readonly #slab = new ByteSlab();
-  /** What each group was last offered, and in which term: once is enough. */
+  /** The last proposal for each group, including its term, to avoid repeating it. */
   readonly #offered = new WeakMap<Replica, string>();
 
   constructor(context: Context, cluster: Cluster) {
@@ -32,7 +32,7 @@ export class FeatureSwitch {
     this.#cluster = cluster;
   }
 
-  /** Time has passed: the members may know more in common than is in force. */
+  /** Proposes any inactive features that all members now support. */
   tick(): void {
     const { system, peers } = this.#context;
     const { features } = system.state;
@@ -42,12 +42,12 @@ export class FeatureSwitch {
     this.#offer(system, new Set<Feature>([...features, ...common]), members);
   }
 
-  /** Commands are about to be appended here: what is in force in the cluster comes before them. */
+  /** Called before appending commands, so that the cluster's active features precede them. */
   precede(replica: Replica): void {
     if (replica.id !== SYSTEM_GROUP) this.#offer(replica, this.#context.system.state.features, []);
   }
 
-  /** The group has come to an entry with features. @throws QuorateError `version-mismatch` */
+  /** Applies a features entry. @throws QuorateError `version-mismatch` */
   applied(replica: Replica, body: Uint8Array): void {
     const reader = new ByteReader(body);
     const features = readFeatures(reader);

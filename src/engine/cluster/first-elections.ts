@@ -12,12 +12,12 @@ import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
 import type { GroupId } from '../ids.ts';
 
-/** Ticks from one question to the next: time enough for an answer. */
+/** Ticks between campaigns, which leaves time for a response. */
 const ASK_EACH_TICKS = 2;
 
 export class FirstElections {
   readonly #context: Context;
-  /** Groups in which nobody has been elected since they started here. */
+  /** Groups that have had no leader since they were opened here. */
   readonly #waiting = new Map<GroupId, { readonly term: number; ticks: number }>();
 
   constructor(context: Context) {
@@ -28,14 +28,14 @@ export class FirstElections {
     this.#waiting.set(id, { term: raft.core.term, ticks: 0 });
   }
 
-  /** Time has passed: whoever is to stand does. */
+  /** Campaigns in the groups for which this member is the chosen candidate. */
   tick(): void {
     if (this.#waiting.size === 0) return;
     const { peers, self, settings, replicas } = this.#context;
     const here = new Set([self, ...peers.connected()]);
     for (const [id, waiting] of this.#waiting) {
       const replica = replicas.get(id);
-      // In another term somebody has stood: from there on it is an election like any other.
+      // A new term means that a member has campaigned, so the normal election rules take over.
       const isOver = replica?.leader !== NOBODY || replica.raft.core.term !== waiting.term;
       if (isOver || waiting.ticks >= settings.electionTicks) {
         this.#waiting.delete(id);
@@ -47,11 +47,11 @@ export class FirstElections {
   }
 }
 
-/** The voter that should stand, if enough are here for it to win. */
+/** The voter that should campaign, if a majority is connected. */
 function chosen({ id, configuration }: Replica, here: ReadonlySet<number>): number | undefined {
   const { voters, votersOutgoing } = configuration;
   const present = voters.filter((voter) => here.has(voter)).sort((a, b) => a - b);
-  // In the midst of a change of members the timeout decides.
+  // During a joint configuration, leave it to the election timeout.
   if (votersOutgoing.length > 0 || present.length * 2 <= voters.length) return undefined;
   return present[id % present.length];
 }

@@ -16,7 +16,7 @@ function verdict(said: Record<string, Heard['said']>, self = own): Verdict {
   return judge(self, heard);
 }
 
-/** What a founder of a cluster says, whose members are now these lives by name. */
+/** The status of an initial member, given the id and incarnation of each current member. */
 function member(
   lives: Record<string, [id: number, incarnation: number | undefined]>,
   named = true,
@@ -32,13 +32,13 @@ function member(
 }
 
 describe('a process with an empty directory', () => {
-  it('founds a cluster when all say that they are empty, and is the first by name', () => {
+  it('bootstraps if all peers are empty and its name sorts first', () => {
     const found = verdict({ b: empty('b', 11), c: empty('c', 12) });
     expect(found).toMatchObject({
       type: 'found',
       state: { members: [{ id: 1, incarnation: 10 }, { incarnation: 11 }, { incarnation: 12 }] },
     });
-    // Other lives make another cluster.
+    // Different incarnations produce a different cluster id.
     const other = verdict({ b: empty('b', 11), c: empty('c', 13) });
     const idOf = (each: Verdict) => each.type === 'found' && each.state.clusterId;
     expect(idOf(other)).not.toBe(idOf(found));
@@ -47,7 +47,7 @@ describe('a process with an empty directory', () => {
     expect(waits).toEqual({ type: 'wait', for: ['a to bootstrap the cluster'] });
   });
 
-  it('waits for whoever says nothing, or something else', () => {
+  it('waits for peers that do not respond or are configured differently', () => {
     const c = { ...empty('c', 12), founders: ['a', 'c'] };
     expect(verdict({ b: 'refused', c })).toEqual({
       type: 'wait',
@@ -59,7 +59,7 @@ describe('a process with an empty directory', () => {
     });
   });
 
-  it('takes over how the cluster began, if that names this very life', () => {
+  it('adopts the initial state of a cluster that lists its own incarnation', () => {
     const b = member({ a: [1, 10], b: [2, 11], c: [3, 12] });
     const { beginning: state } = b.cluster;
     expect(verdict({ b, c: 'refused' })).toEqual({ type: 'found', state });
@@ -69,18 +69,18 @@ describe('a process with an empty directory', () => {
     expect(verdict({ b: member({ b: [2, 11] }), c: 'refused' })).toEqual({ type: 'join' });
   });
 
-  it('has lost its disk where the name is known with another life, though all others are empty', () => {
+  it('reports a lost disk if any peer knows its name with another incarnation', () => {
     const b = member({ a: [1, 9], b: [2, 11], c: [3, 12] });
     expect(verdict({ b, c: empty('c', 99) })).toEqual({ type: 'lost-disk' });
   });
 
-  it('asks again for the id that it was given in the place of a founder, and never takes the old', () => {
+  it('joins again after replacing an initial member, and never takes the old id', () => {
     expect(verdict({ b: member({ a: [4, 10], b: [2, 11] }, false) })).toEqual({ type: 'join' });
     const self = { ...own, incarnation: 20 };
     expect(verdict({ b: member({ a: [4, 20], b: [2, 11] }) }, self)).toEqual({ type: 'join' });
   });
 
-  it('begins as an earlier release told only if nobody can know better', () => {
+  it('adopts an initial state from an older release only if no peer can contradict it', () => {
     const b = member({ a: [1, undefined], b: [2, 11], c: [3, undefined] }, false);
     expect(verdict({ b, c: 'refused' })).toEqual({ type: 'wait', for: ['c at c:1 (refused)'] });
     expect(verdict({ b, c: empty('c', 12) })).toMatchObject({ type: 'found' });

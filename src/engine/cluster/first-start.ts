@@ -12,23 +12,23 @@ import type { BootstrapStatus } from './bootstrap-status.ts';
 import { clusterIdOfLives, type Founder, foundingState, hasOtherToken } from './founding.ts';
 import type { SystemState } from './system-machine.ts';
 
-/** What is known of one of the others: what it says, or why it says nothing. */
+/** A peer's status, or the reason why it has not responded. */
 export interface Heard {
   readonly founder: Founder;
   readonly said: BootstrapStatus | string;
 }
 
-/** This process, as it tells the others of itself. */
+/** The status that this process reports to its peers, plus its address. */
 export type Own = BootstrapStatus & { readonly address: string };
 
 export type Verdict =
-  /** As one of the founders. */
+  /** Start as one of the initial members. */
   | { readonly type: 'found'; readonly state: SystemState }
-  /** There is a cluster, which does not know this process yet. */
+  /** A cluster exists, and this process must join it. */
   | { readonly type: 'join' }
-  /** There is a cluster, and it knows the name with another directory. */
+  /** A cluster exists, and has this name registered with a different directory. */
   | { readonly type: 'lost-disk' }
-  /** There is a cluster, which this process was not meant for. */
+  /** A cluster exists, but was created with a different token. */
   | { readonly type: 'other-token' }
   | { readonly type: 'wait'; readonly for: readonly string[] };
 
@@ -45,8 +45,8 @@ export function judge(own: Own, heard: readonly Heard[]): Verdict {
   const isKnown = lives.some((life) => life?.incarnation === own.incarnation);
   const isKnownAsOther = lives.some((life) => life?.incarnation !== undefined);
   if (isKnownAsOther && !isKnown) return { type: 'lost-disk' };
-  // An earlier release founds clusters without naming lives. Somebody who is away may know that this
-  // member has taken part since, with a directory that is lost.
+  // Older releases bootstrap without recording incarnations. An offline peer may know that this
+  // member has since run with a directory that is now lost.
   const awaited = isKnown ? [] : heard.filter(({ said }) => typeof said === 'string');
   if (awaited.length > 0) return { type: 'wait', for: awaited.map(described) };
   const beginning = clusters.map((cluster) => beginningFor(own, cluster)).find(Boolean);
@@ -54,8 +54,8 @@ export function judge(own: Own, heard: readonly Heard[]): Verdict {
 }
 
 /**
- * How the cluster began, if this very process is one of its founders. One that was let in later, in
- * the place of a founder of its name, is not: it has an id of its own.
+ * The cluster's initial state, if this process is one of its initial members. A process that later
+ * replaced an initial member of the same name is not: it has its own id.
  */
 function beginningFor(
   { name, incarnation: life }: Own,
@@ -86,7 +86,7 @@ function described({ founder, said }: Heard): string {
   return `${founder.name} at ${founder.address} (${said as string})`;
 }
 
-/** Why a cluster cannot be founded with one of the others at present. */
+/** Why this process cannot bootstrap with a peer yet, or undefined if it can. */
 function whyNot(own: BootstrapStatus, { founder, said }: Heard): string | undefined {
   if (typeof said === 'string') return said;
   if (said.name !== founder.name) return `that address belongs to ${said.name}`;

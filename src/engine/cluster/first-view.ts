@@ -3,14 +3,16 @@
  *
  *     CRC32C of the rest (4 bytes) · JSON
  */
+
 import { crc32c } from '../../base/crc32c.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { SystemState } from './system-machine.ts';
 
 /**
- * A founder's state is the system group's first state; a joiner's only tells whom to talk to, until
- * the leader has sent the real one, which is then kept as `beginning`.
+ * For an initial member, `state` is the system group's initial state. For a joining member, it only
+ * lists the peers to contact until the leader sends the real one, which is stored as `beginning`.
  */
 export interface FirstView {
   readonly founder: boolean;
@@ -31,7 +33,7 @@ export function encodeFirstView(view: FirstView): Uint8Array {
   return content;
 }
 
-/** Answers `identity-damaged` where a byte has changed. */
+/** Returns an `identity-damaged` error if the checksum does not match. */
 export function decodeFirstView(content: Uint8Array): FirstView | QuorateError {
   const { buffer, byteOffset, length } = content;
   const json = content.subarray(CHECKSUM_BYTES);
@@ -42,5 +44,5 @@ export function decodeFirstView(content: Uint8Array): FirstView | QuorateError {
       details: { path: FIRST_VIEW_FILE, offset: 0 },
     });
   }
-  return JSON.parse(new TextDecoder().decode(json)) as FirstView;
+  return parseJson(new TextDecoder().decode(json)) as FirstView;
 }

@@ -1,18 +1,20 @@
 /** Derives a new cluster's initial state and id, identically on all initial members. */
+
 import { QuorateError } from '../../base/errors.ts';
+import { stringifyJson } from '../../base/json.ts';
 import type { SystemState } from './system-machine.ts';
 
-/** One of a new cluster's first members, as all of them are told alike. */
+/** An initial member of a new cluster, configured identically on all of them. */
 export interface Founder {
   readonly name: string;
   readonly address: string;
-  /** The life of its directory, where all have told each other before. */
+  /** The incarnation of its directory, if the initial members have exchanged them. */
   readonly incarnation?: number | undefined;
 }
 
 /**
- * The state in which a new cluster's system group begins, the same on all its founders: ids count
- * up from 1 in the order of names, and the cluster's id follows from what they agree on.
+ * The system group's initial state, which is identical on all initial members. Member ids count up
+ * from 1 in name order, and the cluster id is derived from their shared configuration.
  */
 export function foundingState(founders: readonly Founder[], clusterId: number): SystemState {
   const sorted = [...founders].sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -30,39 +32,39 @@ export function foundingState(founders: readonly Founder[], clusterId: number): 
 }
 
 /**
- * The id of a cluster whose founders have told each other the lives of their directories. Another
- * directory makes another cluster: its members never take these for their own.
+ * The id of a cluster whose initial members have exchanged incarnations. A different directory
+ * yields a different id, so members of the two clusters never accept each other.
  */
 export function clusterIdOfLives(token: string, founders: readonly Founder[]): number {
   const lives = founders.map(({ name, incarnation }) => `${name} ${incarnation}`).sort();
-  return clusterIdFrom(JSON.stringify([token, lives]), founders);
+  return clusterIdFrom(stringifyJson([token, lives]), founders);
 }
 
 /**
- * Whether a cluster began with another token than the one that a process was given. One that was
- * given none asks for nothing, and a cluster whose first state names no lives does not tell.
+ * Whether a cluster was created with a token other than `token`. Returns false if `token` is empty,
+ * or if the initial state has no incarnations, in which case it cannot be determined.
  */
 export function hasOtherToken(token: string, beginning: SystemState | undefined): boolean {
   if (token === '' || beginning === undefined) return false;
   const { members, clusterId } = beginning;
   const tells = members.every(({ incarnation }) => incarnation !== undefined);
-  // Whoever founds a cluster alone, and again after the loss of its disk, gets the same id, so that
-  // members that know its former life refuse it as that.
+  // A single member that bootstraps again after losing its disk gets the same cluster id, so that
+  // members that know its previous incarnation reject it for that reason.
   const idOf = members.length === 1 ? clusterIdFrom : clusterIdOfLives;
   return tells && idOf(token, members) !== clusterId;
 }
 
-/** Why a process stays outside a cluster that it was not meant for. */
+/** The error for a process whose token does not match the cluster's. */
 export function otherTokenError(): QuorateError {
   const text =
     'the cluster at that address was created with a different clusterToken, or without one';
   return new QuorateError('wrong-cluster', text);
 }
 
-/** An id in 1 … 2^53 − 1 that follows from a token and the founders' names (FNV-1a, twice). */
+/** Derives an id in 1 … 2^53 − 1 from a token and the initial members' names (FNV-1a, twice). */
 export function clusterIdFrom(token: string, founders: readonly Founder[]): number {
   const names = founders.map(({ name }) => name).sort();
-  const text = JSON.stringify([token, names]);
+  const text = stringifyJson([token, names]);
   const high = fnv1a(text, 0x811c9dc5) % 2 ** 21;
   return Math.max(1, high * 2 ** 32 + fnv1a(text, 0x01000193));
 }

@@ -7,11 +7,11 @@ import { GroupOpening, type OpeningParts } from './group-opening.ts';
 
 type Done = (outcome: Outcome) => void;
 
-/** The engine around it, as far as finding or making a group goes. */
+/** A fake engine context, with just enough to find or create a group. */
 class Around {
   readonly answers: Outcome[] = [];
   readonly proposed: string[] = [];
-  /** What waits for the system group to catch up. */
+  /** Callbacks waiting for the system group to catch up. */
   readonly waiting: Done[] = [];
   readonly system = { configuration: { voters: [1, 2] } };
   nowMs = 0;
@@ -47,8 +47,8 @@ const failed = (code: 'no-leader' | 'timeout'): Outcome => ({
   error: new QuorateError(code, 'so it goes'),
 });
 
-describe('a group that is not there yet', () => {
-  test('is founded with those who vote by now, though this member was behind', () => {
+describe('opening a group that does not exist yet', () => {
+  test('creates it with the current voters, even if this member was lagging', () => {
     const around = new Around();
     around.open();
     expect(around.proposed).toEqual([]);
@@ -57,11 +57,11 @@ describe('a group that is not there yet', () => {
     expect(around.proposed).toEqual([expect.stringMatching(/\[1,2,3\]/)]);
   });
 
-  test('is asked for again while there is time', () => {
+  test('retries until the deadline', () => {
     const around = new Around();
     around.open();
     around.caughtUp(failed('no-leader'));
-    // Not at once: it would fail at once again.
+    // The retry waits for a tick, because an immediate one would fail again.
     expect([around.waiting.length, around.answers.length]).toEqual([0, 0]);
     around.opening.tick();
     expect([around.waiting.length, around.answers.length]).toEqual([1, 0]);

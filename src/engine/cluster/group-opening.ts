@@ -13,7 +13,7 @@ import { GroupState } from '../group/state.ts';
 import type { HashChecks } from '../guards/hash-checks.ts';
 import type { LostLogs } from '../guards/lost-logs.ts';
 import type { Quarantine } from '../guards/quarantine.ts';
-import type { GroupId, Ticket } from '../ids.ts';
+import { type GroupId, SYSTEM_GROUP, type Ticket } from '../ids.ts';
 import type { MemberLog } from '../log/member-log.ts';
 import type { RestoreTarget } from '../snapshots/snapshot-restore.ts';
 import type { SnapshotWork } from '../snapshots/snapshot-work.ts';
@@ -27,7 +27,7 @@ import {
 } from './system-machine.ts';
 import { WaitingNotice } from './waiting-notice.ts';
 
-/** What opening a group rests on, and who is to know of it. */
+/** The components that opening a group depends on or notifies. */
 export interface OpeningParts {
   readonly system: SystemMachine;
   readonly snapshots: SnapshotWork;
@@ -38,15 +38,15 @@ export interface OpeningParts {
   readonly majority: Majority;
 }
 
-/** An election takes so long where nothing is wrong. */
+/** The time that a normal election may take. */
 const USUAL_WAIT_MS = 4000;
 
 export class GroupOpening {
   readonly #context: Context;
   readonly #parts: OpeningParts;
-  /** Those that failed for now. */
+  /** Failed requests to retry at the next tick. */
   #again: OpenGroup[] = [];
-  /** Those that wait for a majority of the members, by name. */
+  /** The group names of the requests that are waiting for a quorum. */
   readonly #waiting = new Map<Ticket, string>();
   #notice: WaitingNotice | undefined;
 
@@ -55,18 +55,18 @@ export class GroupOpening {
     this.#parts = parts;
   }
 
-  /** Whether somebody waits for a majority, and is told of it. */
+  /** Whether any request is waiting for a quorum. If so, this class logs the wait. */
   get isWaiting(): boolean {
     return this.#waiting.size > 0;
   }
 
-  /** Finds or makes the group, and takes part in it. */
+  /** Finds or creates the group, and starts its local replica. */
   open(request: OpenGroup): void {
     const known = this.#parts.system.groupNamed(request.name);
     if (known !== undefined) return this.#enter(known, request);
     this.#waiting.set(request.ticket, request.name);
     this.#notice ??= new WaitingNotice(this.#context.nowMs, USUAL_WAIT_MS);
-    // A member that is a little behind may not know yet who votes by now, and would found the group
+    // Catch up first: a lagging member may not know all current voters, and would create the group
     // with too few.
     this.#context.catchUp((outcome) => {
       if (outcome.ok) this.#findOrMake(request);
@@ -74,7 +74,7 @@ export class GroupOpening {
     }, request.deadlineMs);
   }
 
-  /** Nobody waits for it any more. */
+  /** Abandons a pending open request. */
   cancel(ticket: Ticket): void {
     this.#waiting.delete(ticket);
   }
@@ -84,7 +84,7 @@ export class GroupOpening {
     if (!this.#waiting.has(ticket)) return;
     const known = this.#parts.system.groupNamed(name);
     if (known !== undefined) return this.#enter(known, request);
-    // Who votes in the system group votes in one that is created now.
+    // A new group starts with the system group's voters.
     const { voters } = this.#context.system.configuration;
     const command: SystemCommand = { type: 'add-group', name, voters };
     const done = (outcome: Outcome): void => {
@@ -94,7 +94,7 @@ export class GroupOpening {
     this.#context.propose(encodeSystemCommand(command), done, deadlineMs);
   }
 
-  /** Time has passed: what failed is tried again. */
+  /** Retries failed requests, and logs if they are still waiting. */
   tick(): void {
     const again = this.#again.splice(0).filter(({ ticket }) => this.#waiting.has(ticket));
     for (const request of again) this.open(request);
@@ -115,10 +115,10 @@ export class GroupOpening {
     );
   }
 
-  /** To open is to find or to create, so that it may be tried again whatever became of it. */
+  /** Opening is idempotent, so it is safe to retry whatever the outcome was. */
   #retryOrFail(request: OpenGroup, failed: Extract<Outcome, { readonly ok: false }>): void {
     const again = asCoded(failed.error).retryable && this.#context.nowMs < request.deadlineMs;
-    // Not now: what failed at once would do so again, and again.
+    // Retry at the next tick, because an immediate failure would otherwise loop.
     if (again) {
       this.#again.push(request);
       return;
@@ -133,19 +133,19 @@ export class GroupOpening {
     const { quarantine } = this.#parts;
     const { id: group } = record;
     const { kept } = request.machine;
-    // Where a store holds no state, a repair was broken off: there is nothing to lose.
+    // A store without state means that a repair was interrupted, so there is nothing to lose.
     const mayBegin = repair || (kept !== undefined && kept.mark() === undefined);
     const isDue = mayBegin && quarantine.index(group) !== undefined && !replicas.has(group);
     if (isDue && !this.#isAlone) this.#startOver(record, request);
     else this.#load(record, request);
   }
 
-  /** Alone it has nobody to get a state from. */
+  /** A single member has no peer to fetch state from. */
   get #isAlone(): boolean {
     return this.#parts.system.state.members.length < 2;
   }
 
-  /** The group's log and state are to come from the others. */
+  /** Resets the group, so that its log and state are fetched from the other members. */
   #startOver(record: GroupRecord, request: OpenGroup): void {
     const { log, answer } = this.#context;
     const { snapshots, quarantine } = this.#parts;
@@ -159,7 +159,7 @@ export class GroupOpening {
     });
   }
 
-  /** The store lost its state, and the log does not reach back to the beginning. */
+  /** Whether the store lost its state and the log is too compacted to rebuild it. */
   #hasLostState({ kept }: Machine, error: QuorateError): boolean {
     const isLost = error.code === 'snapshot-damaged' && kept?.mark() === undefined;
     return isLost && kept !== undefined && !this.#isAlone;
@@ -176,12 +176,12 @@ export class GroupOpening {
     }
     const group = log.openGroup(id);
     if (restored !== undefined) {
-      // Its state was brought here before; without it the group would begin anew, and empty.
+      // The restore should have placed its state here. Without it, the group would restart empty.
       const isEmpty = group.lastIndex() === 0 && !snapshots.has(id);
       if (voters.includes(self) && isEmpty && !quarantine.isRepairing(id))
         return answer(ticket, { ok: false, error: unfinishedError(id) });
     } else if (voters.includes(self) || group.lastIndex() > 0) {
-      // Also one that came later may hold a log that begins where the group does.
+      // A member that joined later may also have a log that starts at the origin.
       beginAtOrigin(log, group, voters);
     }
     const target = { machine, state: new GroupState() };
@@ -201,7 +201,7 @@ export class GroupOpening {
     });
   }
 
-  /** Starts a group whose machine has applied as far as it says. */
+  /** Starts a replica whose machine has applied the log up to `applied`. */
   start(id: GroupId, { machine, state }: RestoreTarget, applied: Position): void {
     const { self, log, settings, random, replicas, busy, answer } = this.#context;
     const { electionTicks, heartbeatTicks, quiesceAfterTicks, entryBytesMax } = settings;
@@ -217,7 +217,7 @@ export class GroupOpening {
       quiesceAfterTicks,
       entryBytesMax,
       suspect: suspectIn(log, id),
-      // Forwarding is the member's own call, which answers where the entries stand.
+      // The engine forwards proposals with its own RPC, which reports whether they were appended.
       disableProposalForwarding: true,
     });
     const limits = settings.replica;
@@ -235,6 +235,7 @@ export class GroupOpening {
       applied,
       obstacle: (each) => majority.obstacle(each),
     });
+    replica.isFrozen = replicas.get(SYSTEM_GROUP)?.isFrozen === true;
     replicas.set(id, replica);
     busy.add(replica);
     this.#parts.lost.started(replica);
@@ -244,13 +245,13 @@ export class GroupOpening {
   }
 }
 
-/** Why a restored group cannot be opened. */
+/** The error for a group whose restore was interrupted. */
 function unfinishedError(id: GroupId): QuorateError {
   const text = `the restore of group ${id} was interrupted: delete the group, and restore it again`;
   return new QuorateError('restore-unfinished', text);
 }
 
-/** What this member may have lost of a group, and does not know to be here again. */
+/** What this member may have lost of a group and has not yet recovered. */
 function suspectIn(log: MemberLog, id: GroupId): 'log' | 'log-and-votes' | undefined {
   if (!log.isSuspect(id)) return undefined;
   return log.isVoteLost(id) ? 'log-and-votes' : 'log';

@@ -1,14 +1,16 @@
 /** The request and response of the join RPC. */
+
 import { QuorateError } from '../../base/errors.ts';
+import { parseJson } from '../../base/json.ts';
 import type { MemberRecord } from './system-machine.ts';
 
-/** What a joining process says of itself. */
+/** The join request, which describes the joining process. */
 export interface JoinCall {
   readonly name: string;
   readonly incarnation: number;
   readonly address: string;
   readonly tags: Readonly<Record<string, string>>;
-  /** What it knows beyond the first release, which says nothing here. */
+  /** The features that it supports. The first release omits this field. */
   readonly features?: readonly string[];
 }
 
@@ -28,7 +30,7 @@ export function decodeJoin(payload: Uint8Array): JoinCall {
   return { name, address, incarnation: incarnation as number, ...facts };
 }
 
-/** What a process that was let in is told: its id, and whom it may talk to. */
+/** The join response: the new member's id and its peers. */
 export interface Joined {
   readonly clusterId: number;
   readonly id: number;
@@ -56,7 +58,7 @@ function isMember(value: unknown): value is MemberRecord {
 
 function parsed(payload: Uint8Array): Record<string, unknown> {
   try {
-    const value: unknown = JSON.parse(new TextDecoder().decode(payload));
+    const value: unknown = parseJson(new TextDecoder().decode(payload));
     return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
   } catch (cause) {
     throw new QuorateError('malformed-message', 'the message is not valid JSON', { cause });

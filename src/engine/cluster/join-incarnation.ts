@@ -14,7 +14,7 @@ export const JOINING_FILE = 'joining';
 const CHECKSUM_BYTES = 4;
 const FILE_BYTES = CHECKSUM_BYTES + 8;
 
-/** Answers the incarnation of the attempt before, or keeps the one that `draw` gives. */
+/** Yields the previous attempt's incarnation, or persists a new one from `draw`. */
 export function joiningIncarnation(
   disk: DiskRequests,
   draw: () => number,
@@ -22,7 +22,7 @@ export function joiningIncarnation(
 ): void {
   const read = { type: 'read-whole', path: JOINING_FILE, bytesMax: FILE_BYTES } as const;
   disk.bytes(read, (bytes) => {
-    // Where the one of before cannot be read now, another would be another process to the cluster.
+    // Fail on a read error: with a new incarnation, the cluster would see a different process.
     if (bytes instanceof QuorateError && bytes.code !== 'file-not-found') return then(bytes);
     const known = bytes instanceof QuorateError ? undefined : decode(bytes);
     if (known !== undefined) return then(known);
@@ -42,7 +42,7 @@ function encode(incarnation: number): Uint8Array {
   return content;
 }
 
-/** Undefined where it is not whole: nobody was asked with that. */
+/** Returns undefined for an incomplete file, whose incarnation was never sent in a request. */
 function decode(content: Uint8Array): number | undefined {
   if (content.length !== FILE_BYTES) return undefined;
   const view = new DataView(content.buffer, content.byteOffset, content.length);

@@ -16,15 +16,17 @@ import { decodeJoined, type JoinCall, type Joined } from './join-call.ts';
 import { WaitingNotice, whySilent } from './waiting-notice.ts';
 
 export interface JoiningInit {
-  /** How the process presents itself. */
+  /** The join request to send. */
   readonly call: JoinCall;
-  /** How it presents itself to others that have no cluster either. */
+  /** The status reported to peers that have no cluster either. */
   readonly standing: BootstrapStatus;
-  /** The token that its cluster was founded with; empty where it was told none. */
+  /** The expected cluster token, or empty if none is configured. */
   readonly token: string;
-  /** Whether it may take the place of a member of its name that has lost its disk. */
+  /** The cluster to join, or 0 for any. */
+  readonly clusterId: number;
+  /** Whether it may replace a member with the same name that lost its disk. */
   readonly replaces: boolean;
-  /** Whom to ask, as far as is known now. */
+  /** The currently known addresses to try. */
   readonly addresses: () => readonly string[];
   readonly peers: {
     readonly settings: PeerSettings;
@@ -32,17 +34,17 @@ export interface JoiningInit {
     readonly mac: Self['mac'];
   };
   readonly nowMs: number;
-  /** Takes what is to be done. */
+  /** The array that effects are appended to. */
   readonly effects: Effect[];
   readonly joined: (answer: Joined) => void;
   readonly failed: (error: QuorateError) => void;
 }
 
-/** Between two rounds of asking. */
+/** The delay before retrying a failed attempt. */
 const ASK_AGAIN_MS = 500;
 const ANSWER_MS_MAX = 2000;
 
-/** Asks members of a cluster to be let in, until one of them answers. */
+/** Sends join requests to a cluster's members in turn, until one admits this process. */
 export class Joining implements PeerHandler {
   readonly #init: JoiningInit;
   readonly #peers: Peers;
@@ -51,7 +53,7 @@ export class Joining implements PeerHandler {
   #asked = false;
   #nowMs: number;
   #askMs = 0;
-  /** What came of asking at each address, the last time. */
+  /** The last error for each address. */
   readonly #tried = new Map<string, string>();
   #address = '';
   readonly #notice: WaitingNotice;
@@ -63,7 +65,7 @@ export class Joining implements PeerHandler {
     const { settings, random, mac } = init.peers;
     const { incarnation } = init.call;
     this.#peers = new Peers({
-      self: { clusterId: 0, member: 0, incarnation, features: knownFeatures, mac },
+      self: { clusterId: init.clusterId, member: 0, incarnation, features: knownFeatures, mac },
       settings,
       handler: this,
       random,
@@ -79,7 +81,7 @@ export class Joining implements PeerHandler {
     } else if (event.type.startsWith('link-')) {
       this.#peers.handle(event as Parameters<Peers['handle']>[0]);
       this.#ask();
-      // Nobody is there: somebody else may be, or soon.
+      // The connection failed, so try the next address soon.
       const lost = event.type === 'link-closed' && event.link === this.#link && !this.#asked;
       if (lost) this.#askMs = Math.min(this.#askMs, this.#nowMs + ASK_AGAIN_MS);
       if (lost && event.error !== null) this.#tried.set(this.#address, whySilent(event.error));
@@ -112,7 +114,7 @@ export class Joining implements PeerHandler {
     this.#call(callKinds.standing, encodeBootstrapStatus(this.#init.standing), (result) => {
       const said = standingIn(result);
       const { cluster } = said instanceof QuorateError ? {} : said;
-      // Who does not say how its cluster began, as an earlier release, is asked all the same.
+      // If the peer does not report its initial state, as in older releases, join anyway.
       if (!hasOtherToken(this.#init.token, cluster?.beginning)) return this.#askToEnter();
       this.#init.failed(otherTokenError());
     });
@@ -121,7 +123,7 @@ export class Joining implements PeerHandler {
   #askToEnter(): void {
     if (!this.#init.replaces) return this.#askToJoin();
     this.#call(callKinds.replace, encodeJson(this.#init.call), (result) => {
-      // An earlier release does not know the question, and lets in who has a name of its own.
+      // Older releases do not know this call, but admit any process whose name is not taken.
       const mayJoin = result.ok || result.error.code === 'unknown-member';
       if (mayJoin) this.#askToJoin();
       else this.#answered(result);
@@ -150,12 +152,12 @@ export class Joining implements PeerHandler {
     }
   }
 
-  /** Somebody else may have the name again: then it is replaced when that one is gone. */
+  /** Another process may have taken the name again. Retry, to replace it once it is gone. */
   #isReplacing({ code }: QuorateError): boolean {
     return this.#init.replaces && code === 'name-taken';
   }
 
-  // A process that is no member yet is told nothing else.
+  // Until it has joined, a process serves only status requests.
 
   call({ kind }: Question, answer: (result: CallResult) => void): void {
     if (kind === callKinds.standing) {
@@ -174,7 +176,7 @@ export class Joining implements PeerHandler {
   dropped(): void {}
 
   refused(_peer: number, error: QuorateError, { dialed }: RefusalOrigin): void {
-    // Those who dial this process are told what is wrong, and it is not an answer to what was asked.
+    // Rejections of incoming links are reported to the dialer, and do not affect this join attempt.
     if (!dialed) return;
     this.#tried.set(this.#address, error.message);
     const fatal = error.code === 'wrong-secret' || error.code === 'version-mismatch';

@@ -10,12 +10,12 @@ import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
 import { type GroupId, SYSTEM_GROUP } from '../ids.ts';
 
-/** Groups handed over at one look. */
+/** The maximum number of groups transferred in one round. */
 const HAND_OVERS_MAX = 4;
 
 export class LeaderBalancer {
   readonly #context: Context;
-  /** When leaders were last looked at. */
+  /** When the last round ran. */
   #atMs: number;
 
   constructor(context: Context) {
@@ -23,7 +23,7 @@ export class LeaderBalancer {
     this.#atMs = context.nowMs;
   }
 
-  /** Time has passed: hands some groups over, if it is time for that. */
+  /** Runs a balancing round if one is due. */
   tick(): void {
     const { nowMs, settings } = this.#context;
     if (nowMs - this.#atMs < settings.spreadLeadersMs) return;
@@ -33,7 +33,7 @@ export class LeaderBalancer {
   }
 }
 
-/** Hands some groups over; returns which. */
+/** Starts leadership transfers, and returns the affected groups. */
 function spreadLeaders({ self, replicas }: Context): readonly GroupId[] {
   const leads = new Map<MemberId, number>();
   const own: Replica[] = [];
@@ -56,7 +56,7 @@ function spreadLeaders({ self, replicas }: Context): readonly GroupId[] {
   return given;
 }
 
-/** The voter that leads least, if it could take over at once and that made things more even. */
+/** The up-to-date voter that leads the fewest groups, if a transfer would improve the balance. */
 function poorest(
   { raft }: Replica,
   self: MemberId,

@@ -25,24 +25,24 @@ import { WaitingNotice } from './waiting-notice.ts';
 export interface LostDisksInit {
   readonly system: SystemMachine;
   readonly presence: Presence;
-  /** The cluster's first state, where this member is one of the founders. */
+  /** The cluster's initial state, if this is one of the initial members. */
   readonly beginning: SystemState | undefined;
-  /** Whether members come and go only by an operator's word. */
+  /** Whether only an operator can add and remove members. */
   readonly isOperated: boolean;
-  /** Whether a process may join from this address: nobody is let go for one that may not. */
+  /** Whether a process may join from this address. No member is removed for one that may not. */
   readonly admits: (address: string) => boolean;
   readonly hasSecret: boolean;
 }
 
-/** Who was heard of for so long is still there, or comes again. */
+/** A replacement process seen within this time is assumed to be running or about to return. */
 const HEARD_MS_MAX = 60_000;
 
 export class LostDisks {
   readonly #context: Context;
   readonly #init: LostDisksInit;
-  /** When somebody with the name of a member, and another directory, was heard last. */
+  /** For each member, when a process with its name but a different directory was last seen. */
   readonly #heardMs = new Map<MemberId, number>();
-  /** Who was let go last, and has not come back yet. */
+  /** The last member removed for replacement, which may not have rejoined yet. */
   #replaced: { readonly name: string; readonly untilMs: number } | undefined;
   #notice: WaitingNotice | undefined;
 
@@ -51,7 +51,7 @@ export class LostDisks {
     this.#init = init;
   }
 
-  /** Somebody with an empty directory asks what this process is. */
+  /** Handles a status request from a process with an empty directory. */
   standing(payload: Uint8Array): Uint8Array {
     const { system, beginning, presence } = this.#init;
     const asking = decodeBootstrapStatus(payload);
@@ -66,8 +66,8 @@ export class LostDisks {
   }
 
   /**
-   * Somebody wants to come back in the place of the member whose name it has. Answers when nothing is
-   * in its way any more; until then with an error that says why not yet.
+   * Handles a request to replace the member with the caller's name. Succeeds once the caller can
+   * join, and until then fails with an error that gives the reason.
    * @throws QuorateError
    */
   replace(question: Question, answer: (result: CallResult) => void): void {
@@ -86,7 +86,7 @@ export class LostDisks {
     const old = this.#formerLife(call);
     const { leader, role } = this.#context.system;
     if (old !== undefined) {
-      // A member has passed on only what it has checked.
+      // A request forwarded by a member has already been checked.
       if (question.from === NOBODY) this.#checkProof(question, old);
       this.#note(old);
     }
@@ -100,7 +100,7 @@ export class LostDisks {
     }, nowMs + settings.callMsMax);
   }
 
-  /** The leader knows best, and does one at a time. */
+  /** Forwards to the leader, which has the latest state and serializes replacements. */
   #passOn(
     { from, payload }: Question,
     leader: MemberId,
@@ -148,7 +148,7 @@ export class LostDisks {
     });
   }
 
-  /** The member that has the name of somebody with another directory. */
+  /** The member that has the caller's name but a different incarnation. */
   #formerLife(call: Pick<JoinCall, 'name' | 'incarnation'>): MemberRecord | undefined {
     const { members } = this.#init.system.state;
     return members.find(({ name, incarnation }) => {
@@ -156,7 +156,7 @@ export class LostDisks {
     });
   }
 
-  /** Removed members that still are part of a group. */
+  /** Removed members that are still in a group's configuration. */
   #leaving(): readonly MemberId[] {
     const { system } = this.#init;
     return [...this.#context.replicas.values()].flatMap(({ configuration }) => {
@@ -165,7 +165,10 @@ export class LostDisks {
     });
   }
 
-  /** Who is to come back before the next one: one at a time, so that most always have everything. */
+  /**
+   * The member that must finish rejoining first. Replacing one at a time ensures that a majority
+   * always has all the data.
+   */
   #underWay(name: string): string | undefined {
     const { members } = this.#init.system.state;
     const { peers } = this.#context;
@@ -212,7 +215,7 @@ export class LostDisks {
     if (isFirst || this.#notice.isDue(nowMs)) this.#context.say('error', {}, lost);
   }
 
-  /** What to do where so many disks are lost that nothing can be decided any more. */
+  /** Recovery instructions, if so many disks are lost that the cluster has no quorum. */
   #lostMajority(): string | undefined {
     const { voters } = this.#context.system.configuration;
     const lost = voters.filter((id) => this.#isLost(id));
@@ -227,8 +230,8 @@ export class LostDisks {
   }
 
   /**
-   * Whether somebody else has a member's name, and the member itself is gone: a second process that
-   * was started by mistake takes nothing from the first.
+   * Whether another process claims a member's name and the member itself is unresponsive. A
+   * duplicate started by mistake must not displace a running member.
    */
   #isLost(id: MemberId): boolean {
     const { nowMs, peers, settings } = this.#context;

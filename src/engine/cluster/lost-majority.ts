@@ -18,17 +18,17 @@ import type { Identity } from '../log/identity.ts';
 import type { MemberLog } from '../log/member-log.ts';
 import { encodeSystemCommand } from './system-machine.ts';
 
-/** What was done to a survivor's log. */
+/** Describes the change to one group in the survivor's log. */
 export interface StoodAlone {
   readonly group: GroupId;
-  /** What it holds up to here counts from now on. */
+  /** The survivor's entries up to this index are now committed. */
   readonly lastIndex: number;
   readonly term: number;
 }
 
 /**
- * Hands the log what makes its member the only one. It counts once the log has been flushed and
- * closed. The system group must be among the log's groups.
+ * Appends the entries that make this member the only one. They take effect once the log is flushed
+ * and closed. The log must contain the system group.
  */
 export function standAlone(log: MemberLog, identity: Identity): readonly StoodAlone[] {
   const groups = [...log.groups()].filter((group) => group.lastIndex() > 0);
@@ -46,7 +46,7 @@ function append(
   { datas, identity }: { datas: readonly Uint8Array[]; identity: Identity },
 ): StoodAlone {
   const last = group.last();
-  // As if it had won an election: no other leader can have made entries of this term.
+  // Start a new term, as if after an election, so that no other leader has entries in it.
   const term = Math.max(group.hardState.term, last.term) + 1;
   const entries = datas.map((data, i): Entry => {
     const type = i === 0 ? 'configuration' : 'normal';
@@ -55,7 +55,7 @@ function append(
   const commit = last.index + entries.length;
   const hardState = { term, vote: identity.memberId, commit };
   log.append({ group: group.id, entries, hardState });
-  // There is nobody left who could give back what is lost.
+  // No peer is left to repair lost entries from.
   log.clearSuspect(group.id);
   return { group: group.id, lastIndex: last.index, term };
 }

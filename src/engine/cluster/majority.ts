@@ -9,18 +9,18 @@ import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
 import type { SystemMachine } from './system-machine.ts';
 
-/** A member that was restarted is back by then. */
+/** Long enough for a restarting member to return. */
 const GONE_AFTER_MS = 30_000;
-/** By then a broken link is back, where nothing else is wrong. */
+/** Long enough for a broken link to reconnect, if nothing else is wrong. */
 const SAY_AFTER_MS = 4000;
 
 export class Majority {
   readonly #context: Context;
   readonly #system: SystemMachine;
-  /** Since when there is none; undefined while there is. */
+  /** When the quorum was lost; undefined while there is one. */
   #lostMs: number | undefined;
   #isSaid = false;
-  /** Of whom was said last that they are gone. */
+  /** The names in the last warning about unreachable voters. */
   #gone = '';
 
   constructor(context: Context, system: SystemMachine) {
@@ -28,15 +28,12 @@ export class Majority {
     this.#system = system;
   }
 
-  /** Who votes in the system group and is not reached: name, address, and what went wrong last. */
+  /** The system group's unreachable voters, each with its name, address and last error. */
   get missing(): readonly string[] {
     return this.#missingIn(this.#context.system);
   }
 
-  /**
-   * Why a group decides nothing at present, to be put behind what was waited for; empty where nothing
-   * is known to be in its way.
-   */
+  /** Why a group cannot commit, as an error message suffix; empty if no cause is known. */
   obstacle(replica: Replica): string {
     if (replica.leader !== NOBODY) return '';
     const missing = this.#missingIn(replica);
@@ -44,7 +41,7 @@ export class Majority {
     return `: the group has no leader, and there is no connection to ${missing.join(', ')}`;
   }
 
-  /** Time has passed: a majority that is gone, or back, is told. */
+  /** Logs when the quorum is lost or restored. */
   tick(): void {
     const { nowMs, system } = this.#context;
     const { voters, votersOutgoing } = system.configuration;
@@ -68,7 +65,7 @@ export class Majority {
     this.#context.say('warn', { missing }, text);
   }
 
-  /** One of the members says it: who leads the system group. */
+  /** Warns if one more failure would lose the quorum. Only the system group's leader logs this. */
   #lookForGone(): void {
     const { peers, system } = this.#context;
     const { voters } = system.configuration;

@@ -14,35 +14,42 @@ import { emptyBytes, type MemberId } from '../../raft/entry.ts';
 import type { Status } from '../../raft/status.ts';
 import { bestSuccessor, type Links } from '../group/transfers.ts';
 
-/** The next step towards `wanted`; undefined where none is needed or possible now. */
+/** One step towards the desired configuration. */
 export type Step =
   | { readonly type: 'change'; readonly change: ConfigurationChange }
   | { readonly type: 'transfer'; readonly target: MemberId };
 
 /** How far a learner may lag behind the last index and still count as caught up. */
 const PROMOTE_LAG_ENTRIES_MAX = 1000;
+/** The same for committed bytes. Once it votes, writes may have to wait until it has them all. */
+const PROMOTE_LAG_BYTES_MAX = 4 * 2 ** 20;
 
-/** What the members shall be. */
+/** The desired membership. */
 export interface Wanted {
   readonly members: ReadonlySet<MemberId>;
-  /** Those among them that are not to vote yet. */
+  /** The members that must not vote yet. */
   readonly learners: ReadonlySet<MemberId>;
 }
 
-/** Whether the members vote and nobody else takes part, as nearly always: then there is no step. */
+/** Whether the configuration is exactly the members, all voting. This usual case needs no step. */
 export function allVote({ voters, learners }: ConfigurationState, { members }: Wanted): boolean {
   if (learners.length > 0 || voters.length !== members.size) return false;
   return voters.every((voter) => members.has(voter));
 }
 
-/** @param status a leader's */
+/**
+ * Returns the next step, or undefined if none is needed or possible now.
+ * @param status the leader's status
+ * @param bytesAt the size of the leader's entry at an index
+ */
 export function nextStep(
   status: Status,
   { members: wanted, learners: staying }: Wanted,
   links: Links,
+  bytesAt: (index: number) => number,
 ): Step | undefined {
   const { configuration, transferTarget } = status;
-  // A joint configuration is left by its leader; a transfer ends by itself.
+  // The leader leaves a joint configuration automatically, and a transfer ends by itself.
   if (isJoint(configuration) || transferTarget !== 0) return undefined;
   const { voters, learners } = configuration;
   const gone = status.progress.find(({ member, active }) => {
@@ -56,12 +63,12 @@ export function nextStep(
   }
   for (const learner of learners) {
     const mayVote = wanted.has(learner) && !staying.has(learner);
-    if (mayVote && caughtUp(status, learner)) return change('add-voter', learner);
+    if (mayVote && caughtUp(status, learner, bytesAt)) return change('add-voter', learner);
   }
   for (const member of [...learners, ...voters]) {
     if (wanted.has(member)) continue;
     if (member !== status.id) return change('remove-member', member);
-    // The leader itself is to go: the best of those who stay takes over and goes on.
+    // The leader itself is leaving: transfer to the best remaining voter, which then removes it.
     const staysHere = (each: MemberId): boolean => wanted.has(each) && links.isUp(each);
     const target = bestSuccessor(status, { isUp: staysHere });
     return target === undefined ? undefined : { type: 'transfer', target };
@@ -69,10 +76,18 @@ export function nextStep(
   return undefined;
 }
 
-function caughtUp({ progress, lastIndex }: Status, learner: MemberId): boolean {
+/** Whether a learner is close enough to the leader to vote. */
+export function caughtUp(
+  { progress, lastIndex, commit }: Status,
+  learner: MemberId,
+  bytesAt: (index: number) => number,
+): boolean {
   const known = progress.find(({ member }) => member === learner);
   if (known === undefined || !known.active || known.state !== 'replicate') return false;
-  return known.match + PROMOTE_LAG_ENTRIES_MAX >= lastIndex;
+  if (known.match + PROMOTE_LAG_ENTRIES_MAX < lastIndex) return false;
+  let lagBytes = 0;
+  for (let index = known.match + 1; index <= commit; index++) lagBytes += bytesAt(index);
+  return lagBytes <= PROMOTE_LAG_BYTES_MAX;
 }
 
 function change(type: 'add-learner' | 'add-voter' | 'remove-member', member: MemberId): Step {

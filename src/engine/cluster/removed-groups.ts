@@ -18,7 +18,7 @@ import type { GroupId } from '../ids.ts';
 import type { SnapshotWork } from '../snapshots/snapshot-work.ts';
 import type { SystemMachine } from './system-machine.ts';
 
-/** Who knows of groups, and has to forget one that is gone. */
+/** The components that hold per-group state, which must be dropped when a group is removed. */
 export interface GroupKeepers {
   readonly system: SystemMachine;
   readonly snapshots: SnapshotWork;
@@ -34,7 +34,7 @@ export class RemovedGroups {
   readonly #keepers: GroupKeepers;
   /** Whether {@link run} has something to do. */
   due = true;
-  /** How many groups were ever removed, when the last look was complete. */
+  /** The count of removed groups at the last complete run. */
   #seen: number | undefined;
 
   constructor(context: Context, keepers: GroupKeepers) {
@@ -42,13 +42,13 @@ export class RemovedGroups {
     this.#keepers = keepers;
   }
 
-  /** The system group's state has changed: whether {@link run} is due now. */
+  /** Called when the system group's state changes. Returns whether {@link run} is now due. */
   look(): boolean {
     this.due = this.#keepers.system.removedGroupCount !== this.#seen;
     return this.due;
   }
 
-  /** Not from within a replica's own work. */
+  /** Must not be called while a replica is being processed. */
   run(): void {
     const { log, replicas } = this.#context;
     const { system, snapshots } = this.#keepers;
@@ -58,7 +58,7 @@ export class RemovedGroups {
     for (const id of held) {
       if (!system.isRemovedGroup(id)) continue;
       const replica = replicas.get(id);
-      // A snapshot that it takes in just now is waited for.
+      // Wait for a snapshot install to finish first.
       if (replica?.isInstalling === true) isComplete = false;
       else this.#remove(id, replica);
     }
@@ -76,7 +76,7 @@ export class RemovedGroups {
     });
   }
 
-  /** Nothing happens to the replica any more, and whoever waits is told. */
+  /** Detaches the replica from all components, and fails its pending requests. */
   #forget(replica: Replica): void {
     const { id: group } = replica;
     const { appends, lost, hashes, transfers } = this.#keepers;

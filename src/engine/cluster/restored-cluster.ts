@@ -10,6 +10,7 @@
  * rejected.
  */
 
+import { stringifyJson } from '../../base/json.ts';
 import { emptyConfiguration } from '../../raft/configuration.ts';
 import type { MemberId, Position } from '../../raft/entry.ts';
 import type { KeptMark } from '../group/machine.ts';
@@ -21,14 +22,14 @@ import type { SystemState } from './system-machine.ts';
 /** The first position of a group that was restored. */
 export const restoredOrigin: Position = { term: origin.term, index: origin.index + 1 };
 
-/** What a restored cluster is to its founders. */
+/** The starting state for the initial members of a restored cluster. */
 export interface RestoredCluster {
   readonly state: SystemState;
-  /** What the store of the group's machine is marked with. */
+  /** The mark to write to the machine's store. */
   readonly mark: KeptMark;
 }
 
-/** @param restored tells the state from all others: a checksum */
+/** @param restored a checksum that identifies the restored state */
 export function restoredCluster(init: {
   readonly founders: readonly Founder[];
   readonly token: string;
@@ -38,7 +39,7 @@ export function restoredCluster(init: {
   const { founders, token, groupName, restored } = init;
   const founding = foundingState(
     founders,
-    clusterIdFrom(JSON.stringify([token, restored]), founders),
+    clusterIdFrom(stringifyJson([token, restored]), founders),
   );
   const voters: MemberId[] = founding.members.map(({ id }) => id);
   const id = founding.nextGroupId;

@@ -4,48 +4,59 @@
  * Group configurations follow it (see `reconcile.ts`). Commands are rare, so they are JSON, which
  * is readable in a dump. Member and group ids are allocated here and never reused.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import { type Features, noFeatures } from '../../base/features.ts';
+import { parseJson, stringifyJson } from '../../base/json.ts';
+import { withoutAdditions } from '../../base/prototypes.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import { featureMissing } from '../group/feature-names.ts';
 import type { CommandContext, Machine, MachineRestore, Outcome } from '../group/machine.ts';
 import type { GroupId } from '../ids.ts';
+import {
+  checkRevision,
+  checkUnpaired,
+  type Roles,
+  type RolesCommand,
+  rolesWithout,
+} from './roles.ts';
 
-/** A member as the cluster knows it. */
+/** A member's entry in the system state. */
 export interface MemberRecord {
   readonly id: MemberId;
   readonly name: string;
-  /** The life of its directory; undefined until it was first started. */
+  /** The incarnation of its directory; undefined until it first starts. */
   readonly incarnation: number | undefined;
   /** Where other members reach it: host:port. */
   readonly address: string;
-  /** What the application says of it: where its own clients reach it, for instance. */
+  /** Application metadata, such as the address that its clients connect to. */
   readonly tags: Readonly<Record<string, string>>;
-  /** Set for a member that stays a learner, however well it keeps up, until it is promoted. */
+  /** Set for a member that stays a learner until it is promoted, even once it has caught up. */
   readonly awaitsPromotion?: true;
 }
 
-/** A group as the cluster knows it. */
+/** A group's entry in the system state. */
 export interface GroupRecord {
   readonly id: GroupId;
   readonly name: string;
-  /** Who votes in it at its beginning, where it stands at index 1 with nothing applied. */
+  /** Its initial voters, at index 1 with nothing applied. */
   readonly voters: readonly MemberId[];
   /**
-   * The group begins with a state that was restored, which those voters have in a snapshot or a log
-   * of their own: one that has neither must not begin it empty. It names the restoring.
+   * Identifies the restore that created the group. The initial voters have the restored state in
+   * their own snapshot or log. A voter that has neither must not start the group empty.
    */
   readonly restored?: string;
 }
 
 export type SystemCommand =
+  | RolesCommand
   | {
       readonly type: 'add-member';
       readonly name: string;
       readonly incarnation: number;
       readonly address: string;
       readonly tags: Readonly<Record<string, string>>;
-      /** What it knows beyond the first release. */
+      /** The features that the joining member supports. */
       readonly features?: readonly string[];
     }
   | {
@@ -55,25 +66,34 @@ export type SystemCommand =
       readonly address?: string;
       readonly tags?: Readonly<Record<string, string>>;
     }
-  | { readonly type: 'remove-member'; readonly id: MemberId }
-  /** Whoever joins from this address is to await its promotion, or not any more. */
+  | {
+      readonly type: 'remove-member';
+      readonly id: MemberId;
+      /** Rejects the command unless this many members have been removed. Needs `member-checks`. */
+      readonly removedBefore?: number;
+    }
+  /** Sets or clears whether a member that joins from this address must wait for promotion. */
   | { readonly type: 'announce-learner'; readonly address: string }
   | { readonly type: 'retract-learner'; readonly address: string }
   | { readonly type: 'promote-member'; readonly id: MemberId }
   | { readonly type: 'add-group'; readonly name: string; readonly voters: readonly MemberId[] }
   | ({ readonly type: 'restore-group' } & Required<Omit<GroupRecord, 'id'>>)
   | { readonly type: 'remove-group'; readonly id: GroupId }
-  /** Of the members only this one is left; it has a part in these groups. See lost-majority.ts. */
+  /**
+   * Removes all other members. `groups` are those that this one has data for. See lost-majority.ts.
+   */
   | { readonly type: 'stand-alone'; readonly id: MemberId; readonly groups: readonly GroupId[] };
 
-/** What all members agree on: who they are, and which groups there are. */
+/** The replicated list of members and groups. */
 export interface SystemState {
   readonly clusterId: number;
   readonly members: readonly MemberRecord[];
-  /** Ids that were members; they never are again. */
+  /** The ids of removed members, which are never reused. */
   readonly removed: readonly MemberId[];
-  /** Addresses from which members are to join that await their promotion. */
+  /** Members that join from these addresses stay learners until they are promoted. */
   readonly learnerAddresses?: readonly string[];
+  /** Absent unless the cluster has managed its own membership. */
+  readonly roles?: Roles;
   readonly groups: readonly GroupRecord[];
   readonly nextMemberId: MemberId;
   readonly nextGroupId: GroupId;
@@ -86,7 +106,7 @@ export class SystemMachine implements Machine {
   #state: SystemState;
   readonly #changed: () => void;
   readonly #former = new Map<MemberId, MemberRecord>();
-  /** The state's groups once more: there may be tens of thousands. */
+  /** Indexes of the state's groups, of which there may be tens of thousands. */
   #groupsByName = new Map<string, GroupRecord>();
   #groupIds = new Set<GroupId>();
 
@@ -105,16 +125,20 @@ export class SystemMachine implements Machine {
     return this.#state.members.find((member) => member.id === id);
   }
 
-  /** What was known of a member when it was removed, as long as this process remembers. */
+  /** The last record of a removed member. Held in memory only. */
   formerMember(id: MemberId): MemberRecord | undefined {
     return this.#former.get(id);
+  }
+
+  get roles(): Roles | undefined {
+    return Object.hasOwn(this.#state, 'roles') ? this.#state.roles : undefined;
   }
 
   groupNamed(name: string): GroupRecord | undefined {
     return this.#groupsByName.get(name);
   }
 
-  /** Whether there was a group of that id, and is none any more. */
+  /** Whether a group with this id existed and was removed. */
   isRemovedGroup(id: GroupId): boolean {
     return id !== 0 && id < this.#state.nextGroupId && !this.#groupIds.has(id);
   }
@@ -128,7 +152,7 @@ export class SystemMachine implements Machine {
     try {
       const command = decodeSystemCommand(bytes);
       if (command.type === 'add-member') checkFeatures(command, features);
-      const value = this.#take(command);
+      const value = withoutAdditions(() => this.#take(command));
       this.#changed();
       return { ok: true, value };
     } catch (error) {
@@ -144,7 +168,7 @@ export class SystemMachine implements Machine {
       case 'update-member':
         return this.#updateMember(command);
       case 'remove-member':
-        return this.#removeMember(command.id);
+        return this.#removeMember(command);
       case 'announce-learner':
         return this.#announceLearner(command.address);
       case 'retract-learner':
@@ -152,17 +176,31 @@ export class SystemMachine implements Machine {
       case 'promote-member':
         return this.#promoteMember(command.id);
       case 'add-group':
-        return this.#addGroup({ name: command.name, voters: command.voters });
+        return this.#addGroup({ name: command.name, voters: this.roles?.voters ?? command.voters });
       case 'restore-group':
         return this.#restoreGroup(command);
       case 'remove-group':
         return this.#removeGroup(command.id);
       case 'stand-alone':
         return this.#standAlone(command);
+      case 'assign-voters':
+        return this.#assignVoters(command);
+      case 'remove-standby':
+        checkRevision(this.roles, command);
+        return this.#removeMember({ type: 'remove-member', id: command.id });
     }
   }
 
-  /** The same directory asking again, after an answer was lost, gets the same id. */
+  #assignVoters(command: RolesCommand & { type: 'assign-voters' }): void {
+    checkRevision(this.roles, command);
+    const { type: _, after, evicted, ...assigned } = command;
+    for (const id of assigned.voters ?? []) this.#known(id);
+    this.#state = { ...this.#state, roles: { ...assigned, revision: after + 1 } };
+    if (evicted !== undefined && this.member(evicted) !== undefined)
+      this.#removeMember({ type: 'remove-member', id: evicted });
+  }
+
+  /** Idempotent: a retry with the same incarnation, after a lost response, gets the same id. */
   #addMember(command: SystemCommand & { type: 'add-member' }): MemberRecord {
     const { name, incarnation, address, tags } = command;
     const { members, nextMemberId } = this.#state;
@@ -229,15 +267,21 @@ export class SystemMachine implements Machine {
     return updated;
   }
 
-  #removeMember(id: MemberId): MemberRecord {
+  #removeMember(command: SystemCommand & { type: 'remove-member' }): MemberRecord {
+    const { id } = command;
     const known = this.#known(id);
     const { members, removed } = this.#state;
     if (members.length === 1) {
       throw new QuorateError('unsafe-change', 'the last member cannot be removed');
     }
+    if (Object.hasOwn(command, 'removedBefore') && command.removedBefore !== removed.length) {
+      throw new QuorateError('unsafe-change', 'another member was removed at the same time');
+    }
+    const roles = this.roles && { roles: rolesWithout(this.roles, id) };
     this.#former.set(id, known);
     this.#state = {
       ...this.#state,
+      ...roles,
       members: members.filter((member) => member.id !== id),
       removed: [...removed, id],
     };
@@ -250,9 +294,10 @@ export class SystemMachine implements Machine {
     for (const other of others) this.#former.set(other.id, other);
     this.#state = {
       ...this.#state,
+      ...(this.roles && { roles: { revision: this.roles.revision + 1 } }),
       members: [self],
       removed: [...this.#state.removed, ...others.map((other) => other.id)],
-      // A group that it has never taken part in begins here once more.
+      // Groups that the survivor has no data for restart empty, with it as the only voter.
       groups: this.#state.groups.map((group) =>
         groups.includes(group.id) ? group : { id: group.id, name: group.name, voters: [id] },
       ),
@@ -273,7 +318,7 @@ export class SystemMachine implements Machine {
     throw new QuorateError('unknown-member', `member ${id} not found`);
   }
 
-  /** Opening a group that is there already gives that one. */
+  /** Returns the existing group if the name is taken. */
   #addGroup(group: Omit<GroupRecord, 'id'>): GroupRecord {
     const { groups, nextGroupId } = this.#state;
     const known = this.groupNamed(group.name);
@@ -288,9 +333,10 @@ export class SystemMachine implements Machine {
     return added;
   }
 
-  /** A restored group is always a new one; the same restoring asking again gets its own. */
+  /** A restore always creates a new group, but a retry of the same restore returns that group. */
   #restoreGroup(command: SystemCommand & { type: 'restore-group' }): GroupRecord {
     const { name, voters, restored } = command;
+    checkUnpaired(this.roles, 'restore a group');
     const added = this.#addGroup({ name, voters, restored });
     if (added.restored === restored) return added;
     throw new QuorateError('group-exists', `group ${name} already exists`);
@@ -306,7 +352,7 @@ export class SystemMachine implements Machine {
   }
 
   snapshot(): Iterator<Uint8Array, void> {
-    return [new TextEncoder().encode(JSON.stringify(this.#state))].values();
+    return [new TextEncoder().encode(stringifyJson(this.#state))].values();
   }
 
   restore(): MachineRestore {
@@ -317,7 +363,7 @@ export class SystemMachine implements Machine {
         text += decoder.decode(bytes, { stream: true });
       },
       finish: () => {
-        this.#state = JSON.parse(text + decoder.decode()) as SystemState;
+        this.#state = parseJson(text + decoder.decode()) as SystemState;
         this.#indexGroups();
         this.#changed();
       },
@@ -325,7 +371,7 @@ export class SystemMachine implements Machine {
   }
 }
 
-/** @throws QuorateError `version-mismatch` where a newcomer lacks what is in force */
+/** @throws QuorateError `version-mismatch` if the joining member lacks an active feature */
 function checkFeatures(
   { name, features: known = [] }: SystemCommand & { type: 'add-member' },
   inForce: Features,
@@ -335,10 +381,10 @@ function checkFeatures(
 }
 
 export function encodeSystemCommand(command: SystemCommand): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(command));
+  return new TextEncoder().encode(stringifyJson(command));
 }
 
-/** Only members write these, and each through {@link encodeSystemCommand}. */
+/** Needs no validation: only members write commands, through {@link encodeSystemCommand}. */
 function decodeSystemCommand(bytes: Uint8Array): SystemCommand {
-  return JSON.parse(new TextDecoder().decode(bytes)) as SystemCommand;
+  return parseJson(new TextDecoder().decode(bytes)) as SystemCommand;
 }

@@ -20,7 +20,7 @@ export class UnknownMembers {
     this.#cluster = cluster;
   }
 
-  /** @param refuse ends the link where its member is not among those that there are */
+  /** @param refuse closes the link if its peer is still not a known member */
   ask(link: LinkId, refuse: () => void): void {
     const { peers, nowMs, settings } = this.#context;
     const deadlineMs = nowMs + settings.callMsMax;

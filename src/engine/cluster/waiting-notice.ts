@@ -13,7 +13,7 @@ export class WaitingNotice {
     this.#afterMs = firstAfterMs;
   }
 
-  /** Whether it is to be said now; it is then taken as said. */
+  /** Whether a notice is due. If so, it counts as logged, and the interval doubles. */
   isDue(nowMs: number): boolean {
     if (nowMs - this.#sinceMs < this.#afterMs) return false;
     this.#sinceMs = nowMs;
@@ -22,7 +22,7 @@ export class WaitingNotice {
   }
 }
 
-/** Why somebody has not answered. That nobody is there is what a first start begins with. */
+/** Describes why a peer has not responded. A refused connection is normal on a first start. */
 export function whySilent({ code, message }: QuorateError): string {
   return code === 'connection-refused' ? 'not listening yet' : message;
 }

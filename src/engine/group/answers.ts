@@ -9,7 +9,7 @@ import { type ErrorCode, errorCodes, QuorateError } from '../../base/errors.ts';
 import { isPlainObject } from '../../base/type-checks.ts';
 import type { Machine, Outcome } from './machine.ts';
 
-// The wire's numbers: only ever append.
+// Wire identifiers. Only append to this list.
 const tags = {
   undefined: 0,
   null: 1,
@@ -26,7 +26,7 @@ const tags = {
 const depthMax = 64;
 const negative = 1;
 
-/** @throws QuorateError `answer-not-kept` where a value has no such form. */
+/** @throws QuorateError `answer-not-kept` if a value cannot be serialized */
 export function encodeOutcome(outcome: Outcome): Uint8Array {
   const writer = new ByteWriter(64);
   if (outcome.ok) {
@@ -63,7 +63,7 @@ export function decodeOutcome(bytes: Uint8Array): Outcome {
   return { ok: false, error: new QuorateError(known, message, facts) };
 }
 
-/** How a machine's outcomes are written: by itself, or as above. */
+/** Encodes an outcome with the machine's codec, or with the default one. */
 export function encodeFor(machine: Machine, outcome: Outcome): Uint8Array {
   return machine.encodeOutcome?.(outcome) ?? encodeOutcome(outcome);
 }
@@ -156,7 +156,7 @@ function readObject(reader: ByteReader, depth: number): Record<string, unknown> 
   for (let left = reader.count(2); left > 0; left--) {
     const name = text(reader);
     const field = readValue(reader, depth + 1);
-    // A field named `__proto__` is a field like any other.
+    // Treat a field named `__proto__` as an ordinary field.
     Object.defineProperty(value, name, {
       value: field,
       writable: true,

@@ -15,11 +15,11 @@ import type { ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { emptyBytes, type MemberId } from '../../raft/entry.ts';
 
-/** `command` is for the machine; the others are the engine's own. */
+/** A `command` goes to the machine. The engine handles the other kinds. */
 export type EntryKind = 'command' | 'hash-check' | 'features';
 
-// The wire's numbers: only ever append. An empty entry has no kind at all. 0 was a command without
-// a time, of a version that never was released.
+// Wire identifiers. Only append to this list. An empty entry has no kind. 0 was a command without a
+// time, in a version that was never released.
 const HASH_CHECK = 1;
 const COMMAND = 2;
 const GUARDED_COMMAND = 3;
@@ -35,9 +35,9 @@ export interface SessionMark {
   readonly sequence: number;
 }
 
-/** What is checked when a command is applied. */
+/** The conditions that are checked when a command is applied. */
 export interface Guards {
-  /** If not 0, the command takes effect only if its entry is of this term. */
+  /** If not 0, the command takes effect only if its entry has this term. */
   readonly requiredTerm: number;
   readonly session: SessionMark | undefined;
 }
@@ -48,24 +48,24 @@ export interface Envelope {
   readonly kind: EntryKind;
   readonly origin: MemberId;
   readonly sequence: number;
-  /** Whole ms since 1970, 0 … 2^48 − 1. */
+  /** Unix time in whole milliseconds, 0 … 2^48 − 1. */
   readonly timeMs: number;
   readonly guards: Guards;
-  /** A view on the entry's data. */
+  /** A view of the entry's data, not a copy. */
   readonly body: Uint8Array;
 }
 
-/** Sequences are whole numbers below this; they are drawn below half of it, to leave room. */
+/** Sequences are integers below this. They start below half of it, so that they can grow. */
 export const SEQUENCE_LIMIT = 2 ** 48;
 
-/** The longest name of a session's client. */
+/** The maximum length of a session's client id. */
 export const clientBytesMax = 256;
 
 const FIXED_BYTES = 6;
 const FENCE = 1;
 const SESSION = 2;
 
-/** The entry's data, in room from `slab`: the command is copied, and may change afterwards. */
+/** Encodes the entry in memory from `slab`. The command is copied, so the caller may reuse it. */
 export function wrap(envelope: Envelope, slab: ByteSlab): Uint8Array {
   const { kind, origin, sequence, timeMs, guards, body } = envelope;
   const guardBytes = guards === noGuards ? emptyBytes : encodeGuards(guards);
@@ -79,7 +79,7 @@ export function wrap(envelope: Envelope, slab: ByteSlab): Uint8Array {
     rest = Math.floor(rest / 128);
   }
   data[offset++] = rest;
-  // Six bytes, lowest first: both are large from the start, so a varint would save nothing.
+  // Six bytes each, little-endian. Both values are always large, so a varint would save nothing.
   offset = writeFixed(data, offset, sequence);
   offset = writeFixed(data, offset, timeMs);
   if (guardBytes.length > 0) data.set(guardBytes, offset);
@@ -105,8 +105,7 @@ function readFixed(data: Uint8Array, at: number): number {
 }
 
 /**
- * Read in place, without a reader: every entry passes through here on every member.
- *
+ * Decodes in place, without a reader, because every member runs this for every entry.
  * @throws QuorateError `malformed-message`
  */
 export function unwrap(data: Uint8Array): Envelope {

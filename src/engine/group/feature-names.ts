@@ -9,7 +9,7 @@ export function writeFeatures(writer: ByteWriter, features: Features): ByteWrite
   return writer;
 }
 
-/** @throws QuorateError `version-mismatch` where this release does not know one: a later one does */
+/** @throws QuorateError `version-mismatch` if a feature is from a later release */
 export function readFeatures(reader: ByteReader): Features {
   const names = reader.list(1, () => new TextDecoder().decode(reader.bytes()));
   for (const name of names) if (!isKnown(name)) throw featureMissing(name);
@@ -20,7 +20,7 @@ function isKnown(name: string): name is Feature {
   return (knownFeatures as readonly string[]).includes(name);
 }
 
-/** Why a member of an early release, or its program, cannot take part any more. */
+/** The error for a member whose release or program is too old for the cluster. */
 export function featureMissing(name: string, who = 'this release'): QuorateError {
   const text = `${who} does not support the feature "${name}", which the cluster uses: upgrade to a newer release`;
   return new QuorateError('version-mismatch', text, { details: { feature: name } });

@@ -48,7 +48,7 @@ export interface MachineRestore {
   drain?(done: Done): void;
 }
 
-/** What is kept with the state of a machine in a store, atomically. */
+/** Engine metadata that a machine's store persists atomically with its state. */
 export interface KeptMark {
   /** The last entry whose effects the store holds; commands up to there are never applied again. */
   readonly position: Position;
@@ -57,29 +57,34 @@ export interface KeptMark {
 }
 
 /**
- * State that outlives the process in a store of the machine's own. The machine gathers effects in
- * memory and writes them only when the engine says {@link Kept.flush}, so that the store always
- * holds all effects up to one position, and none beyond.
+ * State that the machine persists in its own store. The machine buffers changes in memory and
+ * writes them only when the engine calls {@link Kept.flush}, so the store always holds all changes
+ * up to one log position and none after it.
  */
 export interface Kept {
-  /** What the last flush that is synced was given; undefined where the store holds no whole state. */
+  /** The mark of the last synced flush, or undefined if the store holds no complete state. */
   mark(): KeptMark | undefined;
   /**
-   * Writes and syncs all that has been applied until this call, atomically with `mark`. `done` when
-   * {@link mark} tells it, or with why the store failed, which stops the member. One at a time;
-   * commands are applied meanwhile, and belong to the next flush.
+   * Writes and syncs everything applied before this call, atomically with `mark`. Call `done` once
+   * {@link mark} returns the new mark, or with the storage error, which stops the member. Only one
+   * flush runs at a time. Commands applied in the meantime belong to the next flush.
    */
   flush(mark: KeptMark, done: Done): void;
   /**
-   * Empties the store and the machine, as they were before the first command: no mark is left, and
-   * `done` says when that would survive a loss of power, or why the store failed. Called only before
-   * the group is open, where its state is to come from the other members. Without it such a replica
+   * Does a slice of the work that a flush or snapshot would otherwise do at once, and returns
+   * whether more is left. Commands are applied between calls, so it must outpace them.
+   */
+  prepare?(): boolean;
+  /**
+   * Resets the store and the machine to their state before the first command, and removes the mark.
+   * Call `done` once that is durable, or with the storage error. Called only before the group
+   * opens, when its state will be fetched from the other members. Without this method, the replica
    * cannot be repaired.
    */
   clear?(done: Done): void;
   /**
-   * How much waits in memory, asked after each turn: at `much` the engine flushes as soon as it can,
-   * at `full` it applies nothing more until a flush is done. By default never.
+   * How much unflushed state is in memory, polled after each turn. At `much`, the engine flushes as
+   * soon as it can. At `full`, it stops applying until a flush completes. Default: no pressure.
    */
   pressure?(): 'little' | 'much' | 'full';
 }
@@ -111,6 +116,12 @@ export interface Machine {
    * not change anything visible to reads, snapshots or hashes.
    */
   workAhead?(command: Uint8Array, position: Position): boolean;
+  /**
+   * A running count of the work that commands have done, in units of about 5 µs. The engine yields
+   * to the event loop after 1,000 units. It need not be equal on all replicas. Default: only the
+   * number and size of commands count.
+   */
+  readonly work?: number;
   /** Applies a command. Return a rejection as an outcome: throwing is a bug and halts the group. */
   apply(command: Uint8Array, context: CommandContext): Outcome;
   /**
@@ -146,6 +157,8 @@ export interface Machine {
    * program may not understand those entries. 0 or undefined requests nothing.
    */
   readonly outdatedUpTo?: number;
+  /** @internal Whether a command only records that time has passed, so a backup may defer it. */
+  onlyKeepsTime?(command: Uint8Array): boolean;
   /** Called after the log was compacted up to and including this index. */
   compacted?(index: number): void;
   /**

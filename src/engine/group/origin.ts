@@ -1,21 +1,20 @@
-/** How every group begins: with a snapshot at index 1 that holds its first configuration. */
+/** Every group starts with a snapshot at index 1 that holds its initial configuration. */
 import { emptyConfiguration } from '../../raft/configuration.ts';
 import { emptyBytes, type MemberId, NOBODY, type Position } from '../../raft/entry.ts';
 import type { GroupLog } from '../log/group-log.ts';
 import type { MemberLog } from '../log/member-log.ts';
 
-/** Where every group begins: nothing is applied, and its first configuration is in force. */
+/** The position at which every group starts: nothing applied, under its initial configuration. */
 export const origin: Position = { term: 1, index: 1 };
 
-/** Whether a snapshot is how a group begins: its state is in the message, or is nothing at all. */
+/** Whether this is a group's initial snapshot, whose state is inline in the message or empty. */
 export function isBeginning({ index }: Position): boolean {
   return index === origin.index;
 }
 
 /**
- * Makes a group begin at the {@link origin}, with `state` as what the machine starts with. A member
- * that has taken part already keeps its log, and only remembers how the group began, for as long as
- * that log begins there.
+ * Starts a group at the {@link origin}, with `state` as the machine's initial state. A member that
+ * already has a log keeps it, and records the initial snapshot only if the log still starts there.
  */
 export function beginAtOrigin(
   log: MemberLog,
@@ -25,7 +24,7 @@ export function beginAtOrigin(
 ): void {
   const configuration = { ...emptyConfiguration, voters };
   if (group.lastIndex() === 0) {
-    // A log that was damaged may have lost all but its term and vote.
+    // A corrupt log may have lost everything except its term and vote.
     const { term, vote } = group.hardState;
     const later = term > origin.term;
     const hardState = {

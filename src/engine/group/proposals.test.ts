@@ -29,7 +29,7 @@ describe('proposals of a member', () => {
     return pendings.map(({ ticket }) => ticket);
   }
 
-  /** How the tickets ended, each in a word. */
+  /** Summarizes each ticket's outcome. */
   function ends(): string[] {
     return answers.map(([ticket, outcome]) => {
       if (outcome.ok) return `${ticket} ${outcome.value}`;
@@ -39,7 +39,7 @@ describe('proposals of a member', () => {
     });
   }
 
-  it('go out together, in the order in which they came', () => {
+  it('are offered together, in arrival order', () => {
     add(1);
     add(2);
     expect(proposals.hasQueued).toBe(true);
@@ -51,7 +51,7 @@ describe('proposals of a member', () => {
     expect(proposals.size).toBe(2);
   });
 
-  it('are answered when they are applied, once', () => {
+  it('resolve once, when they are applied', () => {
     add(1);
     const [first] = proposals.offer(3);
     proposals.placed([first!], 3);
@@ -64,12 +64,12 @@ describe('proposals of a member', () => {
     expect(proposals.size).toBe(0);
   });
 
-  it('are nobody’s where the sequence is of an earlier life', () => {
+  it('ignore an applied entry that was proposed before a restart', () => {
     proposals.applied(12345, done);
     expect(ends()).toEqual([]);
   });
 
-  it('are refused beyond the limit', () => {
+  it('are rejected beyond the limit', () => {
     for (let ticket = 1; ticket <= 5; ticket++) add(ticket);
     expect(ends()).toEqual(['5 over-quota']);
     const [first] = proposals.offer(3);
@@ -80,7 +80,7 @@ describe('proposals of a member', () => {
     expect(proposals.size).toBe(4);
   });
 
-  it('wait for another leader when one refuses that does not lead, before those that came later', () => {
+  it('are requeued ahead of newer ones when a non-leader rejects them', () => {
     add(1);
     add(2);
     const offered = proposals.offer(3);
@@ -90,7 +90,7 @@ describe('proposals of a member', () => {
     expect(tickets(proposals.offer(4))).toEqual([1, 2, 3]);
   });
 
-  it('fail by name when a leader refuses them for what they are', () => {
+  it('fail with the error from the leader when it rejects them as invalid', () => {
     add(1);
     const offered = proposals.offer(3);
     proposals.refused(offered, 3, new QuorateError('entry-too-large', 'too large'));
@@ -98,7 +98,7 @@ describe('proposals of a member', () => {
     expect(proposals.size).toBe(0);
   });
 
-  it('of a required term fail when that has passed, others wait for the next', () => {
+  it('fail when their required term has passed, and are requeued if they require none', () => {
     add(1, { requiredTerm: 3 });
     add(2);
     const offered = proposals.offer(3);
@@ -107,7 +107,7 @@ describe('proposals of a member', () => {
     expect(tickets(proposals.offer(4))).toEqual([2]);
   });
 
-  it('are not offered again for a late refusal, once they were offered to a later leader', () => {
+  it('ignore a late rejection after they were offered to a newer leader', () => {
     add(1);
     const offered = proposals.offer(3);
     proposals.termBegan(4);
@@ -116,7 +116,7 @@ describe('proposals of a member', () => {
     expect(proposals.hasQueued).toBe(false);
   });
 
-  it('are offered again when the next term begins without them, unless they require the last', () => {
+  it('are offered again when the next term starts, unless they require the old term', () => {
     add(1);
     add(2, { requiredTerm: 3 });
     add(3);
@@ -127,7 +127,7 @@ describe('proposals of a member', () => {
     expect(tickets(proposals.offer(4))).toEqual([3]);
   });
 
-  it('of this term stay where they are when it begins', () => {
+  it('are not requeued when the term they were offered in starts', () => {
     add(1);
     proposals.offer(4);
     proposals.termBegan(4);
@@ -135,7 +135,7 @@ describe('proposals of a member', () => {
     expect(proposals.size).toBe(1);
   });
 
-  it('under a snapshot may have been applied', () => {
+  it('fail with maybeApplied when an installed snapshot may cover them', () => {
     add(1);
     proposals.offer(3);
     add(2);
@@ -145,7 +145,7 @@ describe('proposals of a member', () => {
     expect(proposals.size).toBe(1);
   });
 
-  it('are not certain to have had no effect while an earlier copy may lie behind a snapshot', () => {
+  it('report maybeApplied when requeued if a snapshot may cover an earlier attempt', () => {
     add(1, { deadlineMs: 100, session: { client: 'c', sequence: 1 } });
     proposals.offer(3);
     proposals.skipped(3);
@@ -154,7 +154,7 @@ describe('proposals of a member', () => {
     expect(ends()).toEqual(['1 no-leader maybe']);
   });
 
-  it('fail at their deadline: certainly not applied while queued, else perhaps', () => {
+  it('fail at their deadline, with maybeApplied unless they are still queued', () => {
     add(1, { deadlineMs: 100 });
     add(2, { deadlineMs: 300 });
     proposals.offer(3);
@@ -167,7 +167,7 @@ describe('proposals of a member', () => {
     expect(tickets(proposals.offer(3))).toEqual([4]);
   });
 
-  it('are not answered any more once their requester gave up', () => {
+  it('get no response after they are cancelled', () => {
     add(1);
     const offered = proposals.offer(3);
     add(2);
@@ -179,7 +179,7 @@ describe('proposals of a member', () => {
     expect(ends()).toEqual([]);
   });
 
-  it('all end when the member does', () => {
+  it('all fail when the member closes', () => {
     add(1);
     proposals.offer(3);
     add(2);

@@ -19,23 +19,23 @@ import type { Ticket } from '../ids.ts';
 import { type Envelope, noGuards, SEQUENCE_LIMIT, type SessionMark, wrap } from './envelope.ts';
 import type { Outcome } from './machine.ts';
 
-/** One proposal on its way: what the leader gets of it, and what it is here. */
+/** An in-flight proposal: the entry for the leader, plus local bookkeeping. */
 export interface Pending extends Proposal {
   readonly ticket: Ticket;
   readonly sequence: number;
   readonly requiredTerm: number;
   readonly deadlineMs: number;
-  /** In a session: to offer it again can never give it a second effect. */
+  /** Whether its session deduplicates it, which makes it safe to offer again. */
   readonly repeatable: boolean;
-  /** Where it is: a `queued` one is in no log, but for what `mayBeBehind` says. */
+  /** A `queued` proposal is in no log, unless `mayBeBehind` is set. */
   state: 'queued' | 'offered' | 'placed';
-  /** An earlier copy may lie behind a snapshot that was installed here, and have taken effect. */
+  /** An earlier attempt may have taken effect in a snapshot that was installed here. */
   mayBeBehind: boolean;
-  /** Not `queued`: the only term in which it can have been appended. */
+  /** The only term in which it can have been appended. Meaningless while `queued`. */
   term: number;
 }
 
-/** How a ticket ends. */
+/** Delivers a ticket's outcome. */
 export type Answer = (ticket: Ticket, outcome: Outcome) => void;
 
 export class Proposals {
@@ -44,18 +44,18 @@ export class Proposals {
   readonly #limit: number;
   readonly #slab = new ByteSlab();
   #nextSequence: number;
-  /** Those that wait for a leader, in the order in which they shall go out. */
+  /** Proposals waiting for a leader, in sending order. */
   #queue: Pending[] = [];
-  /** All of them, by sequence. */
+  /** All in-flight proposals, by sequence. */
   readonly #pending = new RecentTable<Pending>();
-  /** No deadline of these is before this: until then there is nobody to look for. */
+  /** A lower bound on all deadlines. `expire` skips its scan until then. */
   #earliestMs = Number.POSITIVE_INFINITY;
 
   constructor(self: MemberId, random: Random, limit: number, answer: Answer) {
     this.#self = self;
     this.#answer = answer;
     this.#limit = limit;
-    // A random start tells this life's proposals from those of an earlier one.
+    // A random start distinguishes these proposals from those made before a restart.
     this.#nextSequence = random.uint32() * 2 ** 15 + (random.uint32() >>> 17);
     assert(
       this.#nextSequence < SEQUENCE_LIMIT / 2,
@@ -71,7 +71,7 @@ export class Proposals {
     return this.#queue.length > 0;
   }
 
-  /** Takes a command from a requester; beyond the limit it is refused at once. */
+  /** Queues a command, or rejects it immediately if too many are in flight. */
   add(request: {
     readonly ticket: Ticket;
     readonly command: Uint8Array;
@@ -112,7 +112,7 @@ export class Proposals {
     this.#queue.push(pending);
   }
 
-  /** Takes what is queued, to be offered now to the leader of `term`, and to no other. */
+  /** Dequeues all proposals, to be offered to the leader of `term` only. */
   offer(term: number): readonly Pending[] {
     const offered = this.#queue;
     this.#queue = [];
@@ -132,8 +132,8 @@ export class Proposals {
   }
 
   /**
-   * The leader of `term` refused these: no log holds them. They wait for another, or fail by name.
-   * A late refusal says nothing of what has been offered to a later leader since.
+   * The leader of `term` rejected these, so no log holds them. They are requeued or fail with
+   * `error`. A late rejection does not affect proposals that were since offered to a newer leader.
    */
   refused(offered: readonly Pending[], term: number, error: QuorateError): void {
     const again: Pending[] = [];
@@ -150,12 +150,12 @@ export class Proposals {
     this.#queue = again.concat(this.#queue);
   }
 
-  /** An entry of this member was applied; an unknown sequence is of an earlier life, or given up. */
+  /** Resolves an applied proposal. An unknown sequence predates a restart or was abandoned. */
   applied(sequence: number, outcome: Outcome): void {
     const pending = this.#pending.take(sequence);
     if (pending === undefined) return;
     if (pending.state === 'queued') {
-      // Its first copy lay behind the snapshot after all; the session sees to it that one counts.
+      // The first attempt committed after the snapshot. The session deduplicates the retry.
       assert(pending.repeatable, 'a proposal was applied without having been appended to a log');
       this.#queue = this.#queue.filter((queued) => queued !== pending);
     }
@@ -163,8 +163,8 @@ export class Proposals {
   }
 
   /**
-   * The first entry of `term` was applied. What could only be appended in an earlier term and has
-   * not been applied by now never will be: it may be offered to the new leader.
+   * Called when the first entry of `term` is applied. Unapplied proposals from earlier terms can no
+   * longer commit, so they can be offered to the new leader.
    */
   termBegan(term: number): void {
     const again: Pending[] = [];
@@ -182,8 +182,9 @@ export class Proposals {
   }
 
   /**
-   * A snapshot was installed over entries up to `term` that may have been this member's own. Those
-   * of a session are offered again: if they took effect, the snapshot knows their answers.
+   * Called when an installed snapshot skips entries up to `term`, which may include these
+   * proposals. Those with a session are offered again: if they took effect, the snapshot has their
+   * results.
    */
   skipped(term: number): void {
     const text = "the proposal's outcome is unknown, because this member caught up from a snapshot";
@@ -202,8 +203,8 @@ export class Proposals {
   }
 
   /**
-   * Fails what has waited too long.
-   * @param obstacle what is in its way, behind what is said already
+   * Fails the proposals that are past their deadline.
+   * @param obstacle returns the cause of the delay, as an error message suffix
    */
   expire(nowMs: number, obstacle: () => string = unknownObstacle): void {
     if (nowMs < this.#earliestMs) return;
@@ -228,7 +229,7 @@ export class Proposals {
     if (queueIsOld) this.#queue = this.#queue.filter(({ deadlineMs }) => deadlineMs > nowMs);
   }
 
-  /** The requester lost interest: nothing more is answered. */
+  /** Forgets a proposal without responding to it. */
   cancel(ticket: Ticket): void {
     const canceled = this.#pending.find((pending) => pending.ticket === ticket);
     if (canceled === undefined) return;
@@ -238,7 +239,7 @@ export class Proposals {
     }
   }
 
-  /** The member stops, or the group goes away. */
+  /** Fails all proposals, because the member is stopping or the group was removed. */
   failAll(code: ErrorCode, message: string): void {
     for (const pending of this.#pending.values()) {
       const queued = pending.state === 'queued';
@@ -247,7 +248,7 @@ export class Proposals {
     this.#queue = [];
   }
 
-  /** Those that some log may hold. */
+  /** The proposals that may be in some member's log. */
   #offered(): readonly Pending[] {
     if (this.size === this.#queue.length) return [];
     return this.#pending.values().filter(({ state }) => state !== 'queued');
@@ -273,11 +274,11 @@ const waiting: ReadonlySet<ErrorCode> = new Set([
   'forwarding-disabled',
   'unreachable',
   'too-many-calls',
-  // The leader is: it leads for a moment longer than it is part of the group.
+  // The leader was removed from the group, and has not stepped down yet.
   'removed',
 ]);
 
-/** Whether a refusal only means that somebody else leads, or soon will, or in another term. */
+/** Whether a rejection only means that the leader or term has changed, or is about to. */
 function waitsForLeader(code: ErrorCode, requiredTerm: number): boolean {
   return waiting.has(code) || (code === 'stale-term' && requiredTerm === 0);
 }

@@ -13,7 +13,7 @@ interface Waiting {
 
 interface Batch {
   readonly waiting: Waiting[];
-  /** Known once the leader has answered. */
+  /** The read index, set once the leader has responded. */
   index: number | undefined;
 }
 
@@ -21,7 +21,7 @@ export class Reads {
   readonly #answer: Answer;
   readonly #limit: number;
   #queue: Waiting[] = [];
-  /** Those that wait. */
+  /** The number of pending reads. */
   size = 0;
   #nextBatch = 1;
   readonly #batches = new Map<number, Batch>();
@@ -43,7 +43,7 @@ export class Reads {
     this.#queue.push({ ticket, deadlineMs });
   }
 
-  /** Waits until `index` is applied here, without asking the leader. */
+  /** Waits until `index` is applied locally, without contacting the leader. */
   waitFor(
     ticket: Ticket,
     deadlineMs: number,
@@ -57,7 +57,7 @@ export class Reads {
     this.advance(applied);
   }
 
-  /** Takes what is queued as one batch; returns its number, to be asked of the leader. */
+  /** Batches the queued reads. Returns the batch id for the read index request. */
   ask(): number {
     const batch = this.#nextBatch++;
     this.#batches.set(batch, { waiting: this.#queue, index: undefined });
@@ -65,7 +65,7 @@ export class Reads {
     return batch;
   }
 
-  /** The leader is gone or could not be asked: the batch's reads wait for another. */
+  /** Requeues a batch for the next leader, because this one is gone or unreachable. */
   again(batch: number): void {
     const found = this.#batches.get(batch);
     if (found === undefined) return;
@@ -73,7 +73,7 @@ export class Reads {
     this.#queue = found.waiting.concat(this.#queue);
   }
 
-  /** The leader named the batch's index. */
+  /** Records the read index that the leader returned for a batch. */
   confirmed(batch: number, index: number, applied: number): void {
     const found = this.#batches.get(batch);
     if (found === undefined) return;
@@ -81,7 +81,7 @@ export class Reads {
     this.advance(applied);
   }
 
-  /** State is applied up to here: answers what has waited for it. */
+  /** Resolves the reads whose index has been applied. */
   advance(applied: number): void {
     for (const [batch, { index, waiting }] of this.#batches) {
       if (index === undefined || index > applied) continue;
@@ -92,8 +92,8 @@ export class Reads {
   }
 
   /**
-   * Fails what has waited too long: a read has no effect, so it may always be tried again.
-   * @param obstacle what is in its way, behind what is said already
+   * Fails the reads that are past their deadline. Reads have no effect, so they are safe to retry.
+   * @param obstacle returns the cause of the delay, as an error message suffix
    */
   expire(nowMs: number, obstacle: () => string = unknownObstacle): void {
     if (this.size === 0 && this.#batches.size === 0) return;
@@ -105,7 +105,7 @@ export class Reads {
     }
   }
 
-  /** The requester lost interest: nothing more is answered. */
+  /** Forgets a read without responding to it. */
   cancel(ticket: Ticket): void {
     const drop = (waiting: Waiting[]) => {
       const at = waiting.findIndex((read) => read.ticket === ticket);

@@ -23,28 +23,30 @@ export class Replica {
   readonly id: GroupId;
   readonly raft: Raft;
   readonly machine: Machine;
-  /** The group's time and sessions: replicated, like what the machine holds. */
+  /** The group's time and sessions, which are replicated like the machine's state. */
   readonly state: GroupState;
   readonly proposals: Proposals;
   readonly reads: Reads;
-  /** Why this replica answers nothing; see guards/hash-checks.ts. */
+  /** Set while the replica is quarantined and rejects requests; see guards/hash-checks.ts. */
   diverged: QuorateError | undefined;
-  /** Nothing may happen to it now, and no time passes for it; see guards/lost-logs.ts. */
+  /** While set, the replica gets no messages or ticks; see guards/lost-logs.ts. */
   isHeld = false;
-  /** The machine takes in a snapshot: its state is in pieces. */
+  /** Set when the last member seals the cluster's backup: the log takes no more proposals. */
+  isFrozen = false;
+  /** The machine is installing a snapshot, so its state is incomplete. */
   isInstalling = false;
-  /** The last turn left its committed entries for this one. */
+  /** The previous turn deferred applying its committed entries to this one. */
   wasApplyDeferred = false;
   readonly #obstacle: () => string;
-  /** Where it notes that something has happened to it. */
+  /** The replica adds itself to this set when it has work to flush. */
   readonly #busy: Set<Replica>;
-  /** Handed out by the core for applying and not yet applied, in order. */
+  /** Committed entries from the Raft core that are not applied yet, in order. */
   #applying: ApplyTask[] = [];
   /** How many entries of the first task are applied already. */
   #appliedOfFirst = 0;
   #appliedIndex: number;
   #appliedTerm: number;
-  /** Bytes of entries applied since the last snapshot was begun. */
+  /** Bytes of entries applied since the last snapshot started. */
   #bytesSinceSnapshot = 0;
 
   constructor(init: {
@@ -58,7 +60,7 @@ export class Replica {
     readonly busy: Set<Replica>;
     readonly answer: Answer;
     readonly applied: Position;
-    /** Why it decides nothing at present, as the end of a sentence; empty if nothing is known. */
+    /** Why the group cannot commit, as an error message suffix; empty if no cause is known. */
     readonly obstacle: (replica: Replica) => string;
   }) {
     const { self, random, limits, answer, applied } = init;
@@ -95,7 +97,7 @@ export class Replica {
     return this.raft.core.role;
   }
 
-  /** The leader as far as known, or 0. */
+  /** The known leader, or 0. */
   get leader(): MemberId {
     return this.raft.core.leader;
   }
@@ -104,7 +106,7 @@ export class Replica {
     return this.raft.core.configuration;
   }
 
-  /** Entries up to here are applied and, where this member leads, everybody has them. */
+  /** Entries up to this index are applied and, on a leader, replicated to every member. */
   get settledIndex(): number {
     let settled = this.#appliedIndex;
     if (this.role !== 'leader') return settled;
@@ -114,7 +116,7 @@ export class Replica {
     return settled;
   }
 
-  /** Whether something waits for the end of a turn, or for a leader. */
+  /** Whether proposals or reads are waiting for the end of the turn or for a leader. */
   get hasQueued(): boolean {
     return this.proposals.hasQueued || this.reads.hasQueued;
   }
@@ -132,7 +134,7 @@ export class Replica {
   awaitApplied({ ticket, deadlineMs, index: wanted }: AwaitApplied): void {
     this.#busy.add(this);
     const applied = this.#appliedIndex;
-    // While a snapshot is taken in there is no state to be seen: the one that comes is waited for.
+    // The state is unreadable during a snapshot install, so wait for the new state.
     const index = this.isInstalling ? Math.max(wanted, applied + 1) : wanted;
     this.reads.waitFor(ticket, deadlineMs, { index, applied });
   }
@@ -142,13 +144,13 @@ export class Replica {
     this.reads.cancel(ticket);
   }
 
-  /** Whoever waits is told why nothing comes any more. */
+  /** Fails all pending proposals and reads. */
   failAll(code: ErrorCode, message: string): void {
     this.proposals.failAll(code, message);
     this.reads.failAll(code, message);
   }
 
-  /** The machine's state is not what the others have: nothing is told of it any more. */
+  /** Stops serving requests, because the machine's state has diverged from the other replicas. */
   quarantine(error: QuorateError): void {
     this.#busy.add(this);
     this.diverged = error;
@@ -156,7 +158,6 @@ export class Replica {
     this.failAll(error.code, error.message);
   }
 
-  /** A tick has passed. */
   tick(nowMs: number): void {
     this.inform({ type: 'tick', nowMs });
     this.standAlone();
@@ -166,21 +167,21 @@ export class Replica {
   }
 
   /**
-   * A lone voter has nobody to wait for: it leads as soon as it has applied what was committed, for
-   * until then it does not know for certain that it is alone.
+   * A sole voter campaigns without an election timeout. It leads once it has applied all committed
+   * entries, because only then is it certain to be the only voter.
    */
   standAlone(): void {
     const { isOnlyVoter, role } = this.raft.core;
     if (isOnlyVoter && role === 'follower') this.inform({ type: 'campaign' });
   }
 
-  /** Steps an input, and reports as an error value what the core refuses. */
+  /** Passes an input to the Raft core. A rejection is returned, not thrown. */
   step(input: Input): Proposed | QuorateError | undefined {
     this.#busy.add(this);
     return this.inform(input);
   }
 
-  /** As {@link step}, for what calls for nothing in this turn: the next tick goes on from there. */
+  /** Like {@link step}, but does not mark the replica busy. The next tick picks up any output. */
   inform(input: Input): Proposed | QuorateError | undefined {
     try {
       return this.raft.step(input);
@@ -190,19 +191,20 @@ export class Replica {
     }
   }
 
-  /** Appends entries as the leader: where they stand now, or why not. */
+  /** Appends entries as the leader. Returns their position, or an error. */
   append(entries: readonly Proposal[], requiredTerm: number): Proposed | QuorateError {
     if (this.role !== 'leader') {
       return new QuorateError('no-leader', `this member is not the leader of group ${this.id}`, {
         details: { leader: this.leader },
       });
     }
+    if (this.isFrozen) return new QuorateError('closing', 'the last member is closing');
     const placed = this.inform({ type: 'propose', entries, requiredTerm });
     assert(placed !== undefined, 'a leader must not forward proposals');
     return placed;
   }
 
-  /** {@link append} for somebody else than this member's application. */
+  /** Like {@link append}, for entries that do not come from the local application. */
   appendFor(entries: readonly Proposal[], requiredTerm: number): Proposed | QuorateError {
     this.#busy.add(this);
     return this.append(entries, requiredTerm);
@@ -212,7 +214,7 @@ export class Replica {
   appended({ replies, done }: AppendTask, self: MemberId): void {
     for (const reply of replies) if (reply.to === self) this.raft.step(reply);
     if (done !== undefined) this.raft.step(done);
-    // A mere note of the commit index is durable at once and leads to nothing.
+    // A task that only records the commit index completes immediately and produces no output.
     if (this.raft.hasReady()) this.#busy.add(this);
   }
 
@@ -230,22 +232,22 @@ export class Replica {
     this.reads.advance(applied.index);
   }
 
-  /** A snapshot or a flush of the machine's store is done: what has waited may go on. */
+  /** Resumes work that was waiting for a snapshot or for a flush of the machine's store. */
   goOn(): void {
     this.#busy.add(this);
   }
 
-  /** A store that is behind is waited for: whoever flushes it lets a turn follow. */
+  /** Whether applying must pause until the store is flushed. The flush schedules a turn. */
   get storeIsFull(): boolean {
     return this.machine.kept?.pressure?.() === 'full';
   }
 
-  /** Whether the core has handed out entries that are not applied yet. */
+  /** Whether committed entries are waiting to be applied. */
   get hasUnapplied(): boolean {
     return this.#applying.length > 0;
   }
 
-  /** The core hands out entries to be applied. */
+  /** Queues committed entries from the Raft core for applying. */
   handOut(task: ApplyTask): void {
     this.#applying.push(task);
   }
@@ -255,7 +257,7 @@ export class Replica {
     return this.#applying[0]?.entries[this.#appliedOfFirst];
   }
 
-  /** {@link upcoming} counts as applied from now on. */
+  /** Advances the applied position past {@link upcoming}. */
   next(entry: Entry): void {
     assert(
       entry.index === this.#appliedIndex + 1,
@@ -270,7 +272,9 @@ export class Replica {
     }
   }
 
-  /** What {@link next} gave is applied: the core hears of it once all that it handed out is. */
+  /**
+   * Completes the entry passed to {@link next}. Notifies the core once its whole task is applied.
+   */
   applied(): void {
     const task = this.#applying[0]!;
     if (this.#appliedOfFirst < task.entries.length) return;

@@ -3,57 +3,57 @@ import type { MemberId } from '../../raft/entry.ts';
 import type { GroupId, Ticket } from '../ids.ts';
 import type { SessionMark } from './envelope.ts';
 
-/** What is answered once, under the ticket that came with it. */
+/** A request that gets exactly one response, identified by its ticket. */
 export interface Ticketed {
   readonly ticket: Ticket;
-  /** On the engine's clock; after it the request fails as `timeout`. */
+  /** On the engine's monotonic clock. After it, the request fails with `timeout`. */
   readonly deadlineMs: number;
 }
 
-/** Answered with what the machine answers. */
+/** Proposes a command. The result is the machine's outcome. */
 export interface Propose extends Ticketed {
   readonly type: 'propose';
   readonly group: GroupId;
   readonly command: Uint8Array;
-  /** The wall clock when the command was taken, in whole ms, 0 … 2^48 − 1. */
+  /** The wall-clock time when the command was accepted, in whole ms, 0 … 2^48 − 1. */
   readonly timeMs: number;
-  /** If not 0, the command only takes effect if its entry is of this term. */
+  /** If not 0, the command takes effect only if its entry has this term. */
   readonly requiredTerm: number;
   /** The command takes effect once, however often it is proposed. */
   readonly session?: SessionMark | undefined;
-  /** It makes room, and is taken even from a member whose disk is nearly full. */
+  /** The command frees space, so it is accepted even if the disk is nearly full. */
   readonly makesRoom?: boolean | undefined;
 }
 
-/** Answered with the applied index, once local state may be read linearizably. */
+/** Resolves with the applied index once local state can be read linearizably. */
 export interface Read extends Ticketed {
   readonly type: 'read';
   readonly group: GroupId;
 }
 
-/** Answered with the applied index, once that is `index` or more on this member. */
+/** Resolves with the applied index once it reaches `index` on this member. */
 export interface AwaitApplied extends Ticketed {
   readonly type: 'await-applied';
   readonly group: GroupId;
   readonly index: number;
 }
 
-/** A question to a group's leader, outside the log; answered with its bytes. */
+/** A call to a group's leader that bypasses the log. The result is the response bytes. */
 export interface CallLeader extends Ticketed {
   readonly type: 'call-leader';
   readonly group: GroupId;
   readonly payload: Uint8Array;
 }
 
-/** Hands leadership of a group to another member; answered when that leads. */
+/** Transfers a group's leadership to another member. Resolves once there is a new leader. */
 export interface TransferLeadership extends Ticketed {
   readonly type: 'transfer-leadership';
   readonly group: GroupId;
-  /** 0: whoever is furthest. */
+  /** 0 selects the most up-to-date voter. */
   readonly target: MemberId;
 }
 
-/** The requester lost interest; what is under way may still take effect. */
+/** Cancels a request. An in-flight proposal may still take effect. */
 export interface Cancel {
   readonly type: 'cancel';
   readonly group: GroupId;

@@ -24,7 +24,7 @@ function encoded(sessions: Sessions): Uint8Array {
 }
 
 describe('sessions', () => {
-  it('answer a command that comes again, and know a new one', () => {
+  it('return the cached result for a retry, and recognize a new command', () => {
     const sessions = new Sessions(limits);
     const first = { client: 'a', sequence: 1 };
     expect(sessions.look(first)).toEqual({ type: 'new' });
@@ -34,7 +34,7 @@ describe('sessions', () => {
     expect(sessions.look({ client: 'a', sequence: 2 })).toEqual({ type: 'new' });
   });
 
-  it('refuse what they have forgotten, and never take it for new', () => {
+  it('report an evicted command as expired, never as new', () => {
     const sessions = new Sessions(limits);
     for (let n = 1; n <= 6; n++) sessions.keep({ client: 'a', sequence: n }, answer(n));
     expect(sessions.look({ client: 'a', sequence: 2 })).toEqual({ type: 'expired' });
@@ -45,11 +45,11 @@ describe('sessions', () => {
     expect(sessions.look({ client: 'a', sequence: 7 })).toEqual({ type: 'expired' });
   });
 
-  it('refuse a client that never began with its first command', () => {
+  it('reject an unknown client that does not start at sequence 1', () => {
     expect(new Sessions(limits).look({ client: 'a', sequence: 2 })).toEqual({ type: 'expired' });
   });
 
-  it('let go of the one used longest ago, a repetition counting as use', () => {
+  it('evict the least recently used session, counting a retry as use', () => {
     const sessions = new Sessions(limits);
     for (const client of ['a', 'b', 'c']) sessions.keep({ client, sequence: 1 }, answer(1));
     sessions.look({ client: 'a', sequence: 1 });
@@ -58,14 +58,14 @@ describe('sessions', () => {
     expect(sessions.look({ client: 'b', sequence: 1 }).type).toBe('expired');
   });
 
-  it('keep within their bytes', () => {
+  it('stay within the byte limit', () => {
     const sessions = new Sessions({ ...limits, sessionsMax: 1000 });
     for (let n = 0; n < 500; n++) sessions.keep({ client: `c${n}`, sequence: 1 }, answer(1));
     expect(sessions.bytes).toBeLessThanOrEqual(limits.bytesMax);
     expect(sessions.size).toBeGreaterThan(10);
   });
 
-  it('come back from bytes as they were when those were asked for', () => {
+  it('encode a point-in-time copy that decodes to the same table', () => {
     const sessions = new Sessions(limits);
     for (const client of ['a', 'b', 'c', 'd', 'e'])
       sessions.keep({ client, sequence: 1 }, answer(9));
@@ -84,7 +84,7 @@ describe('sessions', () => {
   });
 });
 
-/** Counts how often it was asked. */
+/** A machine that counts the commands it applies. */
 function counter(): Machine & { count: number; times: number[] } {
   return {
     count: 0,
@@ -102,8 +102,8 @@ function counter(): Machine & { count: number; times: number[] } {
 const command = { kind: 'command', origin: 1, sequence: 1, timeMs: 5, guards: noGuards } as const;
 const body = Uint8Array.of(1);
 
-describe('what guards a command', () => {
-  it('lets it take effect once in a session', () => {
+describe('command guards', () => {
+  it('apply a command once per session sequence', () => {
     const [machine, state] = [counter(), new GroupState()];
     const guards = { requiredTerm: 0, session: { client: 'a', sequence: 1 } };
     const first = state.apply(machine, { ...command, guards, body }, 2, 1);
@@ -111,7 +111,7 @@ describe('what guards a command', () => {
     expect(machine.count).toBe(1);
   });
 
-  it('refuses it at apply when the term has passed, and its session may go on', () => {
+  it('reject a command with a stale term, and allow a retry with the same sequence', () => {
     const [machine, state] = [counter(), new GroupState()];
     const session = { client: 'a', sequence: 1 };
     const stale = state.apply(
@@ -126,7 +126,7 @@ describe('what guards a command', () => {
     expect(state.apply(machine, { ...command, guards, body }, 3, 4)).toMatchObject({ ok: true });
   });
 
-  it('gives a time that never goes back', () => {
+  it('give the machine a time that never decreases', () => {
     const [machine, state] = [counter(), new GroupState()];
     for (const [i, timeMs] of [5, 9, 7, 12].entries()) {
       state.apply(machine, { ...command, timeMs, body }, i + 1, 1);
@@ -134,7 +134,7 @@ describe('what guards a command', () => {
     expect(machine.times).toEqual([5, 9, 9, 12]);
   });
 
-  it('is kept with a configuration, and comes back', () => {
+  it('survive encoding and decoding together with the configuration', () => {
     const [machine, state] = [counter(), new GroupState()];
     const guards = { requiredTerm: 0, session: { client: 'a', sequence: 1 } };
     state.apply(machine, { ...command, guards, body }, 2, 1);
@@ -155,8 +155,8 @@ describe('what guards a command', () => {
   });
 });
 
-describe('answers as bytes', () => {
-  it('come back as they were', () => {
+describe('the result codec', () => {
+  it('round-trips every supported type', () => {
     const value = [
       undefined,
       null,
@@ -172,7 +172,7 @@ describe('answers as bytes', () => {
     expect(decodeOutcome(encodeOutcome(outcome))).toEqual(outcome);
   });
 
-  it('have no form for what would not come back', () => {
+  it('rejects values that would not round-trip', () => {
     for (const value of [() => 1, Symbol('a'), new Date(), new Map()]) {
       expect(() => encodeOutcome({ ok: true, value })).toThrow('cannot serialize');
     }

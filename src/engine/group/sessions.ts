@@ -25,13 +25,13 @@ import { crc32c } from '../../base/crc32c.ts';
 import { xxhash32Of } from '../../base/xxhash32.ts';
 import type { SessionMark } from './envelope.ts';
 
-/** The same on all replicas of all groups, or they would differ: not a setting. */
+/** Not configurable: replicas with different limits would diverge. */
 export interface SessionLimits {
   readonly sessionsMax: number;
-  /** Clients and answers, with what they take beside. */
+  /** The total size of client ids and results, including overhead. */
   readonly bytesMax: number;
   readonly answersPerSessionMax: number;
-  /** A longer answer is not kept: a retry is told so. */
+  /** Larger results are not cached, so a retry gets `answer-not-kept`. */
   readonly answerBytesMax: number;
   /** Hashes of clients whose session was evicted. */
   readonly forgottenMax: number;
@@ -45,7 +45,7 @@ export const sessionLimits: SessionLimits = {
   forgottenMax: 131_072,
 };
 
-/** What the table knows of a command. */
+/** The result of looking up a command in the table. */
 export type Known =
   | { readonly type: 'new' }
   | { readonly type: 'answered'; readonly answer: Uint8Array }
@@ -56,17 +56,17 @@ interface Answer {
   readonly bytes: Uint8Array;
 }
 
-/** Never changed, only replaced, so that a snapshot needs no copy. */
+/** Immutable, so that a snapshot does not have to copy it. */
 interface Session {
   readonly client: string;
-  /** No answer at or below this one is known any more. */
+  /** The highest sequence whose result was evicted. */
   readonly floor: number;
-  /** In the order in which they were given. */
+  /** Cached results, oldest first. */
   readonly answers: readonly Answer[];
   readonly bytes: number;
 }
 
-/** What a session and an answer are counted with beside their bytes. */
+/** The overhead charged for each session and result, in addition to its data. */
 const SESSION_OVERHEAD_BYTES = 64;
 const ANSWER_OVERHEAD_BYTES = 32;
 
@@ -75,10 +75,10 @@ const isExpired: Known = { type: 'expired' };
 
 export class Sessions {
   readonly #limits: SessionLimits;
-  /** In the order of last use, by the log. */
+  /** Least recently used first, in log order. */
   #sessions = new Map<string, Session>();
   #bytes = 0;
-  /** In the order of their coming. */
+  /** Hashes of evicted clients, oldest first. */
   #forgotten = new Set<number>();
 
   constructor(limits: SessionLimits = sessionLimits) {
@@ -93,7 +93,7 @@ export class Sessions {
     return this.#bytes;
   }
 
-  /** Looks a command up. Its session counts as used now. */
+  /** Looks up a command and marks its session as recently used. */
   look({ client, sequence }: SessionMark): Known {
     const session = this.#sessions.get(client);
     if (session === undefined) {
@@ -101,7 +101,7 @@ export class Sessions {
     }
     this.#sessions.delete(client);
     this.#sessions.set(client, session);
-    // A retry mostly is of a late one.
+    // Search backwards, because a retry is usually for a recent command.
     for (let i = session.answers.length - 1; i >= 0; i--) {
       const answer = session.answers[i]!;
       if (answer.sequence === sequence) return { type: 'answered', answer: answer.bytes };
@@ -109,7 +109,7 @@ export class Sessions {
     return sequence <= session.floor ? isExpired : isNew;
   }
 
-  /** A new command was applied, and answered. */
+  /** Caches the result of a newly applied command. */
   keep({ client, sequence }: SessionMark, answer: Uint8Array): void {
     const known = this.#sessions.get(client);
     let { floor, answers, bytes } = known ?? emptySession(client);
@@ -143,12 +143,12 @@ export class Sessions {
     }
   }
 
-  /** The table as it is now; what comes out later does not change with it. */
+  /** Encodes a point-in-time copy of the table, which later changes do not affect. */
   encode(): Iterator<Uint8Array, void> {
     return parts([...this.#sessions.values()], [...this.#forgotten]);
   }
 
-  /** Replaces the table by one that was encoded. @throws QuorateError `malformed-message` */
+  /** Replaces the table with an encoded one. @throws QuorateError `malformed-message` */
   decode(reader: ByteReader): void {
     const sessions = new Map<string, Session>();
     let total = 0;
@@ -172,7 +172,6 @@ export class Sessions {
     this.#bytes = total;
   }
 
-  /** As at the beginning of a group. */
   clear(): void {
     this.#sessions = new Map();
     this.#forgotten = new Set();
@@ -212,7 +211,7 @@ function answerBytes(answer: Uint8Array): number {
   return ANSWER_OVERHEAD_BYTES + answer.length;
 }
 
-/** 53 bits: among a hundred thousand, two alike are not to be expected in ten thousand lives. */
+/** A 53-bit hash. Among 100,000 clients, the chance of a collision is below 1 in 10,000. */
 function hashOf(client: string): number {
   const bytes = new TextEncoder().encode(client);
   return (crc32c(bytes) % 2 ** 21) * 2 ** 32 + xxhash32Of(bytes);

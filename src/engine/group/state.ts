@@ -14,18 +14,20 @@ import { readFeatures, writeFeatures } from './feature-names.ts';
 import type { CommandContext, Machine, Outcome, Position } from './machine.ts';
 import { Sessions, sessionLimits } from './sessions.ts';
 
-/** The forms of an encoded state: the second, with features, only once there are some. */
+/** Format versions of the encoded state. The second is written only once a feature is active. */
 const withoutFeatures = 1;
 const withFeatures = 2;
 
 export class GroupState {
   readonly sessions = new Sessions();
-  /** The largest time that a command has carried. Invariant: never goes back. */
+  /** The latest time that any command has carried. Invariant: it never decreases. */
   timeMs = 0;
-  /** Which rules of later releases commands follow from here on. Invariant: none is ever lost. */
+  /** The features active for subsequent commands. Invariant: none is ever removed. */
   features: Features = noFeatures;
 
-  /** Lets the machine work ahead on a command that will be applied; answers whether it is to go on. */
+  /**
+   * Lets the machine prepare a command that will be applied. Returns whether it needs more time.
+   */
   prepare(machine: Machine, { guards, body }: Envelope, position: Position): boolean {
     if (machine.workAhead === undefined) return false;
     const { requiredTerm, session } = guards;
@@ -34,7 +36,7 @@ export class GroupState {
     return machine.workAhead(body, position);
   }
 
-  /** Applies a command to the machine, after what guards it. */
+  /** Checks a command's guards, then applies it to the machine. */
   apply(machine: Machine, envelope: Envelope, index: number, term: number): Outcome {
     const { timeMs, guards, body } = envelope;
     if (timeMs > this.timeMs) this.timeMs = timeMs;
@@ -56,7 +58,7 @@ export class GroupState {
     return outcome;
   }
 
-  /** The state as it is now, in parts that may be taken later. */
+  /** Encodes a point-in-time copy of the state, in chunks that can be read later. */
   encode(): Iterator<Uint8Array, void> {
     const hasFeatures = this.features.size > 0;
     const head = new ByteWriter(64).number(hasFeatures ? withFeatures : withoutFeatures);
@@ -81,7 +83,7 @@ export class GroupState {
     this.features = features;
   }
 
-  /** As at the beginning of a group. */
+  /** Resets to a new group's state. */
   clear(): void {
     this.timeMs = 0;
     this.features = noFeatures;
@@ -97,7 +99,10 @@ function* parts(
   for (let next = sessions.next(); next.done !== true; next = sessions.next()) yield next.value;
 }
 
-/** The engine's part of a {@link KeptMark}: what a snapshot's header and engine pieces hold. */
+/**
+ * Encodes the engine state of a {@link KeptMark}: the same as in a snapshot's header and engine
+ * frames.
+ */
 export function encodeKeptState(
   group: GroupId,
   configuration: ConfigurationState,
@@ -114,15 +119,15 @@ export function encodeKeptState(
   return joinBytes(all);
 }
 
-/** The group whose state it is. @throws QuorateError `malformed-message` */
+/** The id of the group that this state belongs to. @throws QuorateError `malformed-message` */
 export function keptGroup(bytes: Uint8Array): GroupId {
   return new ByteReader(bytes).number();
 }
 
 /**
  * Fills `state` and returns the configuration.
- * @throws QuorateError `malformed-message`, `format-too-new`; `group-deleted` where the store is that
- *   of another group, which had the same name
+ * @throws QuorateError `malformed-message`, `format-too-new`; `group-deleted` if the store belongs
+ *   to an earlier group with the same name
  */
 export function decodeKeptState(
   group: GroupId,
@@ -153,7 +158,7 @@ const expired: Outcome = {
   ),
 };
 
-/** A retry shall hear that it took effect, even where the answer cannot be repeated. */
+/** Encodes a result for the cache. If it cannot be cached, a retry still learns it was applied. */
 function keptAnswer(machine: Machine, outcome: Outcome): Uint8Array {
   try {
     const answer = encodeFor(machine, outcome);

@@ -19,7 +19,7 @@ export class Transfers {
     this.#context = context;
   }
 
-  /** Answered when somebody else leads, at once where the target does already. */
+  /** Resolves when another member becomes leader, or immediately if the target already is. */
   begin(replica: Replica, { ticket, target, deadlineMs }: TransferLeadership): void {
     const { peers } = this.#context;
     const { leader, id: group } = replica;
@@ -49,7 +49,7 @@ export class Transfers {
     }
   }
 
-  /** The group is gone. */
+  /** Fails the pending transfers of a removed group. */
   removed(gone: GroupId, error: QuorateError): void {
     for (const [ticket, { group }] of this.#waiting) {
       if (group !== gone) continue;
@@ -72,8 +72,8 @@ export class Transfers {
 }
 
 /**
- * Hands a led group over: to whom it is being handed already, while that member is there, or else to
- * the best. False where nobody could take it.
+ * Transfers leadership to the best successor, unless a transfer to a connected member is already in
+ * progress. Returns false if no member can take over.
  */
 export function handOver(replica: Replica, links: Links): boolean {
   if (links.isUp(replica.raft.core.transferTarget)) return true;
@@ -83,7 +83,7 @@ export function handOver(replica: Replica, links: Links): boolean {
   return true;
 }
 
-/** The voter that is furthest, among those that answer and are still there. */
+/** The most up-to-date voter among those that are responsive and connected. */
 export function bestSuccessor(
   { progress, configuration }: Status,
   links: Links,

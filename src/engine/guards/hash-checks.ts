@@ -26,12 +26,12 @@ import type { GroupId } from '../ids.ts';
 import type { CallResult } from '../peers/calls.ts';
 import type { Quarantine } from './quarantine.ts';
 
-/** Checks of a group that are remembered: those before are not decided any more. */
+/** The number of checks retained per group. Older ones are dropped undecided. */
 const checksMax = 4;
 
 type AnswerCall = (result: CallResult) => void;
 
-/** What is known of one check, on the member that it was told to. */
+/** The reports for one check, collected by the leader. */
 interface Check {
   readonly hashes: Map<MemberId, number>;
   readonly waiting: Map<MemberId, AnswerCall>;
@@ -41,7 +41,7 @@ interface Check {
 interface Checked {
   readonly checks: Map<number, Check>;
   readonly replica: Replica;
-  /** Applied up to here when the last check was proposed. */
+  /** The applied index when the last check was proposed. */
   index: number;
   atMs: number;
 }
@@ -72,19 +72,19 @@ export class HashChecks {
     this.#groups.set(id, { checks: new Map(), replica, index, atMs: 0 });
   }
 
-  /** Time has passed: proposes checks that are due. */
+  /** Proposes the checks that are due. */
   tick(): void {
     const { nowMs } = this.#context;
     const { hashCheckEntries, hashCheckMs } = this.#context.settings;
     for (const group of this.#groups.values()) {
-      // Thousands of groups that were just opened are not all compared at once.
+      // Start the interval now, so that thousands of newly opened groups are not checked at once.
       if (group.atMs === 0) group.atMs = nowMs;
       const { replica, index, atMs } = group;
       if (replica.role !== 'leader' || replica.appliedIndex === index) continue;
       const due = replica.appliedIndex - index >= hashCheckEntries || nowMs - atMs >= hashCheckMs;
       if (!due) continue;
       group.atMs = nowMs;
-      // The check itself is an entry too, and none of them calls for another.
+      // Count the check's own entry, so that it does not trigger another check.
       group.index = replica.raft.core.log.lastIndex() + 1;
       this.#propose(replica);
     }
@@ -99,7 +99,7 @@ export class HashChecks {
     replica.appendFor([{ type: 'normal', data }], 0);
   }
 
-  /** The replica has applied a check: tells whoever leads. */
+  /** Reports the replica's hash to the leader after it applies a check entry. */
   applied(replica: Replica, index: number): void {
     const group = this.#groups.get(replica.id);
     if (group === undefined) return;
@@ -108,7 +108,7 @@ export class HashChecks {
     const hash = replica.machine.hash!(replica.state.features);
     if (leader === self) return this.#take(group, { index, from: self, hash }, () => {});
     group.index = index;
-    // Entries of the past are applied again at a start, when no leader is known.
+    // Old entries are replayed at startup, when no leader is known.
     if (leader === NOBODY) return;
     this.#context.call(
       leader,
@@ -120,7 +120,7 @@ export class HashChecks {
     );
   }
 
-  /** A member tells what it has. */
+  /** Handles another member's hash report. */
   report(from: MemberId, payload: Uint8Array, answer: AnswerCall): void {
     const { group: id, index, hash } = decodeReport(payload);
     const group = this.#groups.get(id);
@@ -171,7 +171,7 @@ export class HashChecks {
   }
 }
 
-/** What a majority of the voters has, or, where all have answered, what the leader has. */
+/** The majority's hash, or the leader's if all voters have reported without a majority. */
 function rightHash(
   hashes: ReadonlyMap<MemberId, number>,
   voters: readonly MemberId[],

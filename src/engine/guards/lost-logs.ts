@@ -20,7 +20,7 @@ import type { Replica } from '../group/replica.ts';
 import type { GroupId } from '../ids.ts';
 import type { Quarantine } from './quarantine.ts';
 
-/** What the other voters have said of their terms; `undefined` while the answer is on its way. */
+/** The terms reported by the other voters; `undefined` while a request is in flight. */
 type Terms = Map<MemberId, number | undefined>;
 
 export class LostLogs {
@@ -28,7 +28,7 @@ export class LostLogs {
   readonly #quarantine: Quarantine;
   /** Suspect replicas. */
   readonly #suspect = new Map<Replica, Terms>();
-  /** Their mark is on its way to the disk. */
+  /** Replicas that are paused until their suspect mark is durable. */
   readonly #held = new Set<Replica>();
 
   constructor(context: Context, quarantine: Quarantine) {
@@ -52,7 +52,7 @@ export class LostLogs {
     this.#held.delete(replica);
   }
 
-  /** A leader has shown that the end of the replica's log is lost. */
+  /** Called when a leader's message shows that the replica lost the end of its log. */
   found(replica: Replica, error: QuorateError): void {
     const { log, repair } = this.#context;
     if (!repair) return this.#context.stop(error);
@@ -62,7 +62,7 @@ export class LostLogs {
     this.#held.add(replica);
   }
 
-  /** Time has passed: goes on with all of them. */
+  /** Advances the recovery of all held and suspect replicas. */
   tick(): void {
     if (this.#held.size > 0 && this.#context.log.votesSettled) {
       for (const replica of this.#held) {
@@ -125,6 +125,6 @@ export function decodeTermCall(payload: Uint8Array): GroupId {
   return group;
 }
 
-/** What {@link encodeTermCall} asks for: the same form, a number. */
+/** The response to {@link encodeTermCall} has the same encoding: a single number. */
 export const encodeTerm: (term: number) => Uint8Array = encodeTermCall;
 const decodeTerm: (answer: Uint8Array) => number = decodeTermCall;

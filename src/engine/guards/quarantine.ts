@@ -24,17 +24,17 @@ const magic = new TextEncoder().encode('QuorQua\n');
 const newestFormat = 1;
 const headBytes = 16;
 const rowBytes = 16;
-/** More than a member may have groups. */
+/** Exceeds the maximum number of groups on a member. */
 const rowsMax = 2 ** 17;
 
-/** What is found in the file. */
+/** The contents of the file. */
 export type QuarantineRows = ReadonlyMap<GroupId, number>;
 
 export class Quarantine {
   readonly #disk: DiskRequests;
-  /** By group: at which index its state was found to differ. */
+  /** For each group, the index at which its state was found to have diverged. */
   readonly #rows: Map<GroupId, number>;
-  /** Groups that were begun anew in this life. */
+  /** Groups that were reset for repair since this process started. */
   readonly #repairing = new Set<GroupId>();
   #dirty = false;
   #writing = false;
@@ -44,40 +44,41 @@ export class Quarantine {
     this.#rows = new Map(rows);
   }
 
-  /** Where the group's state was found to differ; undefined if it was not. */
+  /** The index at which the group's divergence was detected, or undefined if there is none. */
   index(group: GroupId): number | undefined {
     return this.#rows.get(group);
   }
 
-  /** Whether the group was begun anew, and is not through with that. */
+  /** Whether the group was reset for repair and has not caught up yet. */
   isRepairing(group: GroupId): boolean {
     return this.#repairing.has(group);
   }
 
-  /** A replica differs. It is kept soon; lost before, the next comparison finds it again. */
+  /**
+   * Records a divergence in the background. If the write is lost, the next check detects it again.
+   */
   add(group: GroupId, index: number): void {
     if (this.#rows.get(group) === index) return;
     this.#rows.set(group, index);
     this.#changed();
   }
 
-  /** The group is gone from here, or its replica is what the others are again. */
+  /** Called when the group is deleted or its replica is repaired. */
   remove(group: GroupId): void {
     this.#repairing.delete(group);
     if (this.#rows.delete(group)) this.#changed();
   }
 
-  /** Time has passed: writes what could not be written before. */
+  /** Retries a failed write. */
   tick(): void {
     if (this.#dirty) this.#write();
   }
 
   /**
-   * Begins a quarantined group anew: nothing of its log, its snapshots and its machine's store stays.
-   * The mark that it is suspect is written before the log, so no crash leaves it trusted and short.
-   *
-   * @param removeSnapshots of the group
-   * @param then with why the machine cannot be emptied, if so: then it stays as it is
+   * Resets a quarantined group, discarding its log, snapshots and machine store. The suspect mark
+   * is written before the log, so a crash cannot leave a truncated log that is still trusted.
+   * @param removeSnapshots deletes the group's snapshots
+   * @param then gets an error if the machine cannot be cleared, in which case it is left unchanged
    */
   startOver(
     { log, group, machine }: { log: MemberLog; group: GroupId; machine: Machine },
@@ -115,14 +116,14 @@ export class Quarantine {
     const content = encode(this.#rows);
     this.#disk.run({ type: 'write-atomically', path: quarantinePath, content }, (error) => {
       this.#writing = false;
-      // A disk that fails ends the member elsewhere; a full one may have room later.
+      // A disk failure stops the member elsewhere. A full disk may have space later, so retry.
       if (error !== null) this.#dirty = true;
       else if (this.#dirty) this.#write();
     });
   }
 }
 
-/** Reads the file, or nothing where there is none. `quarantine-damaged`, `format-too-new`. */
+/** Reads the file, if any. Fails with `quarantine-damaged` or `format-too-new`. */
 export function readQuarantine(
   disk: DiskRequests,
   then: (rows: QuarantineRows | QuorateError) => void,

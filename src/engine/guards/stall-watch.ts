@@ -13,7 +13,7 @@ export interface Lateness {
   readonly diskStalledMs: number;
 }
 
-/** The most groups that one line of the log names. */
+/** The maximum number of groups listed in one log message. */
 const namedGroupsMax = 10;
 
 export class StallWatch {
@@ -28,12 +28,12 @@ export class StallWatch {
     this.#electionTimeoutMs = tickMs * electionTicks;
   }
 
-  /** Whether it has stalled just now: it should be given no leadership either. */
+  /** Whether this member stalled recently. If so, it should not be given leadership either. */
   get hasStalled(): boolean {
     return this.#stalled !== undefined;
   }
 
-  /** Time has passed: gives away what the member leads, after a stall. */
+  /** Detects a stall, and transfers this member's leadership away after one. */
   tick({ lateMs, diskStalledMs }: Lateness): void {
     const { nowMs, replicas, peers } = this.#context;
     if (Math.max(lateMs, diskStalledMs) >= this.#electionTimeoutMs) {

@@ -28,11 +28,11 @@ interface Waiting {
   readonly write: GroupWrite;
   readonly ticket: Ticket;
   /**
-   * What was committed when it was handed over. What is committed later may be entries that replace
-   * some of its own, and must not be said of those.
+   * The commit index when the write was submitted. A later one may refer to entries that replace
+   * this write's entries, so it must not be recorded with them.
    */
   readonly commit: number;
-  /** Entries before this one have gone into a batch. */
+  /** The offset of the first entry that is not in a batch yet. */
   from: number;
 }
 
@@ -43,11 +43,11 @@ export interface Part {
   readonly commit: number;
   readonly from: number;
   readonly to: number;
-  /** The write's ticket where this is its end. */
+  /** The write's ticket, if this is its last part. */
   readonly ticket: Ticket | undefined;
 }
 
-/** What a batch with these parts takes at most. */
+/** The parts of the next batch, and an upper bound on its size. */
 export interface Taken {
   readonly parts: readonly Part[];
   readonly bytes: number;
@@ -56,7 +56,7 @@ export interface Taken {
 export class WriteQueue {
   readonly #batchBytesMax: number;
   #waiting: Waiting[] = [];
-  /** The bytes of all that waits, roughly; for limits above the log. */
+  /** The approximate size of the queued writes, for backpressure in higher layers. */
   bytes = 0;
 
   constructor(batchBytesMax: number) {
@@ -109,7 +109,7 @@ function waitingBytes({ entries }: GroupWrite, from: number, to: number): number
   return bytes;
 }
 
-/** What a batch is put together from. */
+/** The dependencies of {@link BatchAssembly}. */
 export interface AssemblyParts {
   readonly identity: Identity;
   readonly settings: LogSettings;
@@ -123,11 +123,11 @@ export interface AssembledBatch {
   readonly task: DiskTask;
   readonly bytes: number;
   readonly entries: number;
-  /** Writes up to this one are durable with it; undefined where none is. */
+  /** The last write that this batch makes durable; undefined if it completes none. */
   readonly ticket: Ticket | undefined;
-  /** Segments before this one are not needed once it is durable. */
+  /** Segments before this one are obsolete once the batch is durable. */
   readonly oldestSegment: number;
-  /** False where there was room for the log's own marks only. */
+  /** False if there was space only for compaction and removal records. */
   readonly tookParts: boolean;
 }
 
@@ -136,9 +136,9 @@ export class BatchAssembly {
   readonly #segments: Segments;
   readonly #encoder: BatchEncoder;
   readonly #mover: Mover;
-  /** Groups that are gone, but not yet in a batch. */
+  /** Removed groups whose removal is not recorded in a batch yet. */
   #removed: GroupLog[] = [];
-  /** Seed and path of the segment being written, which are the same for many batches. */
+  /** The active segment's seed and path, cached across batches. */
   #seed = { sequence: -1, value: 0, path: '' };
 
   constructor(parts: AssemblyParts) {
@@ -148,7 +148,7 @@ export class BatchAssembly {
     this.#mover = new Mover(parts.segments, parts.settings);
   }
 
-  /** Whether a batch is worth writing even if no write waits. */
+  /** Whether a batch is worth writing even if no write is queued. */
   get hasOwnWork(): boolean {
     const { host, groups } = this.#parts;
     return (
@@ -158,18 +158,18 @@ export class BatchAssembly {
     );
   }
 
-  /** Whether so many segments are in use that one may be held up by a few entries. */
+  /** Whether so many segments are in use that a few entries may be pinning the oldest. */
   get #isLong(): boolean {
     return this.#segments.count > (this.#segments.savesSpace ? 2 : segmentsKept);
   }
 
-  /** The group is gone; the next batch says so. */
+  /** Records the group's removal in the next batch. */
   remove(group: GroupLog): void {
     this.#parts.host.rebased.delete(group);
     this.#removed.push(group);
   }
 
-  /** The next batch; undefined where there is no room for it yet. */
+  /** Returns the next batch, or undefined if there is no space for it yet. */
   assemble(
     taken: Taken,
     facts: { readonly number: number; readonly voteSequence: number },
@@ -191,9 +191,9 @@ export class BatchAssembly {
     }
     const fresh = segments.position === segmentHeaderBytes;
     encoder.begin();
-    // Segments before this one may go only if it says how every group stands.
+    // Earlier segments can be deleted only if this one records the state of every group.
     if (fresh) encoder.checkpoint(groups.values());
-    // Where there is no room after all, they are moved some other time.
+    // If the relocated entries do not fit after all, a later batch takes them.
     if (segments.fits(bytes + (fresh ? groups.size * recordBytesMax : 0))) {
       for (const { group, entries } of moves.groups) encoder.moved(group, entries);
     }
@@ -203,8 +203,8 @@ export class BatchAssembly {
   }
 
   /**
-   * There is no segment. What says that others are not needed can often still be written, which is
-   * how a full disk gets out of it.
+   * No new segment is available. Compaction and removal records often still fit in the active one,
+   * and writing them frees old segments, which is how the log recovers from a full disk.
    */
   #marksOnly(
     marks: number,
@@ -226,7 +226,7 @@ export class BatchAssembly {
         durable = ticket;
         group.queued--;
       }
-      // Removed in the meantime.
+      // The group was removed in the meantime.
       if (this.#parts.groups.get(group.id) !== group) continue;
       if (write.snapshot !== undefined && from === 0) encoder.reset(group, write.snapshot);
       if (to > from) encoder.entries(group, write.entries, from, to);
@@ -257,7 +257,7 @@ export class BatchAssembly {
       this.#seed = { sequence, value, path: segmentPath(sequence) };
     }
     const oldestSegment = this.#segments.oldestNeeded(this.#parts.groups);
-    // Only one batch is under way at any time, so the one before is synced.
+    // Only one batch is in flight at a time, so the previous one is synced.
     const { number, voteSequence } = facts;
     const head = { number, voteSequence, syncedThrough: number - 1, oldestSegment };
     const { value: seed, path } = this.#seed;
@@ -268,7 +268,7 @@ export class BatchAssembly {
   }
 }
 
-/** Term and vote as the write has them, and its commit index as far as the entries are written. */
+/** The write's term and vote, with its commit index capped at the last written entry. */
 function stateToWrite(
   { written }: GroupLog,
   hardState: HardState | undefined,

@@ -14,19 +14,19 @@ import type { GroupWrite } from './log-write.ts';
 import { blockBytes } from './segment-format.ts';
 import type { Segments } from './segments.ts';
 
-/** An entry's data from this size on is not copied. */
+/** Entry data of at least this size is not copied. */
 const copyBytesMax = 32 * 2 ** 10;
 
-/** What the buffer keeps when a batch has made it larger. */
+/** The size that the buffer shrinks to after a large batch. */
 const keptBytesMax = 4 * 2 ** 20;
 
-/** Entries of a group as they go into the batch. */
+/** Consecutive entries of one group in the batch. */
 interface Run {
   readonly group: GroupLog;
   readonly entries: readonly Entry[];
   readonly from: number;
   readonly to: number;
-  /** Written again to a newer segment, not all of them from memory. */
+  /** Whether the entries are being relocated to a newer segment. Some may not be cached. */
   readonly moved: boolean;
 }
 
@@ -58,12 +58,12 @@ export class BatchEncoder {
     this.#copiedBytes = 0;
   }
 
-  /** Says of every group how it stands in the segments before this one. */
+  /** Records the state of every group as of the end of the previous segment. */
   checkpoint(groups: Iterable<GroupLog>): void {
     for (const { id, written } of groups) this.#table.checkpoint({ group: id, ...written });
   }
 
-  /** A snapshot stands for the group's log. */
+  /** Records that a snapshot replaces the group's log. */
   reset(group: GroupLog, position: NonNullable<GroupWrite['snapshot']>): void {
     this.#table.reset(group.id, position);
     this.#segments.forget(group.id);
@@ -71,13 +71,13 @@ export class BatchEncoder {
     group.written.last = position;
   }
 
-  /** A group with nothing waiting is written again as it is, so that older segments can go. */
+  /** Rewrites the entries of a group with no queued writes, so older segments can be deleted. */
   moved(group: GroupLog, entries: readonly Entry[]): void {
     assert(group.queued === 0, "a group's log was relocated while writes were pending");
     this.#add({ group, entries, from: 0, to: entries.length, moved: true });
   }
 
-  /** `entries[from … to − 1]`, at least one, which replace what stands there. */
+  /** Adds `entries[from … to − 1]` (at least one), replacing the log from that index on. */
   entries(group: GroupLog, entries: readonly Entry[], from: number, to: number): void {
     this.#add({ group, entries, from, to, moved: false });
   }
@@ -108,7 +108,7 @@ export class BatchEncoder {
     group.written.hardState = hardState;
   }
 
-  /** Says where the group's log begins, if that has moved within what is written. */
+  /** Records the group's new base, if it has advanced and is within the written entries. */
   base(group: GroupLog): void {
     const { base, written } = group;
     if (base.index <= written.base.index || base.index > written.last.index) return;
@@ -121,7 +121,7 @@ export class BatchEncoder {
     this.#segments.forget(group.id);
   }
 
-  /** Finishes the batch that will stand at the segments' position. */
+  /** Finishes the batch for the current write position in the active segment. */
   finish(facts: Omit<BatchHead, 'kind' | 'tableBytes' | 'dataBytes'>, seed: number): EncodedBatch {
     const table = this.#table;
     const tableBytes = table.at - blockBytes;
@@ -155,7 +155,9 @@ export class BatchEncoder {
 
   #sliceFrom = 0;
 
-  /** Puts the data behind the table, and notes where each entry's is, from `position` on. */
+  /**
+   * Appends the data after the table, at file offset `position`, and records each entry's location.
+   */
   #data(position: number): Uint8Array[] {
     const table = this.#table;
     const { bytes } = table;
@@ -177,7 +179,7 @@ export class BatchEncoder {
           this.#sliceFrom = table.at;
         }
         const checksum = this.#checksums[next++]!;
-        // A write that waits may have replaced the entry already, or a snapshot.
+        // A queued write or a snapshot may already have replaced the entry.
         if (moved || group.cached(index) === entry) {
           const isConfiguration = entry.type === 'configuration';
           group.places.set(index, { position: at, lengthBytes, isConfiguration, checksum });

@@ -39,22 +39,22 @@ import type { Entry, HardState, Position } from '../../raft/entry.ts';
 import type { GroupId } from '../ids.ts';
 import { blockBytes } from './segment-format.ts';
 
-/** The head of a batch or of a seal. */
+/** The header of a batch or a seal. */
 export interface BatchHead {
   readonly kind: 'batch' | 'seal';
-  /** Batches are numbered without gaps; a seal has the number of the batch before it. */
+  /** Batches are numbered consecutively. A seal has the number of the preceding batch. */
   readonly number: number;
-  /** The last batch that was known to be synced when this was made. */
+  /** The last batch known to be synced when this header was encoded. */
   readonly syncedThrough: number;
-  /** The newest version of the vote file that was synced when this was made: this rests on it. */
+  /** The vote file version that this batch depends on: the newest one synced at encoding time. */
   readonly voteSequence: number;
-  /** Segments below this one are not needed once this is durable. */
+  /** Segments below this one are obsolete once this batch is durable. */
   readonly oldestSegment: number;
   readonly tableBytes: number;
   readonly dataBytes: number;
 }
 
-/** The most bytes that an entry's data may have. */
+/** The maximum size of an entry's data. */
 export const maxEntryDataBytes = 2 ** 29 - 1;
 
 const headMagic = 0x31425121;
@@ -62,7 +62,7 @@ const markMagic = 0x444e4521;
 const markBytes = 8;
 const kinds = ['batch', 'seal'] as const;
 
-/** The bytes that a batch takes in its segment. */
+/** The size of a batch in its segment, including padding. */
 export function batchBytes({
   kind,
   tableBytes,
@@ -76,7 +76,7 @@ export function roundUp(bytes: number): number {
   return Math.ceil(bytes / blockBytes) * blockBytes;
 }
 
-/** Writes the head of what will stand at `position` of the segment into the first 64 bytes. */
+/** Encodes the header for segment offset `position` into the first 64 bytes of `into`. */
 export function encodeHead(
   into: Uint8Array,
   head: BatchHead,
@@ -95,7 +95,7 @@ export function encodeHead(
   writeUint32(into, 4, crc32c(into, 8, blockBytes, seed));
 }
 
-/** The head at `bytes[at]`, which lies at `position` of the segment; undefined if none is intact. */
+/** Decodes the header at `bytes[at]`, read from segment offset `position`; undefined if invalid. */
 export function decodeHead(
   bytes: Uint8Array,
   at: number,
@@ -107,7 +107,7 @@ export function decodeHead(
   return isIntact ? head : undefined;
 }
 
-/** What has the form of a head; nothing vouches for it. */
+/** Parses a header without verifying its checksum or position. */
 export function readHead(bytes: Uint8Array, at: number): BatchHead | undefined {
   if (at + blockBytes > bytes.length || readUint32(bytes, at) !== headMagic) return undefined;
   const kind = kinds[readUint32(bytes, at + 56)];
@@ -123,13 +123,15 @@ export function readHead(bytes: Uint8Array, at: number): BatchHead | undefined {
   };
 }
 
-/** Writes the commit mark behind the data, for a head and table that begin `headed`. */
+/** Writes the commit mark at `at`, after the data. `headed` is the header and table it covers. */
 export function encodeMark(into: Uint8Array, at: number, headed: Uint8Array): void {
   writeUint32(into, at, markMagic);
   writeUint32(into, at + 4, crc32c(headed));
 }
 
-/** Whether the mark at `bytes[at]` is that of the head and table in `bytes[from … to − 1]`. */
+/**
+ * Whether the commit mark at `bytes[at]` matches the header and table in `bytes[from … to − 1]`.
+ */
 export function markMatches(
   bytes: Uint8Array,
   at: number,
@@ -140,7 +142,7 @@ export function markMatches(
   );
 }
 
-/** The record kinds' numbers on disk: only ever add. */
+/** The on-disk numbers of the record kinds. Append only. */
 export const recordKinds = {
   entries: 1,
   state: 2,
@@ -150,7 +152,7 @@ export const recordKinds = {
   removed: 6,
 } as const;
 
-/** What a checkpoint says about a group. */
+/** One group's state in a checkpoint. */
 export interface Checkpoint {
   readonly group: GroupId;
   readonly base: Position;
@@ -158,13 +160,13 @@ export interface Checkpoint {
   readonly hardState: HardState;
 }
 
-/** What an entry takes in the table at most: head, term, checksum. */
+/** The maximum size of an entry in the table: header, term and checksum. */
 export const entryHeadBytesMax = 5 + 8 + 4;
 
-/** What any record takes at most, its entries not counted. */
+/** The maximum size of a record, excluding its entries. */
 export const recordBytesMax = 1 + 8 * 8;
 
-/** Writes a table into a buffer that grows by doubling, behind a space for the batch's head. */
+/** Writes a table into a buffer that grows by doubling, leaving space for the batch header. */
 export class TableWriter {
   bytes: Uint8Array = new Uint8Array(64 * 1024);
   at = 0;
@@ -173,7 +175,7 @@ export class TableWriter {
     this.at = at;
   }
 
-  /** Makes room for `more` bytes. */
+  /** Ensures capacity for `more` additional bytes. */
   reserve(more: number): void {
     if (this.at + more <= this.bytes.length) return;
     const larger = new Uint8Array(Math.max(this.at + more, this.bytes.length * 2));
@@ -181,12 +183,12 @@ export class TableWriter {
     this.bytes = larger;
   }
 
-  /** Gives up a buffer that one great batch has made large. */
+  /** Releases a buffer that grew for one large batch. */
   shrink(bytesMax: number): void {
     if (this.bytes.length > bytesMax) this.bytes = new Uint8Array(bytesMax);
   }
 
-  /** The head of a record of `entries`, whose heads follow by {@link entry}. */
+  /** Starts an `entries` record. Call {@link entry} for each of its entries. */
   entries(group: GroupId, firstIndex: number, count: number): void {
     this.reserve(recordBytesMax + count * entryHeadBytesMax);
     this.bytes[this.at++] = recordKinds.entries;
@@ -243,22 +245,22 @@ export class TableWriter {
   }
 }
 
-/** Where an entry stands, and what it is; an object that is used for one after the other. */
+/** An entry's position and metadata. The same object is reused for successive entries. */
 export interface EntryHead {
   index: number;
   term: number;
   isConfiguration: boolean;
   lengthBytes: number;
   checksum: number;
-  /** Where its data begins, counted from the batch's data. */
+  /** The offset of the entry's data within the batch's data. */
   dataOffset: number;
 }
 
-/** Takes what a table says. */
+/** Receives the records of a table. */
 export interface TableVisitor {
   /** `count` calls of {@link entry} follow. */
   entries(group: GroupId, firstIndex: number, count: number): void;
-  /** The object is used again: what is wanted of it must be copied. */
+  /** `head` is reused, so copy any fields that must outlive the call. */
   entry(head: EntryHead): void;
   state(group: GroupId, hardState: HardState): void;
   base(group: GroupId, base: Position): void;
@@ -268,10 +270,9 @@ export interface TableVisitor {
 }
 
 /**
- * Reads a table to its end.
+ * Passes every record of a table to `visitor`.
  *
- * @throws QuorateError `malformed-message`: where the checksum was right, it was written by another
- *   program.
+ * @throws QuorateError `malformed-message`. If the checksum matched, another program wrote it.
  */
 export function readTable(table: Uint8Array, visitor: TableVisitor): void {
   const reader = new TableReader(table);
@@ -326,7 +327,7 @@ class TableReader {
   #entries(group: GroupId, visitor: TableVisitor): void {
     const first = this.#number();
     const count = this.#number();
-    // Each takes at least a byte for its head and four for its checksum.
+    // Each entry takes at least one byte for its header and four for its checksum.
     if (count * 5 > this.#bytes.length - this.#at) throw this.#fault('too many entries');
     visitor.entries(group, first, count);
     const head = this.#head;

@@ -1,4 +1,4 @@
-/** What a log does besides keeping its word: memory, space, segments, many groups, repair. */
+/** Log behaviour other than crash safety: memory, disk space, segments, many groups, repair. */
 import { describe, expect, it } from 'vitest';
 import { DiskModel } from '../../../test/engine/disk-model.ts';
 import {
@@ -30,8 +30,8 @@ function fill(one: Opened, model: DiskModel, group: number, from: number, to: nu
   }
 }
 
-describe('a turn of the disk', () => {
-  it('is one write and one sync for all groups, however much waits', () => {
+describe('group commit', () => {
+  it('uses one write and one sync for all groups, however much is queued', () => {
     const model = new DiskModel();
     const { log, disk } = opened(model);
     for (let group = 0; group < 30; group++) log.openGroup(group);
@@ -41,7 +41,7 @@ describe('a turn of the disk', () => {
     log.flush();
     const operations = disk.take();
     expect(operations.map(({ task }) => task.type)).toEqual(['write']);
-    // What comes meanwhile is the next batch.
+    // Writes submitted meanwhile form the next batch.
     for (let group = 0; group < 30; group++) {
       log.append({ group, entries: entriesOf(group, 4, 4, 1) });
       log.flush();
@@ -51,7 +51,7 @@ describe('a turn of the disk', () => {
     expect(disk.take().map(({ task }) => task.type)).toEqual(['write']);
   });
 
-  it('writes a vote before the batch that rests on it, and the batch only then', () => {
+  it('syncs a vote before writing the batch that depends on it', () => {
     const model = new DiskModel();
     const { log, disk } = opened(model);
     log.openGroup(0);
@@ -68,7 +68,7 @@ describe('a turn of the disk', () => {
     expect(log.durableTicket).toBe(1);
   });
 
-  it('does not happen for a commit index alone, which rides along with the next write', () => {
+  it('defers a change of the commit index alone to the next write', () => {
     const model = new DiskModel();
     const one = opened(model);
     one.log.openGroup(0);
@@ -87,7 +87,7 @@ describe('a turn of the disk', () => {
     expect(opened(model.copy()).log.group(0)!.hardState).toEqual(hardState);
   });
 
-  it('goes in several batches where a write is too large for one', () => {
+  it('splits a write that is too large for one batch', () => {
     const model = new DiskModel();
     const { log, disk } = opened(model, tight);
     log.openGroup(0);
@@ -101,7 +101,7 @@ describe('a turn of the disk', () => {
     expect(sameEntries(allEntries(again, model, 0), entries)).toBe(true);
   });
 
-  it('seals an idle log once, and is quiet then', () => {
+  it('seals an idle log once, and then stops writing', () => {
     const model = new DiskModel();
     const one = opened(model);
     one.log.openGroup(0);
@@ -121,8 +121,8 @@ describe('a turn of the disk', () => {
   });
 });
 
-describe('memory', () => {
-  it('holds the newest entries up to its bound; older ones are read back when asked for', () => {
+describe('the entry cache', () => {
+  it('holds the newest entries up to its limit, and reads older ones from disk on demand', () => {
     const model = new DiskModel();
     const options = { ...tight, cacheBytesMax: 4000, readBackBytesMax: 4000 };
     const one = opened(model, options);
@@ -140,7 +140,7 @@ describe('memory', () => {
     for (let index = 1; index <= 60; index++) expect(group.term(index)).toBe(1);
   });
 
-  it('keeps all that is not durable, whatever the bound', () => {
+  it('never evicts entries that are not durable, whatever the limit', () => {
     const model = new DiskModel();
     const { log } = opened(model, { ...tight, cacheBytesMax: 0 });
     const group = log.openGroup(0);
@@ -149,7 +149,7 @@ describe('memory', () => {
     expect(group.entries(1, 21, 2 ** 20)).toHaveLength(20);
   });
 
-  it('finds a damaged entry when it is read back, and names it', () => {
+  it('reports log-damaged with the path when an entry read from disk is corrupt', () => {
     const model = new DiskModel();
     const one = opened(model, { ...tight, cacheBytesMax: 0 });
     const group = one.log.openGroup(0);
@@ -165,7 +165,7 @@ describe('memory', () => {
 });
 
 describe('segments', () => {
-  it('go when no group needs them, and are used again', () => {
+  it('are recycled when no group needs them', () => {
     const model = new DiskModel();
     const one = opened(model, { ...tight, spareSegmentsMax: 4 });
     const group = one.log.openGroup(0);
@@ -188,7 +188,7 @@ describe('segments', () => {
     expect(sameEntries(allEntries(again, model, 0), entriesOf(0, 196, 200, 1, 600))).toBe(true);
   });
 
-  it('held back by the few entries of a quiet group are let go by writing those anew', () => {
+  it('pinned by an idle group are freed by relocating its entries', () => {
     for (const cacheBytesMax of [0, 2 ** 20]) {
       const model = new DiskModel();
       const options = { ...tight, cacheBytesMax };
@@ -210,7 +210,7 @@ describe('segments', () => {
     }
   });
 
-  it('keep some entries before a snapshot, by their number and by their bytes', () => {
+  it('retain entries before a snapshot, limited by count and by size', () => {
     const model = new DiskModel();
     const one = opened(model, tight);
     const group = one.log.openGroup(0);
@@ -225,7 +225,7 @@ describe('segments', () => {
     expect([needless(10, 1e9), group.needlessUpTo(25, engineDefaults)]).toEqual([25, 25]);
   });
 
-  it('are not held back by a group that was removed', () => {
+  it('are not pinned by a removed group', () => {
     const model = new DiskModel();
     const one = opened(model, tight);
     one.log.openGroup(0);
@@ -244,7 +244,30 @@ describe('segments', () => {
 });
 
 describe('a full disk', () => {
-  it('loses nothing, acknowledges nothing, and is left by compacting', () => {
+  it('releases a reserve that is smaller than wanted and cannot grow', () => {
+    const model = new DiskModel();
+    opened(model, { ...tight, reserveBytes: 4096 });
+    model.freeBytes = 8192;
+    const { log, disk } = opened(model, { ...tight, reserveBytes: 32_768 });
+    expect(model.names.has('reserve')).toBe(true);
+    log.giveRoom();
+    model.settle(disk);
+    expect(model.names.has('reserve')).toBe(false);
+    expect(log.space).toBe('reserve');
+  });
+
+  it('releases the reserve while a tick is trying to enlarge it', () => {
+    const model = new DiskModel();
+    opened(model, { ...tight, reserveBytes: 4096 });
+    model.freeBytes = 8192;
+    const { log, disk } = opened(model, { ...tight, reserveBytes: 32_768 });
+    log.tick();
+    log.giveRoom();
+    model.settle(disk);
+    expect(model.names.has('reserve')).toBe(false);
+  });
+
+  it('delays writes without losing or acknowledging them, and recovers through compaction', () => {
     const model = new DiskModel();
     const options = { ...tight, reserveBytes: 8192 };
     const one = opened(model, options);
@@ -284,7 +307,7 @@ describe('a full disk', () => {
 });
 
 describe('many groups', () => {
-  it('come back, each with its term and vote, from one table of votes', () => {
+  it('recover their terms and votes from one vote table', () => {
     const model = new DiskModel();
     const options = { segmentBytes: 2 ** 20, reserveBytes: 0 };
     const { log, disk } = opened(model, options);
@@ -344,7 +367,7 @@ describe('a repaired log', () => {
     expect(last.log.group(0)!.lastIndex()).toBe(kept + 3);
   });
 
-  it('is refused again where repairing was interrupted, until it is done', () => {
+  it('is still rejected after an interrupted repair, until the repair completes', () => {
     let refused = 0;
     for (let stopAfter = 1; stopAfter < 30; stopAfter++) {
       const model = new DiskModel();

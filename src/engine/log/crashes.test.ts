@@ -1,6 +1,6 @@
 /**
- * Random lives of a log, ended by power losses and kills at any operation: what comes back is what
- * was there after some write, not before the last one that was reported durable.
+ * Runs random workloads, interrupted by a power loss or kill at any disk operation. The recovered
+ * state must match the state after the last write reported durable, or after a later one.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -28,13 +28,13 @@ type State = ReadonlyMap<GroupId, GroupState>;
 
 const fresh: GroupState = { base: 0, entries: [], hardState: { term: 0, vote: 0, commit: 0 } };
 
-/** Does random things to a log and remembers how it stood after each write. */
+/** Applies random operations to a log, and records the expected state after each write. */
 class Life {
   readonly model = new DiskModel();
   readonly draw: Draw;
   readonly options;
   opened: Opened;
-  /** How all groups stood after each write, and in the midst of it, where a batch may end. */
+  /** The state of all groups after each write, and at each point where a batch may split it. */
   #states: { readonly ticket: Ticket; readonly state: State }[] = [{ ticket: 0, state: new Map() }];
   readonly bases = new Map<GroupId, number>();
 
@@ -96,7 +96,7 @@ class Life {
     this.#write(id, { ...state, hardState }, [], undefined);
   }
 
-  /** What others have may be committed here before it is durable. */
+  /** An entry that other members hold can be committed before it is durable here. */
   #commitFrom(commit: number, last: number): number {
     return commit + (this.draw(2) === 0 ? this.draw(last - commit + 1) : 0);
   }
@@ -141,9 +141,9 @@ class Life {
     const { commit } = (this.latest.get(id) ?? fresh).hardState;
     const last = Math.min(group.lastIndex(), durable.base + durable.entries.length, commit);
     const index = Math.min(last, group.base.index + this.draw(40));
-    // Only what will not be replaced: the oracle does not cut below it either.
+    // Compact only entries that will not be replaced: the model never truncates below them.
     if (index <= group.base.index) return;
-    // What stands there may be a replacement that is not durable yet; no snapshot stands for it.
+    // The entry may be a replacement that is not durable yet, which no snapshot may cover.
     const isDurable = durable.entries[index - durable.base - 1]?.term === group.term(index);
     expect(group.durableIndex() >= index).toBe(isDurable);
     if (!isDurable) {
@@ -181,11 +181,11 @@ class Life {
       const { base, entries } = state.get(id) ?? fresh;
       const from = group?.firstIndex() ?? 1;
       if (from - 1 < base || from - 1 > Math.max(base, this.bases.get(id) ?? 0)) {
-        // The log may begin before a compaction that was not written, never before a snapshot.
+        // A compaction may be lost in a crash, but an installed snapshot may not.
         if (from - 1 !== base) return false;
       }
-      // What the log begins after was there: a state that ends before it, or has another entry in
-      // that place, is not the one, though nothing that follows tells them apart.
+      // The recovered base entry must exist in this state. A state that ends before it, or has a
+      // different entry there, does not match even if all later entries do.
       const before = from - 1 === base ? undefined : entries[from - 2 - base];
       if (from - 1 !== base && before?.term !== group?.base.term) return false;
       const found = group === undefined ? [] : allEntries(this.opened, this.model, id);
@@ -195,7 +195,7 @@ class Life {
     return true;
   }
 
-  /** What is said to be committed is what was. */
+  /** Checks that every entry recovered as committed really was committed. */
   #checkCommits(): void {
     for (const group of this.opened.log.groups()) {
       const { commit } = group.hardState;
@@ -208,7 +208,7 @@ class Life {
     }
   }
 
-  /** Votes are written before what rests on them: they may be newer, never older. */
+  /** Votes are written before the batches that depend on them, so they may be newer, not older. */
   #checkVotes(match: number): void {
     for (const group of this.opened.log.groups()) {
       const { term, vote } = group.hardState;
@@ -230,13 +230,13 @@ function live(seed: number): void {
 }
 
 describe('a log that crashes', () => {
-  it('comes back as it was after some write, not before the last durable one', () => {
+  it('recovers the state after the last durable write or a later one', () => {
     fc.assert(fc.property(fc.integer({ min: 0, max: 2 ** 31 }), live), {
       numRuns: Number(process.env.RUNS ?? 60),
     });
   });
 
-  // Lives in which the test once compacted a replacement that was not durable yet, as Raft does not:
-  // it then took a batch cut short for the whole, or missed the term of what the log begins after.
-  it.each([1811652328, 415027614, 1515049267])('comes back as it was in life %i', live);
+  // Regression seeds: the test once compacted a replacement that was not durable, which Raft never
+  // does. It then mistook a partial batch for a complete one, or missed the base entry's term.
+  it.each([1811652328, 415027614, 1515049267])('recovers a valid state with seed %i', live);
 });

@@ -1,6 +1,6 @@
 /**
- * What is on disk is damaged in every way there is: the log comes back with all that was vouched
- * for and no vote forgotten, or it is refused by name and place.
+ * Corrupts the files in many ways. The log must either recover all data that was proven durable,
+ * including every vote, or fail with an error code and the location of the corruption.
  */
 import { describe, expect, it } from 'vitest';
 import { DiskModel } from '../../../test/engine/disk-model.ts';
@@ -26,7 +26,9 @@ const options: LogOptions = {
 const segment = 'log/0000000000000001.log';
 const named = ['log-damaged', 'vote-damaged'];
 
-/** A log of four batches, with votes; sealed or not, as it is after each batch. */
+/**
+ * Builds a log of four batches with votes, optionally sealed. `ends` has each batch's end offset.
+ */
 function life(sealed: boolean): { model: DiskModel; ends: number[]; last: Opened } {
   const model = new DiskModel();
   const last = opened(model, options);
@@ -46,7 +48,7 @@ function life(sealed: boolean): { model: DiskModel; ends: number[]; last: Opened
     log.tick();
     model.settle(disk);
   } else {
-    // As if it had died before it could vouch for the last batch.
+    // Simulate a crash before the twin seal of the last batch was written.
     model.damage(segment, (content) => {
       content.fill(0, content.length - 64);
     });
@@ -54,20 +56,20 @@ function life(sealed: boolean): { model: DiskModel; ends: number[]; last: Opened
   return { model, ends, last };
 }
 
-/** Where the last byte that is not zero lies, rounded up to a block; the last block not counted. */
+/** The end of the nonzero data, rounded up to a block and ignoring the segment's last block. */
 function endOf(model: DiskModel): number {
   const content = model.content(segment);
   return Math.ceil(usedBefore(content, content.length - 64) / 64) * 64;
 }
 
-/** Where the last byte before `end` that is not zero ends. */
+/** The offset after the last nonzero byte before `end`. */
 function usedBefore(content: Uint8Array, end: number): number {
   let at = end;
   while (content[at - 1] === 0) at--;
   return at;
 }
 
-/** What was found: how many entries of group 0 and its vote, or the error. */
+/** Opens the log, and returns the entry count and vote of group 0, or the error. */
 function verdict(
   model: DiskModel,
   repair = false,
@@ -91,8 +93,8 @@ function expectRefusal(result: unknown, path?: string): void {
   if (code === 'log-damaged') expect(details.offset).toBeGreaterThanOrEqual(0);
 }
 
-describe('a damaged log', () => {
-  it('with a byte flipped anywhere in what was sealed: refused, or all is there', () => {
+describe('a corrupt log', () => {
+  it('is rejected or fully recovered after any sealed byte is flipped', () => {
     const { model, ends } = life(true);
     const refusals = { 'log-damaged': 0, 'vote-damaged': 0 };
     for (let at = 0; at < ends[3]! + 64; at++) {
@@ -115,7 +117,7 @@ describe('a damaged log', () => {
     expect(refusals['log-damaged']).toBeGreaterThan(500);
   });
 
-  it('with a byte flipped in the last batch that nothing vouches for: cut, votes kept', () => {
+  it('drops a corrupt last batch that has no seal, but retains its vote', () => {
     const { model, ends } = life(false);
     for (let at = ends[2]!; at < ends[3]!; at++) {
       const copy = model.copy();
@@ -131,7 +133,7 @@ describe('a damaged log', () => {
     }
   });
 
-  it('cut off at every byte of its last two batches: whole, refused, or without the last one', () => {
+  it('is recovered, rejected or loses only its last batch when cut within the last two', () => {
     const { model, ends } = life(false);
     for (let at = ends[1]!; at <= ends[3]!; at++) {
       const zeroed = model.copy();
@@ -140,7 +142,7 @@ describe('a damaged log', () => {
       });
       const result = verdict(zeroed);
       if (at < usedBefore(model.content(segment), ends[2]!)) {
-        // The third batch is vouched for by the vote that was written after it.
+        // The vote written after the third batch proves that batch durable.
         expectRefusal(result, segment);
       } else {
         expect(result).not.toBeInstanceOf(QuorateError);
@@ -156,14 +158,14 @@ describe('a damaged log', () => {
     }
   });
 
-  it('with batches swapped, repeated or written elsewhere: refused', () => {
+  it('is rejected if batches are swapped, duplicated or misplaced', () => {
     const { model, ends } = life(true);
     const [first, second, third] = ends as [number, number, number];
     const changes: ((content: Uint8Array) => void)[] = [
-      // Written over another one.
+      // One batch overwrites another.
       (content) => content.copyWithin(second, first, second),
       (content) => content.copyWithin(first, second, third),
-      // Exchanged.
+      // Two batches are swapped.
       (content) => {
         const kept = content.slice(first, second);
         content.copyWithin(first, second, third);
@@ -181,18 +183,18 @@ describe('a damaged log', () => {
     }
   });
 
-  it('does not take a batch of the file’s former life, nor one of another member', () => {
+  it('ignores stale batches after the seal, as in a recycled file', () => {
     const { model, ends } = life(true);
     const old = model.content(segment).slice();
     const copy = model.copy();
-    // As if the file had been used before: behind the seal, and where the next batch would begin.
+    // Simulate a recycled file by copying old batches after the seal.
     copy.damage(segment, (content) => {
       content.set(old.subarray(4096, ends[3]!), ends[3]! + 64);
     });
     expect(verdict(copy)).toEqual(whole);
   });
 
-  it('without a segment in the middle, or at the beginning: refused with its name', () => {
+  it('is rejected if its first or a middle segment is missing', () => {
     const model = new DiskModel();
     const { log, disk } = opened(model, options);
     log.openGroup(0);
@@ -217,7 +219,7 @@ describe('a damaged log', () => {
     expect(open(unused, options)).not.toBeInstanceOf(QuorateError);
   });
 
-  it('of a newer format, or of somebody else: refused by that name', () => {
+  it('is rejected if the magic of a segment or of the identity file is wrong', () => {
     const { model } = life(true);
     const other = new DiskModel();
     opened(other, options);
@@ -234,8 +236,8 @@ describe('a damaged log', () => {
   });
 });
 
-describe('damaged votes', () => {
-  it('flipped at every byte: the newest is noticed, the older one is not needed', () => {
+describe('a corrupt vote file', () => {
+  it('is rejected if any byte of the newest slot is flipped, but not of the older slot', () => {
     const { model } = life(true);
     const verdicts: string[] = [];
     for (const slot of [0, 2 ** 20]) {
@@ -249,7 +251,7 @@ describe('damaged votes', () => {
         if (result instanceof QuorateError) expect(result.code).toBe('vote-damaged');
         else expect(result).toEqual(whole);
         results.add(result instanceof QuorateError ? result.code : 'whole');
-        // The log says every vote that was heard of, where it is whole.
+        // Repair recovers the votes, because an intact log also records each one.
         expect(verdict(copy, true)).toEqual(whole);
       }
       expect(results.size).toBe(1);
@@ -258,7 +260,7 @@ describe('damaged votes', () => {
     expect(verdicts.sort()).toEqual(['vote-damaged', 'whole']);
   });
 
-  it('with both slots gone, or the file: refused; and given back by the log when told to repair', () => {
+  it('is rejected if both slots are zeroed, and repair restores the votes from the log', () => {
     const { model } = life(true);
     const zeroed = model.copy();
     zeroed.damage(votePath, (content) => {
@@ -272,7 +274,7 @@ describe('damaged votes', () => {
     expect(verdict(zeroed, true)).toEqual(whole);
   });
 
-  it('torn at every byte while a vote is being written: the vote before it holds', () => {
+  it('falls back to the previous vote if a write is torn at any byte', () => {
     const { model, last } = life(true);
     const { log, disk } = last;
     log.append({ group: 0, entries: [], hardState: { term: 9, vote: 3, commit: 0 } });
@@ -293,8 +295,8 @@ describe('damaged votes', () => {
   });
 });
 
-describe('errors of the disk', () => {
-  it('at the Nth operation: a named fault, nothing durable after it, all acknowledged is kept', () => {
+describe('disk errors', () => {
+  it('at any operation are reported with their code, and no acknowledged write is lost', () => {
     for (const code of ['disk-failed', 'disk-full', 'disk-sync-failed', 'short-write'] as const) {
       for (let nth = 1; nth < 40; nth++) {
         const model = new DiskModel();

@@ -1,7 +1,7 @@
 /** The errors reported for a corrupt log. */
 import { QuorateError } from '../../base/errors.ts';
 
-/** Something that was vouched for is not what was written. */
+/** Data that was proven durable no longer matches what was written. */
 export function damaged(path: string, offset: number, what: string): QuorateError {
   return new QuorateError('log-damaged', `${path} is corrupt at byte ${offset}: ${what}`, {
     details: { path, offset },

@@ -9,15 +9,15 @@
 import type { QuorateError } from '../../base/errors.ts';
 import type { FileFacts, Space } from '../../ports/disk.ts';
 
-/** Each kind of operation, and what it needs to be told. */
+/** The kinds of disk operation, with their arguments. */
 export type DiskTask =
-  /** With those above it. Answers nothing. */
+  /** Creates missing parent directories too. */
   | { readonly type: 'make-directory'; readonly path: string }
-  /** Answers the names in it. */
+  /** Returns the names in the directory. */
   | { readonly type: 'list'; readonly path: string }
-  /** Answers a file's facts. */
+  /** Returns the file's metadata. */
   | { readonly type: 'stat'; readonly path: string }
-  /** Answers the bytes of a small file. */
+  /** Returns the contents of a small file. */
   | { readonly type: 'read-whole'; readonly path: string; readonly bytesMax: number }
   | { readonly type: 'write-atomically'; readonly path: string; readonly content: Uint8Array }
   /**
@@ -25,7 +25,7 @@ export type DiskTask =
    * durable before the directory is synced. A file of that name is removed first.
    */
   | { readonly type: 'create'; readonly path: string; readonly sizeBytes: number }
-  /** `sync`: done only when these bytes are durable; what else is unsynced stays so. */
+  /** With `sync`, completes once these bytes are durable. Other unsynced data is not flushed. */
   | {
       readonly type: 'write';
       readonly path: string;
@@ -35,7 +35,7 @@ export type DiskTask =
     }
   /** Everything written to the file so far becomes durable. */
   | { readonly type: 'sync'; readonly path: string }
-  /** Answers the bytes: fewer than asked for only at the end of the file. */
+  /** Returns the bytes read, which are fewer than requested only at the end of the file. */
   | {
       readonly type: 'read';
       readonly path: string;
@@ -48,17 +48,17 @@ export type DiskTask =
   | { readonly type: 'rename'; readonly from: string; readonly to: string }
   | { readonly type: 'remove'; readonly path: string }
   | { readonly type: 'sync-directory'; readonly path: string }
-  /** Answers how much space there is on the volume. */
+  /** Returns the available space on the volume. */
   | { readonly type: 'space' };
 
-/** A task with the number by which its end is reported. */
+/** A task with the id under which its completion is reported. */
 export interface DiskOperation {
   readonly id: number;
   readonly task: DiskTask;
 }
 
-/** What an operation gave; `null` for those that answer nothing. */
+/** An operation's return value, or `null` if it has none. */
 export type DiskAnswer = null | Uint8Array | readonly string[] | FileFacts | Space;
 
-/** How an operation ended. */
+/** An operation's return value or error. */
 export type DiskResult = DiskAnswer | QuorateError;

@@ -2,8 +2,10 @@
  * Issues disk operations and matches their results to callbacks by id. Each member has one
  * instance, shared by the log, snapshots and other components.
  */
+
 import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 import { RecentTable } from '../../base/recent-table.ts';
 import type { FileFacts, Space } from '../../ports/disk.ts';
 import type { DiskOperation, DiskResult, DiskTask } from './disk-operation.ts';
@@ -15,19 +17,19 @@ export class DiskRequests {
   #outgoing: DiskOperation[] = [];
   readonly #waiting = new RecentTable<Continuation>();
 
-  /** How many operations are not finished, those not yet taken included. */
+  /** The number of unfinished operations, including those that the driver has not taken yet. */
   get pending(): number {
     return this.#waiting.size;
   }
 
-  /** Asks for a task; `then` gets its end, in the call of {@link complete} that reports it. */
+  /** Queues a task. `then` is called with its result from within {@link complete}. */
   ask(task: DiskTask, then: Continuation): void {
     const id = ++this.#lastId;
     this.#waiting.add(id, then);
     this.#outgoing.push({ id, task });
   }
 
-  /** {@link ask} for a task without an answer. */
+  /** {@link ask} for a task that returns nothing. */
   run(task: DiskTask, then: (error: QuorateError | null) => void): void {
     this.ask(task, (result) => then(result instanceof QuorateError ? result : null));
   }
@@ -54,12 +56,12 @@ export class DiskRequests {
     });
   }
 
-  /** {@link ask} for a file's facts. */
+  /** {@link ask} for a file's metadata. */
   facts(path: string, then: (result: FileFacts | QuorateError) => void): void {
     this.ask({ type: 'stat', path }, (result) => {
       if (!(result instanceof QuorateError)) {
         assert(
-          result !== null && 'kind' in result,
+          result !== null && has(result, 'kind'),
           'the disk operation did not return file metadata',
         );
       }
@@ -72,7 +74,7 @@ export class DiskRequests {
     this.ask({ type: 'space' }, (result) => {
       if (!(result instanceof QuorateError)) {
         assert(
-          result !== null && 'freeBytes' in result,
+          result !== null && has(result, 'freeBytes'),
           'the disk operation did not return the free space',
         );
       }
@@ -80,10 +82,7 @@ export class DiskRequests {
     });
   }
 
-  /**
-   * Runs tasks one after the other, each begun when the one before is done; stops at the first
-   * that fails.
-   */
+  /** Runs tasks sequentially, and stops at the first failure. */
   inOrder(tasks: readonly DiskTask[], then: (error: QuorateError | null) => void): void {
     const [first, ...rest] = tasks;
     if (first === undefined) {
@@ -96,14 +95,14 @@ export class DiskRequests {
     });
   }
 
-  /** The operations asked for since the last call, in the order of asking. */
+  /** Returns the operations queued since the last call, in order. */
   take(): readonly DiskOperation[] {
     const taken = this.#outgoing;
     if (taken.length > 0) this.#outgoing = [];
     return taken;
   }
 
-  /** Reports the end of an operation, once. */
+  /** Reports an operation's result. Must be called once per operation. */
   complete(id: number, result: DiskResult): void {
     const continuation = this.#waiting.take(id);
     assert(continuation !== undefined, () => `disk operation ${id} is not in flight`);

@@ -4,17 +4,17 @@ import { assert } from '../../base/assert.ts';
 import type { Entry } from '../../raft/entry.ts';
 import type { Ticket } from './log-write.ts';
 
-/** What an entry takes in memory beside its data, roughly: two objects and their places. */
+/** The approximate memory overhead of a cached entry: two objects and their references. */
 const overheadBytes = 200;
 
-/** Groups of entries that came together, remembered at most. */
+/** The maximum number of appends tracked for eviction. */
 const arrivalsMax = 65_536;
 
-/** What the cache needs of a group. */
+/** The interface through which the cache evicts a group's entries. */
 export interface CachedEntries {
-  /** The index of the first entry that it holds in memory, or the one after the last. */
+  /** The index of the first cached entry, or the last index + 1 if none is cached. */
   cacheFirst(): number;
-  /** Gives up its cached entries up to `index`, as far as they are durable. */
+  /** Evicts the group's durable entries up to `index`. */
   uncacheDurable(index: number, durableTicket: Ticket): void;
 }
 
@@ -33,7 +33,7 @@ export class EntryCache {
   readonly #bytesMax: number;
   #arrivals: Arrival[] = [];
   #head = 0;
-  /** What the groups hold at present. */
+  /** The current size of the cached entries of all groups. */
   bytes = 0;
   /** All writes up to this ticket are durable. */
   durableTicket: Ticket = 0;
@@ -42,18 +42,18 @@ export class EntryCache {
     this.#bytesMax = bytesMax;
   }
 
-  /** Notes that `owner` has cached `bytes` more, up to index `through`, written with `ticket`. */
+  /** Records that `owner` cached `bytes` more, up to index `through`, written with `ticket`. */
   added(owner: CachedEntries, through: number, ticket: Ticket, bytes: number): void {
     this.bytes += bytes;
     this.#arrivals.push({ owner, through, ticket, bytes });
   }
 
-  /** Notes that `bytes` were given up or cut off. */
+  /** Records that `bytes` were evicted or truncated. */
   dropped(bytes: number): void {
     this.bytes -= bytes;
   }
 
-  /** Gives up the oldest until the rest fits, as far as it is durable. */
+  /** Evicts the oldest durable entries until the cache is within its limits. */
   trim(durableTicket: Ticket): void {
     this.durableTicket = durableTicket;
     while (this.#head < this.#arrivals.length) {
@@ -74,13 +74,13 @@ export class EntryCache {
   }
 }
 
-/** The least that the columns hold room for: a member may have thousands of quiet groups. */
+/** The minimum array capacity. Small, because a member may have thousands of idle groups. */
 const capacityMin = 16;
 
 export class EntryPlaces {
-  /** The index that the first used place of the columns belongs to. */
+  /** The log index of the first used array slot. */
   #firstIndex = 1;
-  /** Places before this one are free: entries that were dropped from the front. */
+  /** Slots before this one are free, because their entries were compacted. */
   #start = 0;
   #count = 0;
   #positions = new Uint32Array(capacityMin);
@@ -96,7 +96,7 @@ export class EntryPlaces {
     return this.#firstIndex + this.#count - 1;
   }
 
-  /** Begins anew, empty, before `firstIndex`. */
+  /** Clears the list, so that the next entry has index `firstIndex`. */
   reset(firstIndex: number): void {
     this.#firstIndex = firstIndex;
     this.#count = 0;
@@ -104,10 +104,10 @@ export class EntryPlaces {
     if (this.#positions.length > capacityMin) this.#move(capacityMin);
   }
 
-  /** Adds an entry whose place is not known yet. */
+  /** Adds an entry whose disk location is not known yet. */
   extend(): void {
     if (this.#start + this.#count === this.#positions.length) {
-      // Where half is free room at the front, moving is enough.
+      // If more than half of the slots are free at the front, shift instead of growing.
       const used = this.#positions.length;
       this.#move(this.#start > used / 2 ? used : used * 2);
     }
@@ -129,7 +129,7 @@ export class EntryPlaces {
     this.#checksums[at] = place.checksum;
   }
 
-  /** Where its data begins in its segment; 0 while that is not known. */
+  /** The offset of the entry's data in its segment, or 0 if it is not known yet. */
   position(index: number): number {
     return this.#positions[this.#at(index)]!;
   }
@@ -182,7 +182,7 @@ export class EntryPlaces {
 }
 
 export class RunList {
-  /** Ascending; each run reaches up to the next one's start. */
+  /** The first index of each run, ascending. A run ends where the next one starts. */
   readonly #starts: number[] = [];
   readonly #values: number[] = [];
 
@@ -190,7 +190,7 @@ export class RunList {
     return this.#starts.length === 0;
   }
 
-  /** The number at `index`, which must not lie before the first run. */
+  /** The value at `index`, which must not precede the first run. */
   at(index: number): number {
     const starts = this.#starts;
     let low = starts.length - 1;
@@ -198,7 +198,7 @@ export class RunList {
       low >= 0 && index >= starts[0]!,
       () => `log index ${index} precedes the first indexed range`,
     );
-    // Almost every question is about the newest run.
+    // Almost every lookup is in the newest run.
     if (index < starts[low]!) {
       let high = low;
       low = 0;
@@ -211,7 +211,7 @@ export class RunList {
     return this.#values[low]!;
   }
 
-  /** From `index` on the number is `value`; what was said of `index` and behind is forgotten. */
+  /** Sets the value from `index` on, discarding any runs that start at or after `index`. */
   set(index: number, value: number): void {
     this.cutFrom(index);
     if (this.#values[this.#values.length - 1] === value) return;

@@ -1,7 +1,7 @@
 /** Checks file format versions. A release reads its own format and all earlier ones. */
 import { QuorateError } from '../../base/errors.ts';
 
-/** Where snapshots lie, below the member's directory. */
+/** The snapshot directory, relative to the member's data directory. */
 export const snapshotDirectory = 'snapshots';
 
 /** @throws QuorateError `format-too-new` */

@@ -19,29 +19,29 @@ import { decodeVotes, slotBytes, tableLength, type VoteTable, votePath } from '.
 export interface FoundFile {
   readonly sequence: number;
   readonly path: string;
-  /** What of it can be read. */
+  /** The readable size: the actual size, capped at `fullBytes`. */
   readonly sizeBytes: number;
-  /** What it should be. */
+  /** The expected size. */
   readonly fullBytes: number;
   readonly header: SegmentHeader | undefined;
-  /** What can be seen to be wrong with the file as such. */
+  /** A defect in the file's header or size, if any. */
   readonly wrong: { readonly offset: number; readonly what: string } | undefined;
 }
 
 export interface FoundLog {
-  /** Ascending, without gaps, up to the highest there is. */
+  /** The consecutive segments that end with the highest one, in ascending order. */
   readonly files: readonly FoundFile[];
-  /** Files that may become segments again. */
+  /** Files that can be reused as segments. */
   readonly spares: readonly string[];
-  /** Files that nobody needs once the log is found to be whole. */
+  /** Files to delete once the log is found to be intact. */
   readonly leftovers: readonly string[];
-  /** The newest version of the votes that is whole. */
+  /** The newest intact version of the vote table. */
   readonly votes: VoteTable | undefined;
-  /** Both versions are whole: there was no newer one. */
+  /** Whether both vote slots are intact, which proves that no newer version was lost. */
   readonly votesWhole: boolean;
 }
 
-/** Looks at the directory, and reads headers and votes. */
+/** Lists the log directory, and reads the segment headers and votes. */
 export function findLog(
   disk: DiskRequests,
   parts: { readonly identity: Identity; readonly settings: LogSettings },
@@ -71,7 +71,7 @@ interface SortedNames {
   readonly leftovers: readonly string[];
 }
 
-/** Tells the files apart. Segments below a gap were on their way out; or the gap is damage. */
+/** Classifies files by name. Segments below a gap were being deleted, unless the log is corrupt. */
 export function sortNames(names: readonly string[]): SortedNames {
   const sequences: number[] = [];
   const spares: string[] = [];
@@ -143,7 +143,7 @@ function judge(seen: {
   return { ...file, wrong: undefined };
 }
 
-/** Those that have the right size are kept, as many as may be. */
+/** Keeps spare files of the right size, up to `spareSegmentsMax`. */
 function findSpares(
   disk: DiskRequests,
   settings: LogSettings,
@@ -165,7 +165,7 @@ function findSpares(
   next(0);
 }
 
-/** The newest version of the votes that is whole, if any is. */
+/** Reads the newest intact version of the vote table, if any. */
 function readVotes(
   disk: DiskRequests,
   identity: Identity,
@@ -188,10 +188,10 @@ function readVotes(
   });
 }
 
-/** What most members' tables fit into, so that not all of a slot need be read. */
+/** Enough for most vote tables, which avoids reading the entire slot. */
 const firstReadBytes = 16 * 2 ** 10;
 
-/** The bytes of a slot that its table takes; none where the file is gone: as lost as a damaged one. */
+/** Reads the table in a slot. A missing file yields no bytes, and so counts as corrupt. */
 function readSlot(
   disk: DiskRequests,
   slot: 0 | 1,

@@ -29,52 +29,58 @@ import {
 } from './entry-facts.ts';
 import type { Ticket } from './log-write.ts';
 
-/** Released entries that stay in memory: whoever leads next may have to send them once more. */
+/** How many released entries stay cached, because the next leader may have to resend them. */
 const keptInMemory = 256;
+/** Limits the entries retained for a backup, because the location of each stays in memory. */
+const neededEntriesMax = 1_000_000;
 
-/** What a group needs of the log that it is part of. */
+/** The services that the member's log provides to a group. */
 export interface GroupHost {
   readonly cache: EntryCache;
-  /** Entries that were read back, from `from` on, if they are at hand; else begins to read them. */
+  /**
+   * Returns entries that include `from` if they were already read from disk, or starts the read.
+   */
   readBack(group: GroupLog, from: number): readonly Entry[] | undefined;
-  /** Something of the group that stands in the log's tables has changed. */
+  /** Reports that the group's base has moved, which the next batch must record. */
   changed(group: GroupLog): void;
 }
 
 export class GroupLog implements LogStorage, CachedEntries {
   readonly id: GroupId;
   readonly #host: GroupHost;
-  /** Entries up to here are not needed any more. Invariant: never moves back. */
+  /** Entries up to here are compacted. Invariant: it never decreases. */
   base: Position = { index: 0, term: 0 };
-  /** The latest that was handed to the log; `commit` is only a hint. */
+  /** The latest state submitted to the log. `commit` is only a hint. */
   hardState: HardState = { term: 0, vote: NOBODY, commit: 0 };
-  /** Counts cuts of the end, so that what was read from disk meanwhile is not believed. */
+  /** Counts truncations, so that disk reads started before one can be discarded. */
   cuts = 0;
   /** Writes that are not encoded into a batch yet. */
   queued = 0;
-  /** How the group stands in the batches that were encoded so far. */
+  /** The group's state as of the batches encoded so far. */
   written: { base: Position; last: Position; hardState: HardState } = {
     base: { index: 0, term: 0 },
     last: { index: 0, term: 0 },
     hardState: { term: 0, vote: NOBODY, commit: 0 },
   };
   readonly places = new EntryPlaces();
-  /** The segment of each entry whose place is known. */
+  /** The segment of each entry whose location is known. */
   readonly segments = new RunList();
   readonly #terms = new RunList();
-  /** The end of the log, from `#cacheHead` on. */
+  /** The newest entries. Elements before `#cacheHead` are already evicted. */
   #cache: Entry[] = [];
   #cacheHead = 0;
-  /** Entries from `index` on were replaced with `ticket`, and perhaps again before. */
+  /** The last write that replaced entries, and the lowest index replaced by any pending write. */
   #replaced = { index: 0, ticket: 0 };
   /**
-   * Where each write begins that may not be durable yet, in the order of their tickets. Those that
-   * are durable go when the next one begins, so it is no longer than what is on its way.
+   * The first index of each write that may not be durable yet, in ticket order. Each new write
+   * prunes the durable ones, so the list is bounded by the writes in flight.
    */
   #pending: { readonly first: number; readonly ticket: Ticket }[] = [];
   #snapshot: Snapshot | undefined;
-  /** A snapshot was asked for where there is none; whoever makes one takes this back. */
+  /** Set when a snapshot is requested and none exists. Cleared once one has been created. */
   snapshotWanted = false;
+  /** A backup has yet to upload the entries after this index. */
+  neededAfter = Infinity;
   #configuration: ConfigurationState = emptyConfiguration;
 
   constructor(id: GroupId, host: GroupHost) {
@@ -123,7 +129,7 @@ export class GroupLog implements LogStorage, CachedEntries {
     return limited(read, from - read[0]!.index, to - from, bytesMax);
   }
 
-  /** The snapshot, for the member itself. */
+  /** The current snapshot. Unlike {@link snapshot}, this does not request a missing one. */
   get ownSnapshot(): Snapshot | undefined {
     return this.#snapshot;
   }
@@ -134,8 +140,8 @@ export class GroupLog implements LogStorage, CachedEntries {
   }
 
   /**
-   * What {@link snapshot} shall say: the newest that is durable here, or undefined where none is.
-   * Its index must be at least `firstIndex() − 1`.
+   * Sets the result of {@link snapshot}: the newest locally durable snapshot, or undefined. Its
+   * index must be at least `firstIndex() − 1`.
    */
   setSnapshot(snapshot: Snapshot | undefined): void {
     assert(
@@ -146,14 +152,14 @@ export class GroupLog implements LogStorage, CachedEntries {
     this.#snapshot = snapshot;
   }
 
-  /** What {@link initialState} shall say: the configuration at what is applied. */
+  /** Sets the configuration that {@link initialState} returns: the one at the applied index. */
   setConfiguration(configuration: ConfigurationState): void {
     this.#configuration = configuration;
   }
 
   /**
-   * Entries up to here are durable as they stand now. What is committed may reach further, for a
-   * quorum may be made of other members; what is applied never does.
+   * The index up to which the current entries are durable. The commit index may be higher, because
+   * other members can form a quorum. The applied index never is.
    */
   durableIndex(): number {
     this.#dropDurable();
@@ -161,9 +167,9 @@ export class GroupLog implements LogStorage, CachedEntries {
   }
 
   /**
-   * Whatever stands for the log up to `index` (a snapshot, a store, its own beginning) must not know
-   * more than the log itself would after a loss of power: else the log would come back shorter than
-   * what rests on it, or with what the leader has since replaced.
+   * Asserts that the log is durable up to `index` before a snapshot, a store or compaction relies
+   * on it. Otherwise, after a power loss, the log could be shorter than that state, or contain
+   * entries that the leader has since replaced.
    */
   assertDurable(index: number): void {
     assert(
@@ -173,9 +179,9 @@ export class GroupLog implements LogStorage, CachedEntries {
   }
 
   /**
-   * Entries up to `index` are not needed any more: a durable snapshot or a synced store covers
-   * them. Their files go when no group needs anything in them. An index that was compacted
-   * before changes nothing; one beyond what is durable here is a bug.
+   * Compacts entries up to `index`, which a durable snapshot or a synced store must cover. A
+   * segment is deleted once no group needs it. An index that is already compacted has no effect.
+   * One beyond the durable index is a bug.
    */
   compactTo(index: number): void {
     if (index <= this.base.index) return;
@@ -186,12 +192,16 @@ export class GroupLog implements LogStorage, CachedEntries {
     this.#host.changed(this);
   }
 
-  /** Up to where entries may go, if some before `index` are to stay; all up to that are durable. */
+  /**
+   * The compaction point that retains at most `keptEntries` and `keptBytes` before `index`, or
+   * more entries if a backup needs them. All entries up to `index` must be durable.
+   */
   needlessUpTo(
     index: number,
     { keptEntries, keptBytes }: { readonly keptEntries: number; readonly keptBytes: number },
   ): number {
-    const least = Math.max(this.base.index, index - keptEntries);
+    const needed = Math.max(this.neededAfter, index - neededEntriesMax);
+    const least = Math.max(this.base.index, Math.min(index - keptEntries, needed));
     let upTo = index;
     for (let bytes = 0; upTo > least; upTo--) {
       bytes += this.places.lengthBytes(upTo);
@@ -200,7 +210,13 @@ export class GroupLog implements LogStorage, CachedEntries {
     return upTo;
   }
 
-  /** The index of the first entry that is in memory, or the one after the last. */
+  /** The size of an entry on disk, or 0 if it is compacted or not written yet. */
+  bytesAt(index: number): number {
+    if (index <= this.base.index || index > this.lastIndex()) return 0;
+    return this.places.position(index) === 0 ? 0 : this.places.lengthBytes(index);
+  }
+
+  /** The index of the first cached entry, or the last index + 1 if none is cached. */
   cacheFirst(): number {
     return this.places.lastIndex + 1 - (this.#cache.length - this.#cacheHead);
   }
@@ -212,8 +228,8 @@ export class GroupLog implements LogStorage, CachedEntries {
   }
 
   /**
-   * Nobody is expected to ask for entries up to `index` soon: they need not be kept in memory. Those
-   * that do not grow old cost the collector next to nothing, so this is worth saying every turn.
+   * Evicts entries up to `index`, which are unlikely to be read soon. Short-lived objects are
+   * almost free for the garbage collector, so this is worth calling every turn.
    */
   release(index: number): void {
     this.uncacheDurable(index - keptInMemory, this.#host.cache.durableTicket);
@@ -233,16 +249,16 @@ export class GroupLog implements LogStorage, CachedEntries {
     }
     this.#host.cache.dropped(bytes);
     this.#cacheHead += drop;
-    // Only now and then, so that giving up one entry does not cost a move of all.
+    // Amortized, so that evicting one entry does not copy the entire array.
     if (this.#cacheHead * 2 > this.#cache.length) {
       this.#cache = this.#cache.slice(this.#cacheHead);
       this.#cacheHead = 0;
     }
   }
 
-  // What follows is for the log itself.
+  // The remaining methods are internal to the log.
 
-  /** Takes over entries that are handed to the log; what stands from the first on is replaced. */
+  /** Adds submitted entries, replacing any existing ones from the first index on. */
   append(entries: readonly Entry[], ticket: Ticket): void {
     const first = entries[0]!.index;
     assert(first > this.base.index, () => `group ${this.id}: entry ${first} has been compacted`);
@@ -269,7 +285,7 @@ export class GroupLog implements LogStorage, CachedEntries {
     this.#host.cache.added(this, next - 1, ticket, bytes);
   }
 
-  /** Until the ticket is durable, what now stands from `first` on can only be had from memory. */
+  /** Truncates from `first`. The replacement entries must stay cached until `ticket` is durable. */
   #replace(first: number, ticket: Ticket): void {
     const { index, ticket: before } = this.#replaced;
     const pending = before > this.#host.cache.durableTicket;
@@ -277,7 +293,7 @@ export class GroupLog implements LogStorage, CachedEntries {
     this.cutFrom(first);
   }
 
-  /** Adds an entry that was found on disk: not in memory, its place yet to be set. */
+  /** Adds an entry found during recovery. It is not cached, and the caller sets its location. */
   recovered(index: number, term: number): void {
     assert(index === this.lastIndex() + 1, () => `group ${this.id}: entry ${index} leaves a gap`);
     if (this.#terms.empty || this.term(index - 1) !== term) this.#terms.set(index, term);
@@ -298,14 +314,14 @@ export class GroupLog implements LogStorage, CachedEntries {
     this.cuts++;
   }
 
-  /** A snapshot from the leader stands for everything up to its position; nothing follows it. */
+  /** Replaces the entire log with a snapshot from the leader at `position`. */
   install(position: Position, ticket: Ticket): void {
     if (position.index < this.lastIndex()) this.#replace(position.index + 1, ticket);
     this.#begun(position.index + 1, ticket);
     this.reset(position);
   }
 
-  /** A write is on its way, of what begins at `first`. */
+  /** Records an in-flight write that starts at index `first`. */
   #begun(first: number, ticket: Ticket): void {
     this.#dropDurable();
     this.#pending.push({ first, ticket });
@@ -319,7 +335,7 @@ export class GroupLog implements LogStorage, CachedEntries {
     if (durable > 0) pending.splice(0, durable);
   }
 
-  /** Entries up to the new base are forgotten; it lies in the log. */
+  /** Drops the entries up to `base`, which must be within the log. */
   rebase(base: Position): void {
     this.base = base;
     this.places.dropThrough(base.index);
@@ -330,7 +346,7 @@ export class GroupLog implements LogStorage, CachedEntries {
     }
   }
 
-  /** The log begins anew behind `position`. */
+  /** Empties the log, so that it continues after `position`. */
   reset(position: Position): void {
     this.cutFrom(this.firstIndex());
     // Runs may begin before the log does.
@@ -344,7 +360,7 @@ export class GroupLog implements LogStorage, CachedEntries {
   }
 }
 
-/** As many of `count` entries from `start` on as have at most `bytesMax`, but at least one. */
+/** Up to `count` entries from `start`, limited to `bytesMax` in total, but at least one. */
 function limited(
   entries: readonly Entry[],
   start: number,

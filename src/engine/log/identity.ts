@@ -20,7 +20,7 @@ export interface Identity {
   readonly memberId: number;
   /** 1 … 2^53 − 1, random. */
   readonly incarnation: number;
-  /** The member's name, for people; at most 256 bytes of UTF-8. */
+  /** The member's human-readable name; at most 256 bytes of UTF-8. */
   readonly name: string;
 }
 
@@ -32,12 +32,12 @@ export const nameBytesMax = 256;
 
 export const identityPath = 'identity';
 
-/** More than any identity takes. */
+/** An upper bound on the size of the identity file. */
 export const identityBytesMax = headBytes + nameBytesMax + 4;
 
 export const identityFormat = 1;
 
-/** @throws QuorateError `invalid-config` where a part is out of its range. */
+/** @throws QuorateError `invalid-config` if a field is out of range. */
 export function encodeIdentity(identity: Identity): Uint8Array {
   const name = new TextEncoder().encode(identity.name);
   for (const part of ['clusterId', 'memberId', 'incarnation'] as const) {

@@ -10,11 +10,11 @@ import type { LogSettings } from './settings.ts';
 export class LogHost implements GroupHost {
   readonly cache: EntryCache;
   readonly #readBack: ReadBack;
-  /** Groups for which entries have come that were asked for. */
+  /** Groups whose requested entries have been read from disk. */
   readonly fetched: Set<GroupLog>;
   /** Groups whose base has moved since it was written. */
   readonly rebased = new Set<GroupLog>();
-  /** Why the log does nothing any more: the first thing that went wrong. */
+  /** The first error, which stopped the log. */
   fault: QuorateError | undefined;
 
   constructor(disk: DiskRequests, settings: LogSettings) {

@@ -3,19 +3,19 @@
 import type { Entry, HardState, Position } from '../../raft/entry.ts';
 import type { GroupId } from '../ids.ts';
 
-/** Something of one group that must become durable, all of it or none. */
+/** A write to one group that must become durable atomically. */
 export interface GroupWrite {
   readonly group: GroupId;
-  /** In ascending order without gaps; what stands at the first index and behind is replaced. */
+  /** Consecutive entries. They replace any existing entries from their first index on. */
   readonly entries: readonly Entry[];
-  /** Absent where it did not change. A change of the commit index alone causes no write. */
+  /** Absent if unchanged. A change of the commit index alone causes no write. */
   readonly hardState?: HardState | undefined;
-  /** A snapshot that was installed: the log begins anew behind it, before `entries`. */
+  /** An installed snapshot. It is applied before `entries`, and the log restarts after it. */
   readonly snapshot?: Position | undefined;
 }
 
 /**
- * The number of a write. Writes become durable in the order of their tickets: all up to
- * `MemberLog.durableTicket` are.
+ * The sequence number of a write. Writes become durable in ticket order, and all up to
+ * `MemberLog.durableTicket` are durable.
  */
 export type Ticket = number;

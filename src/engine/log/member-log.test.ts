@@ -3,7 +3,7 @@ import { DiskModel } from '../../../test/engine/disk-model.ts';
 import { allEntries, entriesOf, opened } from '../../../test/engine/log-harness.ts';
 
 describe('a member log', () => {
-  it('gives back after a restart what was durable', () => {
+  it('recovers durable entries and state after a restart', () => {
     const model = new DiskModel();
     const first = opened(model);
     const { log, disk } = first;

@@ -28,7 +28,7 @@ import { type ChainStart, Seals, Segments } from './segments.ts';
 import { type LogSettings, lowSpaceBytes } from './settings.ts';
 import type { VoteFile } from './vote-file.ts';
 
-/** What recovery hands over. */
+/** The recovered state that the log starts from. */
 export interface LogStart {
   readonly identity: Identity;
   readonly chain: ChainStart;
@@ -39,7 +39,7 @@ export interface LogStart {
   readonly lastNumber: number;
 }
 
-/** Figures for metrics; all counters since the log was opened. */
+/** Metrics. The counters start at zero when the log is opened. */
 export interface LogStatus {
   readonly batches: number;
   readonly entries: number;
@@ -52,14 +52,15 @@ export interface LogStatus {
 }
 
 /**
- * Under load each batch is followed by another in a moment, which vouches for it: a lull between two
- * is not worth a write. If none follows, the tick sees to it.
+ * The maximum number of twin seals written immediately per tick. Under load, the next batch soon
+ * proves the previous one durable, so a short pause is not worth a write. If no batch follows, the
+ * tick writes the seal.
  */
 const twinsPerTick = 4;
-/** More batches between two ticks are load. */
+/** With more batches than this per tick, the log counts as under load. */
 const batchesPerTickFew = 8;
 
-/** A young log has small segments, and a reserve for so many of them. */
+/** While segments are still small, the reserve is the size of this many segments. */
 const reservedSegments = 8;
 
 const nothing: readonly never[] = [];
@@ -82,9 +83,9 @@ export class MemberLog {
   durableTicket: Ticket = 0;
   /** Taken from the queue, waiting for the votes or for a segment. */
   #taken: Taken | undefined;
-  /** What is on its way to the disk; at most one thing is. */
+  /** The disk write in flight. There is at most one. */
   #underWay: 'nothing' | 'votes' | 'batch' | 'seal' = 'nothing';
-  /** How often before the next tick a lull is used to vouch for the last batch at once. */
+  /** How many more twin seals may be written immediately before the next tick. */
   #twinsLeft = twinsPerTick;
   #batchesAtTick = 0;
   #starting: ((error: QuorateError | null) => void) | undefined;
@@ -114,14 +115,14 @@ export class MemberLog {
     });
   }
 
-  /** Why the log does nothing any more; the member must stop. */
+  /** The error that stopped the log. If set, the member must stop. */
   get fault(): QuorateError | undefined {
     return this.#host.fault;
   }
 
   /**
-   * Called once, by recovery: writes the votes anew and a batch that rests on them and vouches for
-   * all before it; `then` is called when that is durable. Then the log may be used.
+   * Called once, by recovery. Rewrites the votes, then writes a batch that depends on them and
+   * proves all earlier batches durable. The log may be used once `then` reports that batch durable.
    */
   start(then: (error: QuorateError | null) => void): void {
     this.#starting = then;
@@ -144,7 +145,7 @@ export class MemberLog {
     return this.#groups.get(id);
   }
 
-  /** The group's log; an empty one is begun where there is none. At most `groupsMax` are open. */
+  /** Returns the group's log, creating an empty one if needed. At most `groupsMax` can be open. */
   openGroup(id: GroupId): GroupLog {
     const known = this.#groups.get(id);
     if (known !== undefined) return known;
@@ -154,7 +155,7 @@ export class MemberLog {
     return group;
   }
 
-  /** Forgets a group for good: its id must never be used again. Writes that wait are dropped. */
+  /** Removes a group permanently and drops its queued writes. Its id must never be reused. */
   removeGroup(id: GroupId): void {
     const group = this.#groups.get(id);
     if (group === undefined) return;
@@ -164,22 +165,24 @@ export class MemberLog {
     this.#assembly.remove(group);
   }
 
-  /** Whether a repaired group must neither vote nor count; see recovery.ts. */
+  /** Whether a repaired group must neither vote nor count towards a quorum; see recovery.ts. */
   isSuspect(id: GroupId): boolean {
     return this.#votes.row(id)?.suspect ?? this.#votes.unknownSuspect;
   }
 
-  /** Whether a suspect group's term and vote may be older than what this member once said. */
+  /**
+   * Whether a suspect group's term and vote may be older than ones this member has already sent.
+   */
   isVoteLost(id: GroupId): boolean {
     return this.#votes.row(id)?.voteLost ?? this.#votes.unknownSuspect;
   }
 
-  /** The end of the group's log turned out to be lost: suspect from now on, see `votesSettled`. */
+  /** Marks a group as suspect because the tail of its log was lost. See `votesSettled`. */
   markSuspect(id: GroupId): void {
     this.#votes.markSuspect(id);
   }
 
-  /** Whether all that was said of votes and suspects so far is durable. */
+  /** Whether all changes to votes and suspect marks so far are durable. */
   get votesSettled(): boolean {
     return !this.#votes.dirty && this.#underWay !== 'votes';
   }
@@ -190,9 +193,10 @@ export class MemberLog {
   }
 
   /**
-   * Hands a write over; the group's log changes at once. It becomes durable with a batch after the
-   * next {@link flush}: when {@link durableTicket} has reached the ticket. A change of the commit
-   * index alone is remembered for the group's next write, and has the ticket of the last write.
+   * Submits a write, and updates the group's log immediately. It goes into a batch after the next
+   * {@link flush}, and is durable once {@link durableTicket} reaches the returned ticket. A change
+   * of the commit index alone is deferred to the group's next write, and returns the previous
+   * ticket.
    */
   append(write: GroupWrite): Ticket {
     const group = this.#groups.get(write.group);
@@ -212,8 +216,8 @@ export class MemberLog {
   }
 
   /**
-   * Writes a group's commit index with the next batch, though nothing else is new. Else it waits for
-   * the group's next write, and is forgotten if the process ends before.
+   * Persists a group's commit index with the next batch, even if nothing else changed. Otherwise it
+   * waits for the group's next write, and is lost if the process exits first.
    */
   keepCommit(id: GroupId): void {
     const group = this.#groups.get(id);
@@ -222,8 +226,8 @@ export class MemberLog {
   }
 
   /**
-   * The end of a turn: what waits goes out, unless a batch is on its way. To be called at the end
-   * of a turn in which something was handed over or an operation of the disk has ended.
+   * Starts writing the queued data, unless a batch is in flight. Call it at the end of every turn
+   * in which a write was submitted or a disk operation completed.
    */
   flush(): void {
     this.#advance();
@@ -247,7 +251,7 @@ export class MemberLog {
     else this.#writeBatch(this.#taken);
   }
 
-  /** Groups for which missing entries have come: each is to be stepped `storage-ready`. */
+  /** Returns the groups whose requested entries were read. Step each with `storage-ready`. */
   takeFetched(): readonly GroupId[] {
     const { fetched } = this.#host;
     if (fetched.size === 0) return nothing;
@@ -256,10 +260,7 @@ export class MemberLog {
     return ids;
   }
 
-  /**
-   * To be called now and then, every tick for instance: seals the log when it is idle, and looks
-   * for space where that is short.
-   */
+  /** Call periodically. Seals the log when it is idle, and retries allocation if space is low. */
   tick(): void {
     if (this.fault !== undefined) return;
     const { batches } = this.#counts;
@@ -275,14 +276,14 @@ export class MemberLog {
     });
   }
 
-  /** Nothing is on its way, and nothing waits. */
+  /** Whether no write is in flight or queued. */
   get idle(): boolean {
     return this.#underWay === 'nothing' && this.#taken === undefined && !this.#hasWork();
   }
 
   /**
-   * `reserve`: the space kept for bad times is being used: refuse proposals with `disk-full`, and
-   * compact. `full`: batches wait for space.
+   * `reserve`: the reserved space is in use, so reject proposals with `disk-full` and compact.
+   * `full`: batches are waiting for space.
    */
   get space(): 'enough' | 'reserve' | 'full' {
     if (this.#segments.full) return 'full';
@@ -298,14 +299,12 @@ export class MemberLog {
     this.#segments.savesSpace = value;
   }
 
-  /** Something else of this member's found the disk full: what was kept for that is given up. */
+  /** Releases the reserved space, because another component of this member found the disk full. */
   giveRoom(): void {
-    if (this.#reserve.state === 'kept' && this.#settings.reserveBytes > 0) {
-      this.#reserve.giveUp(() => {});
-    }
+    if (this.#reserve.canGiveUp) this.#reserve.giveUp(() => {});
   }
 
-  /** Writes what waits and seals the log; `then` is called when that is durable, or at a fault. */
+  /** Writes the queued data and seals the log. Calls `then` once that is durable, or on a fault. */
   close(then: () => void): void {
     assert(this.#closing === undefined, 'the log is already closing');
     this.#closing = then;
@@ -340,7 +339,7 @@ export class MemberLog {
     const number = this.#lastNumber + 1;
     const batch = this.#assembly.assemble(taken, { number, voteSequence: this.#votes.sequence });
     if (batch === undefined) {
-      // Nothing can be done before there is room, so there is nothing to wait for.
+      // No batch can be written until space is freed, so fail startup rather than wait.
       if (this.#segments.full) this.#started(noRoom());
       return;
     }
@@ -362,16 +361,16 @@ export class MemberLog {
     });
   }
 
-  /** Vouches for the last batch, at once when nothing follows: no later batch waits for it. */
+  /** Writes the twin seal that proves the last batch durable. It does not delay later batches. */
   #vouch(sync: boolean): void {
     this.#seals.twin(this.#sealFacts(), sync, (error) => {
       if (error !== null) return this.#fail(error);
-      // Another batch may have been finished meanwhile, or closing may wait for this.
+      // Another batch may have completed meanwhile, or `close` may be waiting for this write.
       if (this.fault === undefined) this.#advance();
     });
   }
 
-  /** Vouches for it behind it as well, and so that it stays. */
+  /** Writes the seal directly after the last batch. The twin's sync then makes it durable. */
   #seal(then: () => void): void {
     this.#underWay = 'seal';
     this.#counts.seals++;
@@ -401,13 +400,14 @@ export class MemberLog {
   #keepReserve(): void {
     if (this.#segments.full) return;
     const { segmentBytes, reserveBytes } = this.#settings;
-    // Proposals resume with a small reserve: the store's file may never give back enough for a full one.
+    // Proposals resume with a small reserve, because the store's file may never free enough space
+    // for a full one.
     const isRecovering = this.savesSpace && this.#reserve.wasNeeded;
     const wanted = isRecovering
       ? 2 * lowSpaceBytes
       : reservedSegments * this.#segments.current.sizeBytes;
     const bytes = Math.min(reserveBytes, wanted);
-    // With the next segment in hand, this log can do without more for a good while.
+    // With the next segment already allocated, the log needs no more space for a while.
     const besidesBytes = this.#segments.nextReady ? bytes / 2 : 2 * segmentBytes;
     this.#reserve.make(bytes, besidesBytes, (error) => {
       if (error !== null) this.#fail(error);
@@ -444,7 +444,7 @@ function noRoom(): QuorateError {
   });
 }
 
-/** Whether term or vote are new; the commit index is only a hint. */
+/** Whether the term or vote changed. The commit index is only a hint. */
 function isNews(state: HardState, before: HardState): boolean {
   return state.term !== before.term || state.vote !== before.vote;
 }

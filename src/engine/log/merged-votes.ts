@@ -7,8 +7,8 @@ import type { VoteRow, VoteTable } from './vote-format.ts';
 type Vote = Pick<HardState, 'term' | 'vote'>;
 
 /**
- * The rows for the vote file, after what the groups know was merged in; the groups are told. The
- * term is at least that of the last entry.
+ * Merges the vote table with the groups' recovered state, updates the groups, and returns the new
+ * rows. A group's term is at least that of its last entry.
  */
 export function mergedVotes(
   table: VoteTable | undefined,
@@ -35,7 +35,7 @@ export function mergedVotes(
   return rows;
 }
 
-/** The later of two; in one term a vote for somebody beats none. */
+/** The later of two votes. Within a term, a cast vote wins over none. */
 function newer(a: Vote, b: Vote): Vote {
   if (a.term !== b.term) return a.term > b.term ? a : b;
   return a.vote === NOBODY ? b : a;

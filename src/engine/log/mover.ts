@@ -9,10 +9,10 @@ import type { GroupLog } from './group-log.ts';
 import type { Segments } from './segments.ts';
 import type { LogSettings } from './settings.ts';
 
-/** With no more segments than this in use, nobody holds anything up. */
+/** Entries are not relocated while at most this many segments are in use. */
 export const segmentsKept = 4;
 
-/** What one batch moves at most. */
+/** The maximum size of the entries relocated by one batch. */
 const movedBytesMax = 2 ** 20;
 
 export interface Move {
@@ -22,7 +22,7 @@ export interface Move {
 
 export interface Moves {
   readonly groups: readonly Move[];
-  /** What they take in a batch at most. */
+  /** An upper bound on their size in a batch. */
   readonly bytes: number;
 }
 
@@ -30,9 +30,11 @@ export const noMoves: Moves = { groups: [], bytes: 0 };
 
 export class Mover {
   readonly #segments: Segments;
-  /** What the groups that hold the oldest segment may have in all, to be worth it. */
+  /**
+   * Relocation is skipped if the groups that pin the oldest segment hold more than this in total.
+   */
   readonly #bytesMax: number;
-  /** How the chain stood when it was last looked at, so that it is not looked at in vain. */
+  /** The state key of the last failed attempt, to avoid retrying until something changes. */
   #seen = '';
 
   constructor(segments: Segments, settings: LogSettings) {
@@ -40,12 +42,18 @@ export class Mover {
     this.#bytesMax = Math.min(settings.batchBytesMax, settings.segmentBytes / 4, movedBytesMax);
   }
 
-  /** Only while there are more than {@link segmentsKept}: whether something is to be moved that is worth a batch of its own. */
+  /**
+   * Whether there are entries to relocate, which justifies a batch of its own. Call it only while
+   * more than {@link segmentsKept} segments are in use.
+   */
   ready(groups: ReadonlyMap<GroupId, GroupLog>): boolean {
     return this.take(groups).groups.length > 0;
   }
 
-  /** Likewise: the groups that hold the oldest segment, with their entries; nothing if that is too much. */
+  /**
+   * The groups that pin the oldest segment, with their entries, or nothing if they are too large.
+   * It has the same precondition as {@link ready}.
+   */
   take(groups: ReadonlyMap<GroupId, GroupLog>): Moves {
     const segments = this.#segments;
     const seen = this.#stateKey(groups);
@@ -56,11 +64,11 @@ export class Mover {
       const move = movable(group, this.#bytesMax);
       bytes += recordBytesMax + (move?.bytes ?? Number.POSITIVE_INFINITY);
       if (bytes > this.#bytesMax) {
-        // Asked again when another segment is begun, or when this one has gone.
+        // Retry when a new segment is started or the oldest one is deleted.
         this.#seen = seen;
         return noMoves;
       }
-      // Being read back: asked again with the next batch.
+      // The entries are still being read from disk, so retry with the next batch.
       if (move?.entries === undefined) return noMoves;
       moves.push({ group, entries: move.entries });
     }
@@ -77,7 +85,10 @@ export class Mover {
   }
 }
 
-/** All entries of a group, if they are few and nothing waits; without them while they are read. */
+/**
+ * All entries of a group, if they fit `bytesMax` and it has no queued writes. `entries` is
+ * undefined while they are being read from disk.
+ */
 function movable(
   group: GroupLog,
   bytesMax: number,

@@ -29,14 +29,14 @@ export interface OpenedLog {
 }
 
 /**
- * Opens the log of a directory. The caller holds the directory's lock. Answers `new` where there is
- * no identity: then {@link foundLog} makes one.
+ * Opens the log of a directory, whose lock the caller must hold. The result is `new` if there is no
+ * identity file; use {@link foundLog} to create one.
  *
- * Refuses with `identity-damaged`, `log-damaged`, `vote-damaged`, `wrong-directory`,
- * `format-too-new` (`details` hold `path` and `offset`), or with what the disk failed with;
- * `disk-full` where not even one batch can be written.
+ * Fails with `identity-damaged`, `log-damaged`, `vote-damaged`, `wrong-directory`, `format-too-new`
+ * (`details` hold `path` and `offset`) or a disk error, including `disk-full` if not even one batch
+ * can be written.
  *
- * @throws QuorateError `invalid-config` for options out of range, at once.
+ * @throws QuorateError `invalid-config`, synchronously, for options out of range.
  */
 export function openLog(
   disk: DiskRequests,
@@ -44,8 +44,8 @@ export function openLog(
   answer: (result: OpenedLog | 'new' | QuorateError) => void,
 ): void {
   const settings = logSettings(options);
-  // A process that was killed may have left names that are there and would be gone after a loss of
-  // power: whatever is found here is about to be relied on.
+  // A killed process may have left directory entries that are visible but not durable. Sync them
+  // before relying on them.
   disk.run({ type: 'sync-directory', path: '' }, (error) => {
     if (error === null) openSynced(disk, settings, answer);
     else answer(error);
@@ -73,10 +73,10 @@ function openSynced(
 }
 
 /**
- * Makes a directory for a new member and opens it. What an attempt that was broken off has left
- * there is removed. Fails with what the disk failed with.
+ * Initializes a directory for a new member and opens it, removing any files left by an interrupted
+ * attempt. Disk errors are passed to `answer`.
  *
- * @throws QuorateError `invalid-config` for an identity or options out of range, at once.
+ * @throws QuorateError `invalid-config`, synchronously, for an identity or options out of range.
  */
 export function foundLog(
   disk: DiskRequests,
@@ -119,7 +119,7 @@ export function foundLog(
   });
 }
 
-/** An empty table, so that from the beginning both slots are whole. */
+/** Writes an empty table, so that both slots are valid from the start. */
 function firstVotes(identity: Identity, sequence: number): DiskTask {
   const table = { sequence, logSyncedThrough: 0, unknownSuspect: false, rows: new Map() };
   const buffers = [encodeVotes(table, identity)];

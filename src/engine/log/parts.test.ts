@@ -1,4 +1,4 @@
-/** The small parts that the log is made of. */
+/** Unit tests of the log's formats, data structures and settings. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../base/errors.ts';
@@ -29,7 +29,7 @@ function codeOf(act: () => unknown): string {
 }
 
 describe('the identity', () => {
-  it('comes back as it was', () => {
+  it('survives an encode and decode round trip', () => {
     fc.assert(
       fc.property(identities, (any) => {
         expect(decodeIdentity(encodeIdentity(any))).toEqual(any);
@@ -37,7 +37,7 @@ describe('the identity', () => {
     );
   });
 
-  it('with a byte flipped, cut off, or of a newer format is refused by name', () => {
+  it('is rejected with identity-damaged if it is truncated or a byte is flipped', () => {
     const bytes = encodeIdentity(identity);
     for (let at = 0; at < bytes.length; at++) {
       const flipped = bytes.slice();
@@ -47,7 +47,7 @@ describe('the identity', () => {
     }
   });
 
-  it('has its ranges', () => {
+  it('rejects fields that are out of range', () => {
     expect(codeOf(() => encodeIdentity({ ...identity, memberId: 0 }))).toBe('invalid-config');
     expect(codeOf(() => encodeIdentity({ ...identity, name: 'ä'.repeat(129) }))).toBe(
       'invalid-config',
@@ -58,7 +58,7 @@ describe('the identity', () => {
 describe('a segment’s header', () => {
   const header = { sequence: 9, sizeBytes: 2 ** 26, firstNumber: 0 };
 
-  it('comes back, belongs to one directory, and is damaged by any flip', () => {
+  it('round-trips, and is rejected in another directory or with any byte flipped', () => {
     const page = encodeSegmentHeader(identity, header);
     expect(decodeSegmentHeader(page, identity, 'x')).toEqual(header);
     for (const part of ['clusterId', 'memberId', 'incarnation'] as const) {
@@ -73,7 +73,7 @@ describe('a segment’s header', () => {
   });
 });
 
-describe('the head of a batch', () => {
+describe('a batch header', () => {
   const head = {
     kind: 'batch' as const,
     number: 2 ** 45,
@@ -84,7 +84,7 @@ describe('the head of a batch', () => {
     dataBytes: 2 ** 29,
   };
 
-  it('is only taken where it was written', () => {
+  it('is accepted only if intact and at the segment and offset it was written for', () => {
     const bytes = new Uint8Array(64);
     const seed = segmentSeed(identity, 4);
     encodeHead(bytes, head, { seed, position: 4096 });
@@ -100,8 +100,8 @@ describe('the head of a batch', () => {
   });
 });
 
-describe('the table of votes', () => {
-  it('comes back from its slot, and only from its own', () => {
+describe('the vote table', () => {
+  it('decodes only from its own slot and directory', () => {
     const row = { term: 2 ** 50, vote: 4, suspect: true, voteLost: false };
     const rows = new Map([
       [0, row],
@@ -120,8 +120,8 @@ describe('the table of votes', () => {
   });
 });
 
-describe('runs', () => {
-  it('say what an array would say', () => {
+describe('RunList', () => {
+  it('returns the same values as a plain array', () => {
     const step = fc.oneof(
       fc.record({ set: fc.nat(3), back: fc.nat(4) }),
       fc.record({ drop: fc.nat(6) }),
@@ -149,8 +149,8 @@ describe('runs', () => {
   });
 });
 
-describe('places', () => {
-  it('are kept through growing, cutting and dropping', () => {
+describe('EntryPlaces', () => {
+  it('preserves locations through growth, truncation and compaction', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(2), fc.nat(40)), { maxLength: 80 }), (steps) => {
         const places = new EntryPlaces();
@@ -198,7 +198,7 @@ describe('places', () => {
 });
 
 describe('settings', () => {
-  it('out of range are refused by name', () => {
+  it('out of range are rejected with invalid-config', () => {
     expect(codeOf(() => logSettings({ segmentBytes: 10_000 }))).toBe('invalid-config');
     expect(codeOf(() => logSettings({ segmentBytes: 8192, batchBytesMax: 4096 }))).toBe(
       'invalid-config',

@@ -15,13 +15,13 @@ import { cachedBytes } from './entry-facts.ts';
 import type { GroupLog } from './group-log.ts';
 import { segmentPath } from './segment-format.ts';
 
-/** What one read fetches at most, if a single entry is not larger. */
+/** The maximum size of one read, unless a single entry is larger. */
 const windowBytesMax = 256 * 2 ** 10;
 
-/** Bytes of other groups that one read may pass over to reach the next entry. */
+/** The largest gap of other groups' data that one read may span to reach the next entry. */
 const gapBytesMax = 64 * 2 ** 10;
 
-/** Reads under way at most; who asks beyond that asks again when one is done. */
+/** The maximum number of reads in flight. Further requests are retried when one completes. */
 const readsMax = 16;
 
 interface Window {
@@ -31,7 +31,7 @@ interface Window {
   readonly cuts: number;
 }
 
-/** What is to be read: entries `from` … `to − 1` of a group, in one stretch of one segment. */
+/** One read: a group's entries `from` … `to − 1`, in one byte range of one segment. */
 interface Stretch {
   readonly group: GroupLog;
   readonly from: number;
@@ -51,9 +51,11 @@ export class ReadBack {
   #bytes = 0;
   /** By group and first index. */
   readonly #reading = new Map<string, Stretch>();
-  /** Groups that were sent away because too much is being read. */
+  /** Groups whose read was rejected because too many were in flight. */
   readonly #refused = new Set<GroupLog>();
-  /** Groups whose missing entries have come; whoever tells them takes them out. */
+  /**
+   * Groups whose requested entries have been read. The caller that notifies them clears the set.
+   */
   readonly fetched = new Set<GroupLog>();
 
   constructor(disk: DiskRequests, bytesMax: number, failed: (error: QuorateError) => void) {
@@ -62,7 +64,7 @@ export class ReadBack {
     this.#failed = failed;
   }
 
-  /** Entries from at most `from` on, that one included, if they are at hand; else reads them. */
+  /** Returns a cached window that contains entry `from`. Otherwise starts reading one. */
   find(group: GroupLog, from: number): readonly Entry[] | undefined {
     const at = this.#windows.findIndex(
       ({ group: owner, entries, cuts }) =>
@@ -81,7 +83,7 @@ export class ReadBack {
     return window!.entries;
   }
 
-  /** Whoever reads on from here has had what ends before; nobody else is likely to want it. */
+  /** Drops the window that ends just before `from`, which a sequential reader has finished with. */
   #dropUsed(group: GroupLog, from: number): void {
     this.#windows = this.#windows.filter(({ group: owner, entries, bytes }) => {
       const used = owner === group && entries[0]!.index + entries.length === from;
@@ -112,7 +114,7 @@ export class ReadBack {
 
   #arrived(stretch: Stretch, result: Uint8Array | QuorateError): void {
     const { group, from, cuts } = stretch;
-    // Overwritten or compacted meanwhile: nobody wants it any more, and its segment may be gone.
+    // The entries were overwritten or compacted meanwhile, and their segment may be deleted.
     if (cuts !== group.cuts || from <= group.base.index) return;
     if (result instanceof QuorateError) return this.#failed(result);
     const entries = decode(stretch, result);
@@ -130,14 +132,14 @@ export class ReadBack {
 function stretchFrom(group: GroupLog, from: number): Stretch {
   const { places, segments } = group;
   const position = places.position(from);
-  // What is in memory need not be read; the newest of it may not even be written yet.
+  // Cached entries need not be read, and the newest of them may not be written yet.
   const limit = Math.min(group.cacheFirst(), segments.endOfRun(from));
   let to = from + 1;
   let end = position + places.lengthBytes(from);
   while (to < limit) {
     const next = places.position(to);
     const nextEnd = next + places.lengthBytes(to);
-    // Entries whose place is not known yet, or lies before, begin another stretch.
+    // Stop at an entry whose location is unknown, earlier in the file, or too far ahead.
     if (next < end || next - end > gapBytesMax || nextEnd - position > windowBytesMax) break;
     end = nextEnd;
     to++;
@@ -154,7 +156,7 @@ function decode(stretch: Stretch, bytes: Uint8Array): readonly Entry[] | Quorate
   for (let index = from; index < stretch.to && index <= group.lastIndex(); index++) {
     const at = places.position(index) - position;
     const end = at + places.lengthBytes(index);
-    // It was written anew elsewhere while the read was under way: what came before still holds.
+    // The entry was relocated during the read. The entries before it are still valid.
     if (at < 0 || group.segments.at(index) !== segment) break;
     if (end > bytes.length || xxhash32(view, at, end) !== places.checksum(index)) {
       return damaged(

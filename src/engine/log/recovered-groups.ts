@@ -13,18 +13,18 @@ import type { Segment } from './segments.ts';
 
 const start: Position = { index: 0, term: 0 };
 
-/** Where the batch being read stands. */
+/** The location of the batch being read. */
 interface Place {
   readonly path: string;
   readonly position: number;
-  /** Where its data begins in the segment. */
+  /** The offset of the batch's data in the segment. */
   readonly dataPosition: number;
 }
 
 export class RecoveredGroups implements TableVisitor {
   readonly groups = new Map<GroupId, GroupLog>();
   readonly #host: LogHost;
-  /** Where each group's log begins, as far as it was said. What is held may begin later. */
+  /** Each group's last recorded base. The entries recovered so far may start later. */
   readonly #bases = new Map<GroupId, Position>();
   readonly #segments: Segment[] = [];
   #place: Place = { path: '', position: 0, dataPosition: 0 };
@@ -48,7 +48,7 @@ export class RecoveredGroups implements TableVisitor {
     this.#place = place;
   }
 
-  /** The group, made if it was never heard of. */
+  /** Returns the group, creating it on first use. */
   open(id: GroupId): GroupLog {
     const known = this.groups.get(id);
     if (known !== undefined) return known;
@@ -81,7 +81,7 @@ export class RecoveredGroups implements TableVisitor {
     }
     if (firstIndex <= group.lastIndex()) this.#cut(id, firstIndex);
     if (firstIndex < held) {
-      // Written again, or replaced, from before what is held: the term before it is not known here.
+      // The record starts before the recovered entries, so the previous term may be unknown.
       const base = this.#bases.get(id)!;
       const term = base.index === firstIndex - 1 ? base.term : 0;
       group.reset({ index: firstIndex - 1, term });
@@ -127,8 +127,8 @@ export class RecoveredGroups implements TableVisitor {
   }
 
   /**
-   * All batches are read. Groups that lack entries between their base and what is held: none,
-   * where nothing is damaged. They are left empty, at their base.
+   * Call after the last batch. Returns the groups that lack entries between their base and the
+   * first recovered entry, which indicates corruption. Those groups are left empty, at their base.
    */
   finish(): readonly GroupLog[] {
     const lacking: GroupLog[] = [];
@@ -149,7 +149,7 @@ export class RecoveredGroups implements TableVisitor {
     return lacking;
   }
 
-  /** Nothing that was read can be used: groups are left empty, at their base. */
+  /** Discards all recovered entries, leaving each group empty, at its base. */
   startOver(): void {
     for (const group of this.groups.values()) {
       group.reset(group.base);

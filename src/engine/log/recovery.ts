@@ -45,9 +45,9 @@ export interface RecoveryReport {
   readonly batches: number;
   readonly entries: number;
   readonly bytes: number;
-  /** Where a torn batch was cut off, if one was. */
+  /** Where a torn batch was truncated, if any. */
   readonly cut: { readonly path: string; readonly offset: number } | undefined;
-  /** What was damaged; only with repair is there a log all the same. */
+  /** The corruption that was repaired, if any. Without `repair`, recovery fails instead. */
   readonly damage: QuorateError | undefined;
 }
 
@@ -70,16 +70,16 @@ export function recoverLog(
   });
 }
 
-/** A place where the chain of batches ends. */
+/** A location where the chain of batches ends. */
 interface End extends ScanEnd {
   readonly file: FoundFile;
 }
 
-/** What is said of the groups in the votes. */
+/** The flags to set on every group in the vote table. */
 interface VoteMarks {
   readonly suspect: boolean;
   readonly voteLost: boolean;
-  /** Groups that nothing is known of are suspect as well. */
+  /** Whether groups that are missing from the table are suspect too. */
   readonly unknown: boolean;
 }
 
@@ -92,7 +92,7 @@ class Recovery {
   readonly #host: LogHost;
   readonly #groups: RecoveredGroups;
   readonly #chain: Chain;
-  /** Where the chain ends, and what is at the beginning of the segment behind. */
+  /** Where the chain ends, and the scan result of the following segment. */
   #end: End | undefined;
   #behind: End | undefined;
   #cut: RecoveryReport['cut'];
@@ -122,7 +122,7 @@ class Recovery {
     };
   }
 
-  /** Reads segment `at` and those behind it. */
+  /** Scans segment `at` and all later ones. */
   scan(at: number): void {
     const file = this.#found.files[at];
     if (file === undefined) return this.#decide();
@@ -133,7 +133,7 @@ class Recovery {
     scanSegment(this.#disk, { path, sizeBytes, seed }, state, (end) => {
       if (end instanceof QuorateError) {
         if (end.code !== 'log-damaged') return this.#answer(end);
-        // A contradiction inside of what is whole: nothing behind it can be believed.
+        // Batches with valid checksums are inconsistent, so no later data can be trusted.
         return this.#refuse(end, undefined);
       }
       if (this.#end === undefined || end.batches > 0) {
@@ -183,12 +183,12 @@ class Recovery {
     this.#mend(end);
   }
 
-  /** The segment behind the last one in use: whatever is wrong with it, nothing was in it. */
+  /** Whether this is the empty segment after the last used one, whose defects do not matter. */
   #isUnused(at: number): boolean {
     return this.#behind?.file === this.#found.files[at] && !this.#behind!.anything;
   }
 
-  /** Where the batch that is missing should be. */
+  /** The expected location of the missing batch. */
   #missingAt(end: End): End {
     const behind = this.#behind;
     if (behind === undefined) return end;
@@ -196,7 +196,7 @@ class Recovery {
     return !end.dirty && behind.dirty && behind.anything ? behind : end;
   }
 
-  /** Nothing that was promised is missing: cuts what is torn, and writes the last batch again. */
+  /** No acknowledged data is missing: zeroes any torn batch, and rewrites the last intact one. */
   #mend(end: End): void {
     const tasks: DiskTask[] = [];
     const behind = this.#behind;
@@ -217,7 +217,7 @@ class Recovery {
     });
   }
 
-  /** Overwrites a batch that does not count, as far as it says that it reaches. */
+  /** Zeroes a torn batch, up to the length in its header. */
   #zero({ file, position, head }: End, tasks: DiskTask[]): void {
     if (head !== undefined) this.#cut = { path: file.path, offset: position };
     const reach = head === undefined ? blockBytes : batchBytes(head);
@@ -246,7 +246,7 @@ class Recovery {
           ? 'neither of its two slots is intact'
           : `version ${this.#chain.voteSequence} was synced, but only version ${table.sequence} is intact`;
       if (!this.#settings.repair) return this.#answer(voteDamaged(what));
-      // The log is whole, and every vote that was heard of stands in it as well.
+      // The log is intact, and it also records every vote that was ever sent.
       this.#damage = voteDamaged(what);
     }
     const live = this.#groups.segments.filter(({ sequence }) => sequence <= end.file.sequence);
@@ -258,7 +258,7 @@ class Recovery {
   #votes(marks: VoteMarks): VoteFile {
     const { votes: table } = this.#found;
     const sequence = Math.max(table?.sequence ?? 0, this.#chain.voteSequence);
-    // A group may have got no further than to its first vote.
+    // A group may have voted without ever writing to the log.
     for (const id of table?.rows.keys() ?? []) this.#groups.open(id);
     const rows = mergedVotes(table, this.#groups.groups, marks);
     const unknownSuspect = marks.unknown || (table?.unknownSuspect ?? false);
@@ -286,14 +286,16 @@ class Recovery {
     log.start((error) => this.#answer(error ?? { log, report }));
   }
 
-  /** Refuses, or repairs where that is asked for: `end` is where the log can be cut, if anywhere. */
+  /**
+   * Fails, or repairs the log if `repair` is set. `end` is where it can be truncated, if anywhere.
+   */
   #refuse(error: QuorateError, end: End | undefined): void {
     if (!this.#settings.repair || error.code !== 'log-damaged') return this.#answer(error);
     this.#damage = error;
     const { votes: table } = this.#found;
     const chain = this.#chain;
     this.#groups.finish();
-    // Numbers go on from the highest ever heard of, so that nothing old fits again.
+    // Continue from the highest batch number seen, so that no stale batch can match again.
     const newest = Math.max(chain.syncedThrough, (chain.next ?? 1) - 1);
     const lastNumber = end === undefined ? newest : chain.next! - 1;
     const parts = { identity: this.#identity, settings: this.#settings };
@@ -302,7 +304,7 @@ class Recovery {
       end === undefined
         ? planStartOver(parts, this.#found, lastNumber + 1)
         : planCut(this.#identity, this.#found, end, this.#groups.segments);
-    // What names the newest version may be among what is lost of the log.
+    // The batch that refers to the newest vote version may be in the lost part of the log.
     const voteLost =
       table === undefined || table.sequence < chain.voteSequence || !this.#found.votesWhole;
     const unknown = voteLost || end === undefined;

@@ -20,7 +20,7 @@ export interface RepairPlan {
   readonly chain: ChainStart;
 }
 
-/** Cuts the log at `position` of `file`; `segments` are those that were read. */
+/** Plans to truncate the log at `position` of `file`. `segments` are those that were scanned. */
 export function planCut(
   identity: Identity,
   found: FoundLog,
@@ -49,7 +49,7 @@ export function planCut(
   return { tasks, chain: { live, position, nextBytes: 0, spares } };
 }
 
-/** Begins the log anew, behind all that ever was. */
+/** Plans to recreate the log, in a segment numbered after all existing ones. */
 export function planStartOver(
   parts: { readonly identity: Identity; readonly settings: LogSettings },
   found: FoundLog,
@@ -63,7 +63,7 @@ export function planStartOver(
   return { tasks: [...removals(found, 0), ...prepare], chain };
 }
 
-/** Writes the votes into both slots, then does what is planned. */
+/** Writes the votes to both slots, then executes the plan. */
 export function carryOut(
   disk: DiskRequests,
   plan: RepairPlan,
@@ -80,7 +80,7 @@ export function carryOut(
   });
 }
 
-/** Removes segments above `kept`, the newest first, and what nobody needs. */
+/** Removes the segments above `kept`, newest first, and any leftover files. */
 function removals({ files, leftovers }: FoundLog, kept: number): DiskTask[] {
   const above = files.filter(({ sequence }) => sequence > kept).map(({ path }) => path);
   const paths = [...above.reverse(), ...leftovers];

@@ -9,51 +9,46 @@ export const reservePath = 'reserve';
 
 export class Reserve {
   readonly #disk: DiskRequests;
-  /** What is kept now. */
+  readonly #isWanted: boolean;
+  /** The size of the file; 0 if there is none. */
   #bytes = 0;
-  /** `absent`: given up, or there was never room for it. */
-  state: 'kept' | 'making' | 'absent' = 'absent';
-  /** Whether there was need of it, and there has not been room for it since. */
+  #isBusy = false;
+  /** Callers of {@link giveUp} that wait for the operation in flight. */
+  readonly #waiting: (() => void)[] = [];
+  /** Whether the reserve was released and has not been recreated since. */
   wasNeeded = false;
 
   constructor(disk: DiskRequests, isWanted: boolean) {
     this.#disk = disk;
-    if (isWanted) return;
-    this.state = 'kept';
-    this.#bytes = Number.POSITIVE_INFINITY;
+    this.#isWanted = isWanted;
   }
 
   /**
-   * Makes the reserve unless so much is there; it is no error when there is no room. Only where more
-   * than `besidesBytes` stay free, since taking the last space would help nobody.
+   * Creates the reserve, unless it already has `bytes`. It does so only if `besidesBytes` would
+   * remain free, since using the last free space would not help. A lack of space is not an error.
    */
   make(bytes: number, besidesBytes: number, then: (error: QuorateError | null) => void): void {
-    if (this.state === 'making' || this.#bytes >= bytes) return then(null);
-    const before = this.state;
-    this.state = 'making';
-    const keep = (kept: number): void => {
-      this.state = 'kept';
+    if (!this.#isWanted || this.#isBusy || this.#bytes >= bytes) return then(null);
+    this.#isBusy = true;
+    const end = (kept: number, error: QuorateError | null = null): void => {
       this.#bytes = kept;
-      this.wasNeeded = false;
-      then(null);
+      if (kept >= bytes) this.wasNeeded = false;
+      this.#finish();
+      then(error);
     };
     this.#disk.facts(reservePath, (facts) => {
       const found = facts instanceof QuorateError ? 0 : facts.sizeBytes;
-      if (found >= bytes) return keep(found);
+      if (found >= bytes) return end(found);
       this.#disk.space((space) => {
-        const isRoom =
-          !(space instanceof QuorateError) && space.freeBytes + found >= bytes + besidesBytes;
-        if (!isRoom) {
-          this.state = before;
-          return then(space instanceof QuorateError ? space : null);
-        }
+        // A file that cannot grow to the wanted size is still a reserve.
+        if (space instanceof QuorateError) return end(found, space);
+        if (space.freeBytes + found < bytes + besidesBytes) return end(found);
         const create = (): void =>
           this.#create(bytes, (error) => {
-            if (error === null) return keep(bytes);
-            this.state = 'absent';
-            then(isFull(error) ? null : error);
+            if (error === null) end(bytes);
+            else end(0, isFull(error) ? null : error);
           });
-        // It takes the place of a smaller one.
+        // Remove an existing, smaller reserve first.
         if (facts instanceof QuorateError) create();
         else this.#remove(create);
       });
@@ -68,24 +63,41 @@ export class Reserve {
     });
   }
 
-  /** Gives the space back. */
+  /** Whether {@link giveUp} may free space. A file that is being examined or created counts. */
+  get canGiveUp(): boolean {
+    return this.#isWanted && (this.#isBusy || this.#bytes > 0);
+  }
+
+  /** Removes the file, after the operation in flight if there is one. */
   giveUp(then: () => void): void {
-    this.state = 'making';
+    if (this.#isBusy) {
+      this.#waiting.push(then);
+      return;
+    }
+    this.#isBusy = true;
     this.wasNeeded = true;
     this.#remove(() => {
-      this.state = 'absent';
-      then();
+      const waiting = [then, ...this.#waiting.splice(0)];
+      this.#isBusy = false;
+      for (const each of waiting) each();
     });
   }
 
-  /** Whether it is there or not, afterwards it is not, as far as that can be had. */
+  #finish(): void {
+    this.#isBusy = false;
+    if (this.#waiting.length === 0) return;
+    if (this.#bytes > 0) this.giveUp(() => {});
+    else for (const each of this.#waiting.splice(0)) each();
+  }
+
+  /** Removes the file if it exists, ignoring errors. */
   #remove(then: () => void): void {
     this.#bytes = 0;
     this.#disk.run({ type: 'remove', path: reservePath }, () => then());
   }
 }
 
-/** Whether an operation failed for want of space. */
+/** Whether an operation failed for lack of disk space. */
 export function isFull(error: QuorateError): boolean {
   return error.code === 'disk-full' || error.code === 'short-write';
 }

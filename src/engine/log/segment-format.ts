@@ -24,19 +24,19 @@ export const logDirectory = 'log';
 /** Where a segment's first batch begins. */
 export const segmentHeaderBytes = 4096;
 
-/** A batch begins on a multiple of this: its head never lies across two sectors of a disk. */
+/** The alignment of batches, which ensures that a header never spans two disk sectors. */
 export const blockBytes = 64;
 
-/** What a batch takes beside its table and data, at most. */
+/** The maximum size of a batch, excluding its table and data. */
 export const batchOverheadBytes = 3 * blockBytes;
 
-/** The format this program writes; it reads this and all before it. */
+/** The format version that this release writes. It also reads all earlier ones. */
 export const segmentFormat = 1;
 
 const magic = [0x51, 0x75, 0x6f, 0x72, 0x4c, 0x6f, 0x67, 0x0a]; // "QuorLog\n"
 const usedBytes = 64;
 
-/** What a segment's header says. */
+/** The contents of a segment's header. */
 export interface SegmentHeader {
   readonly sequence: number;
   readonly sizeBytes: number;
@@ -48,17 +48,17 @@ export function segmentPath(sequence: number): string {
   return `${logDirectory}/${sequence.toString(16).padStart(16, '0')}.log`;
 }
 
-/** The name while the file is not ready. */
+/** The temporary path of a segment while it is being prepared. */
 export function newSegmentPath(sequence: number): string {
   return `${logDirectory}/${sequence.toString(16).padStart(16, '0')}.new`;
 }
 
-/** The name of a file that waits to become a segment again. */
+/** The path of an obsolete segment that is retained for reuse. */
 export function sparePath(number: number): string {
   return `${logDirectory}/${number.toString(16).padStart(16, '0')}.spare`;
 }
 
-/** The sequence that a file's name in the log's directory stands for, by its ending. */
+/** Parses the sequence number from a file name, if it has the given extension. */
 export function sequenceOf(name: string, ending: 'log' | 'spare'): number | undefined {
   const match = /^([0-9a-f]{16})\.([a-z]+)$/.exec(name);
   if (match === null || match[2] !== ending) return undefined;
@@ -66,7 +66,7 @@ export function sequenceOf(name: string, ending: 'log' | 'spare'): number | unde
   return Number.isSafeInteger(sequence) ? sequence : undefined;
 }
 
-/** What every checksum in a segment starts from. */
+/** The seed of the batch and seal header checksums in a segment. */
 export function segmentSeed(identity: Identity, sequence: number): number {
   const bytes = new Uint8Array(32);
   writeWide(bytes, 0, identity.clusterId);
@@ -76,7 +76,7 @@ export function segmentSeed(identity: Identity, sequence: number): number {
   return crc32c(bytes);
 }
 
-/** The whole first page. */
+/** Encodes the entire first page of a segment. */
 export function encodeSegmentHeader(identity: Identity, header: SegmentHeader): Uint8Array {
   const page = new Uint8Array(segmentHeaderBytes);
   page.set(magic);
@@ -92,9 +92,9 @@ export function encodeSegmentHeader(identity: Identity, header: SegmentHeader): 
 }
 
 /**
- * What the first page of a segment says; undefined where it is damaged.
+ * Decodes the first page of a segment. Returns undefined if it is corrupt.
  *
- * @throws QuorateError `format-too-new`, `wrong-directory` where it is whole and says so.
+ * @throws QuorateError `format-too-new` or `wrong-directory`, only for an intact header.
  */
 export function decodeSegmentHeader(
   page: Uint8Array,
@@ -121,7 +121,7 @@ export function decodeSegmentHeader(
   };
 }
 
-/** Over all but itself, and the rest of the page stays free for later formats. */
+/** Covers the used bytes except the checksum itself. The rest of the page is for later formats. */
 function checksum(page: Uint8Array): number {
   return crc32c(page, 16, usedBytes, crc32c(page, 0, 12));
 }

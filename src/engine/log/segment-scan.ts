@@ -19,34 +19,36 @@ import type { DiskRequests } from './disk-requests.ts';
 import type { RecoveredGroups } from './recovered-groups.ts';
 import { blockBytes, segmentHeaderBytes } from './segment-format.ts';
 
-/** What is read at once; a batch that is larger is read as a whole. */
+/** The size of one read. A larger batch is still read in one operation. */
 const stretchBytes = 4 * 2 ** 20;
 
-/** What is known of the log so far, from one segment to the next. */
+/** The scan state that is carried from one segment to the next. */
 export interface Chain {
   /** The number of the next batch; undefined before the first, whose number may be any. */
   next: number | undefined;
-  /** Where the last intact batch lies. */
+  /** The location of the last intact batch. */
   last: { readonly path: string; readonly position: number; readonly bytes: number } | undefined;
-  /** What the last intact batch says. */
+  /** The oldest needed segment, according to the last intact batch. */
   oldestSegment: number;
-  /** The last batch that anything whole says was synced, and the newest version of the votes. */
+  /**
+   * The highest synced batch number and vote version recorded in any intact header or vote slot.
+   */
   syncedThrough: number;
   voteSequence: number;
   batches: number;
   bytes: number;
 }
 
-/** Where the chain ends in a segment, and what is there. */
+/** Where the chain ends in a segment, and what was found there. */
 export interface ScanEnd {
   readonly position: number;
   /** Batches of the chain in this segment. */
   readonly batches: number;
-  /** The head at the position, where a batch has one that is whole. */
+  /** The header at `position`, if the next batch has an intact header but an invalid body. */
   readonly head: BatchHead | undefined;
-  /** Whether anything but zeros is in the block at the position. */
+  /** Whether the block at `position` contains nonzero bytes. */
   readonly dirty: boolean;
-  /** Whether anything whole lies in this segment at all. */
+  /** Whether the segment contains any intact batch header or seal. */
   readonly anything: boolean;
 }
 
@@ -56,7 +58,7 @@ export interface ScannedSegment {
   readonly seed: number;
 }
 
-/** Reads a segment through; `then` gets where its chain ends. */
+/** Scans an entire segment, and calls `then` with where its chain ends. */
 export function scanSegment(
   disk: DiskRequests,
   segment: ScannedSegment,
@@ -79,7 +81,7 @@ class SegmentScan {
   #position = segmentHeaderBytes;
   #batches = 0;
   #anything = false;
-  /** Where the search for what vouches goes on; undefined while the chain goes on. */
+  /** The next offset to search for headers and seals; undefined until the chain has ended. */
   #tailAt: number | undefined;
   #end: Pick<ScanEnd, 'head' | 'dirty'> = { head: undefined, dirty: false };
 
@@ -157,7 +159,7 @@ class SegmentScan {
     return 'more';
   }
 
-  /** Takes over a batch if it is intact. */
+  /** Replays a batch if it is intact, and returns whether it was. */
   #take(head: BatchHead, position: number, bytes: number): boolean {
     const window = this.#window;
     const from = position - this.#windowAt;
@@ -186,13 +188,13 @@ class SegmentScan {
     try {
       readTable(table, visitor);
     } catch (error) {
-      // Its checksum was right, so it was made like this: not to be read as something else.
+      // The checksum matched, so the table was written this way. Do not treat it as a torn write.
       if (!(error instanceof QuorateError) || error.code !== 'malformed-message') throw error;
       throw damaged(this.#segment.path, this.#position, error.message);
     }
   }
 
-  /** Looks at each block from `from` on for a head that is whole. */
+  /** Searches each block from `from` on for an intact header. */
   #searchTail(from: number): { position: number; bytes: number } | 'end' | 'more' {
     const { sizeBytes } = this.#segment;
     if (from + blockBytes > sizeBytes) return 'end';
@@ -202,14 +204,14 @@ class SegmentScan {
     const end = windowAt + window.length - blockBytes;
     let position = from;
     for (; position <= end; position += blockBytes) {
-      // The first byte of a head: nearly all blocks are zeros.
+      // Test the first byte of the magic before decoding, because nearly all blocks are zeros.
       if (window[position - windowAt] === 0x21) this.#headAt(position);
     }
     this.#tailAt = position;
     return 'more';
   }
 
-  /** The head at a position of the window if it is whole; what it vouches for is noted. */
+  /** Decodes the header at `position` if it is intact, and records what it proves durable. */
   #headAt(position: number): BatchHead | undefined {
     const { seed } = this.#segment;
     const head = decodeHead(this.#window, position - this.#windowAt, { seed, position });
@@ -222,7 +224,7 @@ class SegmentScan {
   }
 }
 
-/** Checks each entry's data against its checksum, and that the table speaks of all the data. */
+/** Verifies each entry's checksum, and that the table accounts for all the data. */
 class DataCheck implements TableVisitor {
   readonly #bytes: DataView;
   readonly #from: number;

@@ -43,29 +43,29 @@ import { type LogSettings, lowSpaceBytes } from './settings.ts';
 export interface Segment {
   readonly sequence: number;
   readonly sizeBytes: number;
-  /** The last index of each group that lies in it and was not replaced since. */
+  /** For each group, the last index in this segment that has not been replaced since. */
   readonly lastOf: Map<GroupId, number>;
 }
 
-/** How the chain stands when the log is opened. */
+/** The state of the segments when the log is opened. */
 export interface ChainStart {
-  /** Ascending, at least one. The last one is written on. */
+  /** In ascending order, and never empty. The last one is the active segment. */
   readonly live: Segment[];
-  /** Where the next batch begins in the last one. */
+  /** The offset of the next batch in the active segment. */
   readonly position: number;
-  /** The size of the segment behind the last one, if it is prepared; else 0. */
+  /** The size of the next segment if it is preallocated, or 0. */
   readonly nextBytes: number;
-  /** Paths of files that may be used again. */
+  /** The paths of files that can be reused as segments. */
   readonly spares: string[];
 }
 
 export interface ChainEvents {
-  /** The next segment is ready, or some of the spare ones are. */
+  /** Called when preparing or retiring segments has finished, or the disk was found full. */
   ready(): void;
   failed(error: QuorateError): void;
 }
 
-/** How much larger than the one before a segment is, as long as they are small. */
+/** The factor by which segments grow until they reach `segmentBytes`. */
 const growth = 4;
 
 export class Segments {
@@ -77,14 +77,14 @@ export class Segments {
   readonly #live: Segment[];
   #position: number;
   #next: 'none' | 'preparing' | 'ready';
-  /** Of the segment that is prepared, or the last that was. */
+  /** The size of the next segment, or of the last one that was prepared. */
   #nextBytes: number;
-  /** What the next segment must have room for. */
+  /** The size of the batch that the next segment must be able to hold. */
   #neededBytes = 0;
   readonly #spares: string[];
   #retiring = false;
   #retireBelow = 0;
-  /** The last attempt to prepare failed for want of space. */
+  /** Whether the last attempt to prepare a segment failed for lack of space. */
   full = false;
   /** New segments are small, and no spares are kept. */
   savesSpace = false;
@@ -130,18 +130,18 @@ export class Segments {
     return this.#live[0]!;
   }
 
-  /** Whether `bytes` fit behind the last batch, with room left for a seal and its twin. */
+  /** Whether `bytes` fit after the last batch, leaving space for a seal and its twin. */
   fits(bytes: number): boolean {
     return this.#position + bytes + 2 * blockBytes <= this.current.sizeBytes;
   }
 
-  /** Whether they would fit into the segment that is prepared. One of full size takes any batch. */
+  /** Whether `bytes` would fit in the prepared segment. A full-size segment holds any batch. */
   nextFits(bytes: number): boolean {
     const { segmentBytes } = this.#settings;
     return this.#nextBytes >= Math.min(segmentBytes, segmentHeaderBytes + bytes + 2 * blockBytes);
   }
 
-  /** The segment that is prepared is too small for a batch: prepares a larger one in its place. */
+  /** Replaces the prepared segment with one large enough for a batch of `bytes`. */
   enlargeNext(bytes: number): void {
     this.#neededBytes = bytes;
     this.#next = 'preparing';
@@ -152,12 +152,12 @@ export class Segments {
     });
   }
 
-  /** Where a seal stands: behind the last batch, and once more at the end of the segment. */
+  /** The offsets of a seal (after the last batch) and its twin (at the end of the segment). */
   sealPositions(): readonly [number, number] {
     return [this.#position, this.current.sizeBytes - blockBytes];
   }
 
-  /** Goes on to the prepared segment. */
+  /** Switches to the prepared segment. */
   advance(): void {
     assert(this.#next === 'ready', 'the next segment is not ready');
     const sequence = this.current.sequence + 1;
@@ -168,30 +168,30 @@ export class Segments {
     this.prepare();
   }
 
-  /** A batch of `bytes` stands behind what was written before. */
+  /** Advances the write position past a batch of `bytes`. */
   wrote(bytes: number): void {
     this.#position += bytes;
   }
 
-  /** Notes that a record of `group` from `first` to `last` is being written now. */
+  /** Records that entries `first` to `last` of `group` are going into the active segment. */
   note(group: GroupLog, first: number, last: number): void {
     if (first <= group.written.last.index) this.cut(group.id, first);
     this.current.lastOf.set(group.id, last);
   }
 
-  /** What was written of a group from `first` on does not count any more. */
+  /** Invalidates a group's written entries from `first` on. */
   cut(group: GroupId, first: number): void {
     for (const { lastOf } of this.#live) {
       if ((lastOf.get(group) ?? 0) >= first) lastOf.set(group, first - 1);
     }
   }
 
-  /** Nothing that was written of a group is needed any more. */
+  /** Marks all of a group's written entries as obsolete. */
   forget(group: GroupId): void {
     for (const { lastOf } of this.#live) lastOf.delete(group);
   }
 
-  /** Groups that need something in the oldest segment, as far as it was written. */
+  /** The groups with entries in the oldest segment that are after their written base. */
   *holdersOfOldest(groups: ReadonlyMap<GroupId, GroupLog>): Generator<GroupLog> {
     for (const [id, last] of this.oldest.lastOf) {
       const group = groups.get(id);
@@ -199,7 +199,7 @@ export class Segments {
     }
   }
 
-  /** The sequence of the oldest segment that is needed, once what is written now is durable. */
+  /** The sequence of the oldest segment that is still needed once the current batch is durable. */
   oldestNeeded(groups: ReadonlyMap<GroupId, GroupLog>): number {
     for (const segment of this.#live) {
       if (segment === this.current) break;
@@ -211,7 +211,7 @@ export class Segments {
     return this.current.sequence;
   }
 
-  /** A durable batch says that segments below `sequence` are not needed. */
+  /** Deletes or recycles the segments below `sequence`, which a durable batch marked obsolete. */
   retire(sequence: number): void {
     this.#retireBelow = Math.max(this.#retireBelow, sequence);
     const dropsSpares = this.savesSpace && this.#spares.length > 0;
@@ -244,7 +244,7 @@ export class Segments {
     });
   }
 
-  /** Prepares the next segment unless it is ready or under way. */
+  /** Prepares the next segment, unless it is ready or being prepared. */
   prepare(): void {
     if (this.#next === 'none') this.#prepare(this.#grownBytes());
   }
@@ -278,20 +278,20 @@ export class Segments {
     });
   }
 
-  /** Where there is little room, a small segment is better than none. */
+  /** Whether to retry with a smaller segment, which is better than none when space is low. */
   get #mayBeSmaller(): boolean {
     const bytes = this.#nextBytes / growth;
     return bytes >= this.#settings.firstSegmentBytes && bytes >= 4 * this.#neededBytes;
   }
 
-  /** Preparing failed for want of space: gives the reserve up and tries once more. */
+  /** Preparing failed for lack of space: retries with a spare, the reserve or a smaller size. */
   #giveRoom(sequence: number): void {
     const path = newSegmentPath(sequence);
     this.#disk.run({ type: 'remove', path }, () => {
       this.#next = 'none';
       if (this.#spares.length > 0) {
         this.prepare();
-      } else if (this.#reserve.state === 'kept' && this.#settings.reserveBytes > 0) {
+      } else if (this.#reserve.canGiveUp) {
         this.#reserve.giveUp(() => this.prepare());
       } else if (this.#mayBeSmaller) {
         this.#prepare(this.#nextBytes / growth);
@@ -303,7 +303,7 @@ export class Segments {
   }
 }
 
-/** How a segment is made, from a file used before where there is one. */
+/** The disk tasks that create a segment, reusing the `spare` file if one is given. */
 export function prepareTasks(
   identity: Identity,
   sizeBytes: number,
@@ -317,7 +317,7 @@ export function prepareTasks(
   const file: DiskTask[] =
     spare === undefined
       ? [{ type: 'create', path, sizeBytes }]
-      : // Were the old name to come back, its header must still be the old one.
+      : // Sync the rename first: if a crash undid it, the file must still have its old header.
         [{ type: 'rename', from: spare, to: path }, named];
   return [
     ...file,
@@ -327,19 +327,19 @@ export function prepareTasks(
   ];
 }
 
-/** What a seal says beside that it is one. */
+/** The variable fields of a seal. */
 type SealFacts = Pick<BatchHead, 'number' | 'voteSequence' | 'oldestSegment'>;
 
 export class Seals {
   readonly #disk: DiskRequests;
   readonly #identity: Identity;
   readonly #segments: Segments;
-  /** The last batch that a written twin vouches for, and the last by a synced one. */
+  /** The last batch covered by a written twin, and the last covered by a synced one. */
   #written = 0;
   #synced = 0;
-  /** Of the segment being written, which is the same for many seals. */
+  /** The active segment's seed and path, cached across seals. */
   #segment = { sequence: -1, seed: 0, path: '' };
-  /** A twin is on its way; at most one is. */
+  /** Whether a twin is being written. At most one is in flight. */
   busy = false;
 
   constructor(disk: DiskRequests, identity: Identity, segments: Segments) {
@@ -348,12 +348,14 @@ export class Seals {
     this.#segments = segments;
   }
 
-  /** Whether nothing vouches for the batch yet. */
+  /** Whether the batch has no twin yet, and none is being written. */
   lacking(number: number): boolean {
     return this.#written !== number && !this.busy;
   }
 
-  /** Whether what vouches for the batch could be lost with the power. */
+  /**
+   * Whether the batch has no synced twin, which would survive a power loss, and none is in flight.
+   */
   unsafe(number: number): boolean {
     return this.#synced !== number && !this.busy;
   }
@@ -372,7 +374,9 @@ export class Seals {
     });
   }
 
-  /** Writes the seal behind the last batch: no batch may be on its way there. */
+  /**
+   * Writes the seal after the last batch. No batch may be in flight, as it would use that offset.
+   */
   behind(facts: SealFacts, then: (error: QuorateError | null) => void): void {
     this.#disk.run(this.#task(facts, this.#segments.sealPositions()[0], false), then);
   }

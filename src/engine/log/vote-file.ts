@@ -44,7 +44,7 @@ export class VoteFile {
     return this.#rows.get(group);
   }
 
-  /** Notes a group's term and vote for the next version, if they are news. */
+  /** Records a group's term and vote for the next version, if they changed. */
   set(group: GroupId, { term, vote }: Pick<HardState, 'term' | 'vote'>): void {
     const row = this.#rows.get(group);
     if (row?.term === term && row.vote === vote) return;
@@ -56,13 +56,13 @@ export class VoteFile {
     this.#put(group, { ...marks, term, vote });
   }
 
-  /** A part of the group's log is lost: it must neither vote nor count. */
+  /** Part of the group's log is lost, so it must neither vote nor count towards a quorum. */
   markSuspect(group: GroupId): void {
     const row = this.#rows.get(group) ?? { term: 0, vote: 0, voteLost: this.unknownSuspect };
     this.#put(group, { ...row, suspect: true });
   }
 
-  /** The group has caught up: it may vote and count again. */
+  /** The group has caught up, so it may vote and count towards a quorum again. */
   clearSuspect(group: GroupId): void {
     const { term, vote } = this.#rows.get(group) ?? { term: 0, vote: 0 };
     this.#put(group, { term, vote, suspect: false, voteLost: false });
@@ -72,7 +72,7 @@ export class VoteFile {
     if (this.#rows.delete(group)) this.dirty = true;
   }
 
-  /** Writes the next version and syncs it. Only one may be under way. */
+  /** Writes and syncs the next version. Only one write may be in flight. */
   write(logSyncedThrough: number, then: (error: QuorateError | null) => void): void {
     const { unknownSuspect } = this;
     const sequence = this.sequence + 1;

@@ -17,7 +17,7 @@ import { segmentSeed } from './segment-format.ts';
 
 export const votePath = 'vote';
 
-/** Room for 20,000 groups and more. */
+/** Enough for more than 20,000 groups. */
 export const slotBytes = 2 ** 20;
 
 export const voteFormat = 1;
@@ -26,13 +26,13 @@ const magic = 0x65746f56;
 const headBytes = 40;
 const rowBytes = 25;
 
-/** What is kept of one group. */
+/** The persisted vote state of one group. */
 export interface VoteRow {
   readonly term: number;
   readonly vote: number;
-  /** Neither votes nor counts until it has caught up. */
+  /** The group neither votes nor counts towards a quorum until it has caught up. */
   readonly suspect: boolean;
-  /** Suspect, and this term and vote may be older than what was said once. */
+  /** The group is suspect, and this term and vote may be older than ones it has already sent. */
   readonly voteLost: boolean;
 }
 
@@ -41,7 +41,7 @@ export interface VoteTable {
   readonly sequence: number;
   /** The last batch of the log that was known to be synced. */
   readonly logSyncedThrough: number;
-  /** Groups that are not in the table are suspect too: all was lost once. */
+  /** Groups that are not in the table are suspect too, because the votes or the log were lost. */
   readonly unknownSuspect: boolean;
   readonly rows: ReadonlyMap<GroupId, VoteRow>;
 }
@@ -72,14 +72,14 @@ export function encodeVotes(table: VoteTable, identity: Identity): Uint8Array {
   return bytes;
 }
 
-/** How many bytes of a slot its table takes by what its head says, at most the slot. */
+/** The length of a slot's table according to its header, capped at the slot size. */
 export function tableLength(slot: Uint8Array): number {
   if (slot.length < headBytes || readUint32(slot, 0) !== magic) return headBytes;
   return Math.min(slotBytes, headBytes + readUint32(slot, 32) * rowBytes);
 }
 
 /**
- * The table in a slot; undefined where it is damaged or torn.
+ * Decodes the table in a slot. Returns undefined if it is corrupt or torn.
  *
  * @throws QuorateError `format-too-new`
  */

@@ -7,7 +7,7 @@ test.each([
   ['a-b.example.org:65535', 'a-b.example.org', 65_535],
   ['[::1]:7400', '::1', 7400],
   ['[fe80::1%eth0]:7', 'fe80::1%eth0', 7],
-])('%s is an address', (text, host, port) => {
+])('parses the address %s', (text, host, port) => {
   expect(parseAddress(text)).toEqual({ host, port });
 });
 
@@ -23,7 +23,7 @@ test.each([
   'http://a:1',
   'a b:1',
   'a:1x',
-])('%j is none', (text) => {
+])('rejects the address %j', (text) => {
   expect(() => parseAddress(text)).toThrow(/invalid address/);
 });
 
@@ -36,11 +36,11 @@ test.each<[string, string[], boolean]>([
   ['a wildcard for everything', ['*'], false],
   ['a part of its host', ['example.org'], false],
   ['nothing', [], false],
-])('a certificate with %s', (_what, names, expected) => {
+])('matches a member against a certificate with %s', (_what, names, expected) => {
   expect(certifies(names, { name: 'a', address: 'host.example.org:7400' })).toBe(expected);
 });
 
-test('IPv6 addresses are compared by what they mean', () => {
+test('IPv6 addresses are compared in canonical form', () => {
   const member = { name: 'a', address: '[2001:db8::0:1]:7400' };
   expect(certifies(['2001:DB8:0:0:0:0:0:1'], member)).toBe(true);
   expect(certifies(['2001:DB8:0:0:0:0:0:2'], member)).toBe(false);

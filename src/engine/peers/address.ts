@@ -27,19 +27,19 @@ export function addressText({ host, port }: HostPort): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
-/** Whether it stands for all addresses of a machine: one can listen there, and reach nobody. */
+/** Whether the host is a wildcard address, which can be listened on but not dialed. */
 export function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || /^[0:]+$/.test(host);
 }
 
-/** Whether only this machine reaches a host. */
+/** Whether the host is a loopback address. */
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host);
 }
 
 /**
- * Whether a certificate that carries `names` (host names, IP addresses) is one of a member called
- * `member.name` at `member.address`. A name `*.example.org` stands for one label in its place.
+ * Whether a certificate's `names` (host names and IP addresses) match the member's name or the host
+ * of its address. A wildcard such as `*.example.org` matches exactly one label.
  */
 export function certifies(
   names: readonly string[],
@@ -68,7 +68,7 @@ function matchesWildcard(host: string, pattern: string): boolean {
   return dot > 0 && host.slice(dot) === pattern.slice(1);
 }
 
-/** Names do not tell large letters from small ones, and IPv6 addresses have many forms. */
+/** Normalizes a name for comparison: names are case-insensitive, and IPv6 has many notations. */
 function canonical(name: string): string {
   const small = name.toLowerCase().replace(/\.$/, '');
   if (!/^[0-9a-f]*:[0-9a-f:]*$/.test(small)) return small;

@@ -17,22 +17,22 @@ export type CallResult =
   | { readonly ok: true; readonly value: Uint8Array }
   | { readonly ok: false; readonly error: QuorateError };
 
-/** A question to another member. */
+/** An outgoing request to another member. */
 export interface Call {
-  /** What is asked: a byte that both sides know. */
+  /** The request type: one byte that both sides agree on. */
   readonly kind: number;
-  /** Not copied: it must not change any more. */
+  /** Not copied, so the caller must not modify it afterwards. */
   readonly payload: Uint8Array;
   readonly deadlineMs: number;
 }
 
-/** A question of another member, or of a process that is none: then `from` is 0. */
+/** An incoming request. `from` is 0 if the caller is not a member. */
 export interface Question {
   readonly from: MemberId;
   readonly kind: number;
-  /** A view on what was received. */
+  /** A view of the receive buffer. */
   readonly payload: Uint8Array;
-  /** What the certificate of who asks names; undefined without TLS. */
+  /** The names in the caller's certificate; undefined without TLS. */
   readonly certifiedNames?: readonly string[] | undefined;
 }
 
@@ -46,13 +46,13 @@ interface OpenCall {
   readonly link: LinkId;
   readonly deadlineMs: number;
   readonly done: (result: CallResult) => void;
-  /** A question that waits for its link to come up. */
+  /** The request, while it waits for its link to come up. */
   readonly unsent: Call | undefined;
 }
 
-/** Payloads below this lie in the meta part. */
+/** Payloads smaller than this are stored in the frame's meta part. */
 const IN_PLACE_BYTES_MAX = 2048;
-/** What a call or an answer takes beside its payload, at most. */
+/** The maximum size of a request or response, excluding its payload. */
 export const CALL_BYTES = 32;
 
 const FAILED = 0;
@@ -62,30 +62,30 @@ const IN_BULK = 2;
 export class Calls {
   #nextId = 1;
   readonly #open = new Map<number, OpenCall>();
-  /** No open call ends before this. */
+  /** No pending call has an earlier deadline than this. */
   #nextDeadlineMs = Number.POSITIVE_INFINITY;
 
   get size(): number {
     return this.#open.size;
   }
 
-  /** Whether an answer on `link`, or the link itself, is still waited for. */
+  /** Whether any call is waiting for a response on `link`, or for the link to come up. */
   waitOn(link: LinkId): boolean {
     for (const call of this.#open.values()) if (call.link === link) return true;
     return false;
   }
 
-  /** Notes a call that is sent on `link` now; returns the parts of its frame. */
+  /** Registers a call that is sent on `link` now, and returns the parts of its frame. */
   open(link: LinkId, call: Call, done: (result: CallResult) => void): Parts {
     return encodeCall(this.#note(link, call, done, undefined), call);
   }
 
-  /** Notes a call that shall be sent when its link is up. */
+  /** Registers a call to be sent once its link is up. */
   wait(link: LinkId, call: Call, done: (result: CallResult) => void): void {
     this.#note(link, call, done, call);
   }
 
-  /** The link is up: what is to be sent on it now. */
+  /** Returns the frames of the calls that were waiting for this link to come up. */
   linkUp(link: LinkId): readonly Parts[] {
     const frames: Parts[] = [];
     for (const [id, call] of this.#open) {
@@ -96,7 +96,7 @@ export class Calls {
     return frames;
   }
 
-  /** An answer arrived; one that nobody waits for any more is dropped. */
+  /** Completes a call with its response. A response without a pending call is dropped. */
   answered(link: LinkId, { id, result }: IncomingAnswer): void {
     const call = this.#open.get(id);
     if (call === undefined || call.link !== link) return;
@@ -104,7 +104,7 @@ export class Calls {
     call.done(result);
   }
 
-  /** @param fault why the link is closed: what failed before it was up fails with its name. */
+  /** @param fault why the link closed. Calls that were never sent fail with this error. */
   linkClosed(link: LinkId, fault: QuorateError): void {
     for (const [id, call] of this.#open) {
       if (call.link !== link) continue;
@@ -153,15 +153,15 @@ export class Calls {
   }
 }
 
-/** A call as it arrives. */
+/** A decoded request. */
 export interface IncomingCall {
   readonly id: number;
   readonly kind: number;
-  /** A view on what was received. */
+  /** A view of the receive buffer. */
   readonly payload: Uint8Array;
 }
 
-/** An answer as it arrives. */
+/** A decoded response. */
 export interface IncomingAnswer {
   readonly id: number;
   readonly result: CallResult;

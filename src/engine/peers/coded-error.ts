@@ -4,7 +4,7 @@ import { type ErrorCode, errorCodes, QuorateError } from '../../base/errors.ts';
 
 const MESSAGE_LENGTH_MAX = 1000;
 
-/** The code, the message, whether it may have taken effect, and the leader where one is named. */
+/** Writes the code, the message, `maybeApplied` and the leader, if the error names one. */
 export function writeError(writer: ByteWriter, error: QuorateError): ByteWriter {
   const { code, maybeApplied, details } = error;
   const leader = details.leader;
@@ -34,7 +34,7 @@ function isErrorCode(code: string): code is ErrorCode {
   return Object.hasOwn(errorCodes, code);
 }
 
-/** An error alone, with nothing around it. */
+/** Encodes an error as a standalone buffer. */
 export function encodeError(error: QuorateError): Uint8Array {
   return writeError(new ByteWriter(), error).finish();
 }

@@ -46,7 +46,7 @@ function pieces(bytes: Uint8Array, lengths: readonly number[]): Uint8Array[] {
   return cut;
 }
 
-test('frames arrive whole, however the stream is cut', () => {
+test('frames are reassembled however the stream is split', () => {
   const lengths = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLength: 5 });
   fc.assert(
     fc.property(fc.array(drawn, { maxLength: 6 }), lengths, (frames, each) => {
@@ -57,7 +57,7 @@ test('frames arrive whole, however the stream is cut', () => {
   );
 });
 
-test('large parts are passed on uncopied, small ones lie side by side', () => {
+test('large parts are not copied, and small ones share a buffer', () => {
   const large = new Uint8Array(100_000).fill(5);
   const outbox = new Outbox();
   for (let turn = 0; turn < 50; turn++) outbox.frame('ping', Uint8Array.of(turn));
@@ -72,7 +72,7 @@ test('large parts are passed on uncopied, small ones lie side by side', () => {
   expect(frames[50]!.bulk).toEqual(joined([Uint8Array.of(1), large, Uint8Array.of(2)]));
 });
 
-test('what was given out is never written to again', () => {
+test('the outbox never modifies a buffer that it has returned', () => {
   const outbox = new Outbox();
   const given: Uint8Array[] = [];
   const copies: Uint8Array[] = [];
@@ -86,7 +86,7 @@ test('what was given out is never written to again', () => {
   expect(joined(given)).toEqual(joined(copies));
 });
 
-test('any byte flipped: the fault is named without waiting for bytes that never come', () => {
+test('any flipped byte throws immediately, without waiting for more data', () => {
   const damage = fc.tuple(fc.nat(), fc.integer({ min: 1, max: 255 }));
   fc.assert(
     fc.property(drawn, damage, fc.boolean(), ({ type, meta }, [at, flip], apart) => {
@@ -100,7 +100,7 @@ test('any byte flipped: the fault is named without waiting for bytes that never 
   );
 });
 
-test('nobody gets memory for naming a length', () => {
+test('buffers only the bytes received, and rejects an oversized frame by its header', () => {
   const head = bytesOf([
     { type: 'messages', meta: new Uint8Array(0), bulk: [new Uint8Array(9_000)] },
   ]);
@@ -119,7 +119,7 @@ function ofType(type: number, meta: Uint8Array): Uint8Array {
   return bytes;
 }
 
-test('types of a later version: passed over where they say so, else refused by name', () => {
+test('skips unknown optional frame types, and rejects other unknown types', () => {
   const later = ofType(200, Uint8Array.of(1, 2, 3));
   const ping = bytesOf([{ type: 'ping', meta: Uint8Array.of(9), bulk: [] }]);
   const frames = read(new FrameReader(100), pieces(joined([later, ping, later]), [5]));

@@ -17,7 +17,7 @@ import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { viewOf, xxhash32, xxhash32Of } from '../../base/xxhash32.ts';
 
-// Positions are the wire's numbers: only ever append.
+// The array indexes are the wire type numbers. Append only.
 const types = [
   'hello',
   'welcome',
@@ -32,23 +32,23 @@ const types = [
 
 export type FrameType = (typeof types)[number];
 
-/** The bytes before a frame's parts. */
+/** The size of a frame header. */
 export const HEAD_BYTES = 16;
 
-/** The largest meta part that its length can say. */
+/** The largest meta part that the 3-byte length field can describe. */
 export const META_BYTES_LIMIT = 2 ** 24 - 1;
 
 const TYPE_OPTIONAL = 128;
 
 export interface Frame {
   readonly type: FrameType;
-  /** Checked. Both parts are views on what was received. */
+  /** Verified against its checksum. Both parts are views of the receive buffer. */
   readonly meta: Uint8Array;
-  /** Not checked. */
+  /** Not verified. */
   readonly bulk: Uint8Array;
 }
 
-/** Writes the head of a frame at `at`. */
+/** Writes a frame header at offset `at`. */
 export function writeHead(
   view: DataView,
   at: number,
@@ -65,15 +65,15 @@ export function writeHead(
   view.setUint32(at + 12, xxhash32(view, at, at + 12), true);
 }
 
-/** Cuts what a stream brings into frames. Memory is bounded by the largest frame. */
+/** Splits a byte stream into frames. Memory use is bounded by the largest frame. */
 export class FrameReader {
-  /** The most bytes that a frame's parts may have together. Small until the sender is known. */
+  /** The maximum combined size of a frame's parts. Small until the handshake completes. */
   bytesMax: number;
-  /** What came last, from `#at` on not yet looked at. */
+  /** The last chunk received. Bytes from `#at` on are not parsed yet. */
   #chunk: Uint8Array = empty;
   #view = viewOf(empty);
   #at = 0;
-  /** A frame that came in pieces is put together here, `#joinedBytes` of it so far. */
+  /** Reassembles a frame that spans chunks. It holds `#joinedBytes` so far. */
   #joined: Uint8Array = empty;
   #joinedBytes = 0;
 
@@ -81,21 +81,21 @@ export class FrameReader {
     this.bytesMax = bytesMax;
   }
 
-  /** Bytes that are kept until the rest of their frame comes. */
+  /** The number of bytes buffered until the rest of their frame arrives. */
   get pendingBytes(): number {
     return this.#joinedBytes + this.#chunk.length - this.#at;
   }
 
-  /** Takes what came. To be followed by {@link next} until that has nothing more. */
+  /** Adds received bytes. The caller must then call {@link next} until it returns undefined. */
   push(bytes: Uint8Array): void {
-    // A plain array: a subclass of the platform would make each of its views slower.
+    // Use a plain Uint8Array, because creating views of a subclass such as Buffer is slower.
     this.#chunk = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#view = viewOf(bytes);
     this.#at = 0;
   }
 
   /**
-   * The next whole frame, or undefined until more bytes come.
+   * Returns the next complete frame, or undefined until more bytes arrive.
    * @throws QuorateError `malformed-message`
    */
   next(): Frame | undefined {
@@ -105,7 +105,7 @@ export class FrameReader {
     }
   }
 
-  /** The usual case: a frame is cut where it lies. */
+  /** The common case: slices a frame out of the current chunk without copying. */
   #nextInPlace(): Frame | 'passed over' | undefined {
     const at = this.#at;
     const there = this.#chunk.length - at;
@@ -118,11 +118,11 @@ export class FrameReader {
     return cut(this.#chunk, this.#view, at, frameBytes);
   }
 
-  /** Keeps the rest of the chunk as the beginning of a frame. */
+  /** Buffers the rest of the chunk as the start of a frame. */
   #begin(frameBytes: number): void {
     const rest = this.#chunk.length - this.#at;
     if (rest === 0) return;
-    // Room grows with what really came: nobody gets memory for naming a length.
+    // Grow with the bytes received, so a peer cannot force an allocation by declaring a length.
     this.#joined = new Uint8Array(Math.min(frameBytes, Math.max(2 * rest, HEAD_BYTES)));
     this.#joined.set(this.#chunk.subarray(this.#at));
     this.#joinedBytes = rest;
@@ -139,7 +139,7 @@ export class FrameReader {
     return cut(joined, viewOf(joined), 0, frameBytes);
   }
 
-  /** Moves bytes over until `wanted` are together; answers whether they are. */
+  /** Copies from the chunk until `wanted` bytes are buffered, and returns whether they are. */
   #fill(wanted: number): boolean {
     const missing = wanted - this.#joinedBytes;
     if (missing <= 0) return true;
@@ -156,7 +156,7 @@ export class FrameReader {
     return needed === wanted;
   }
 
-  /** The length of a frame, by its checked head. */
+  /** Verifies a frame's header and returns the frame's length. */
   #frameBytes(view: DataView, at: number): number {
     if (xxhash32(view, at, at + 12) !== view.getUint32(at + 12, true))
       throw fault('a corrupt frame');
@@ -195,24 +195,24 @@ function fault(what: string): QuorateError {
   return new QuorateError('malformed-message', `received ${what} on a peer connection`);
 }
 
-/** Parts below this are copied, and may be changed once they have been given to the outbox. */
+/** Parts smaller than this are copied, so the caller may reuse them after adding them. */
 export const COPIED_BYTES_MAX = 4096;
 
-/** Slabs begin small, for links that only meet and part, and double up to the maximum. */
+/** Slabs start small, for links that close after the handshake, and double up to the maximum. */
 const SLAB_BYTES_MIN = 1024;
 const SLAB_BYTES_MAX = 32 * 1024;
 
 export class Outbox {
-  /** Bytes that wait. */
+  /** The number of queued bytes. */
   bytes = 0;
   #buffers: Uint8Array[] = [];
   #slab = new Uint8Array(0);
   #view = viewOf(this.#slab);
-  /** The slab's bytes from `#from` to `#to` wait and are not among the buffers yet. */
+  /** The slab's bytes from `#from` to `#to` are queued but not in `#buffers` yet. */
   #from = 0;
   #to = 0;
 
-  /** Adds a frame. Its bulk parts carry no checksum of their own: see frame.ts. */
+  /** Adds a frame. The header does not checksum the bulk parts; see the top of this file. */
   frame(type: FrameType, meta: Uint8Array, bulk: readonly Uint8Array[] = []): void {
     assert(meta.length <= META_BYTES_LIMIT, 'the frame metadata is too long');
     let bulkBytes = 0;
@@ -234,7 +234,7 @@ export class Outbox {
     for (const part of bulk) this.raw(part);
   }
 
-  /** Adds bytes as they are. */
+  /** Adds bytes without framing. */
   raw(bytes: Uint8Array): void {
     if (bytes.length >= COPIED_BYTES_MAX) {
       this.#pass(bytes);
@@ -244,7 +244,7 @@ export class Outbox {
     this.#copy(bytes);
   }
 
-  /** All that waits. */
+  /** Removes and returns all queued buffers. */
   take(): readonly Uint8Array[] {
     this.#cut();
     const buffers = this.#buffers;

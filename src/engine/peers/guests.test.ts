@@ -1,4 +1,4 @@
-/** Links for questions alone: processes that join, and members that ask whoever answers. */
+/** Calls-only links, used by joining processes and by members that dial an address. */
 import { describe, expect, test } from 'vitest';
 import { codes, hello, listener, nothing, say } from '../../../test/peers/by-hand.ts';
 import {
@@ -10,7 +10,7 @@ import {
 import type { CallResult } from './calls.ts';
 import { magic } from './hello.ts';
 
-describe('guests: links for questions alone', () => {
+describe('calls-only links', () => {
   function joiner(options: ProcessOptions = {}, host: ProcessOptions = {}) {
     const { network, a } = listener(host);
     const guest = network.start('new:1', { member: 0, clusterId: 0, incarnation: 9, ...options });
@@ -23,7 +23,7 @@ describe('guests: links for questions alone', () => {
     return { network, a, guest, link, results, ask };
   }
 
-  test('a joiner asks as soon as its link is up, as member 0', () => {
+  test('a joining process calls as member 0 once its link is up', () => {
     const { network, a, guest, link, results, ask } = joiner();
     ask();
     expect(guest.peers.isLinkUp(link)).toBe(false);
@@ -38,14 +38,14 @@ describe('guests: links for questions alone', () => {
     expect([a.openLinks, guest.openLinks]).toEqual([0, 0]);
   });
 
-  test('one that is refused learns why', () => {
+  test('a call on a rejected link fails with the reason', () => {
     const { network, results, ask } = joiner({ secret: 'wrong' }, { secret: 'right' });
     ask();
     network.run(100);
     expect(results).toMatchObject([{ ok: false, error: { code: 'wrong-secret' } }]);
   });
 
-  test('one that reaches nobody learns that', () => {
+  test('a call to an unreachable address fails with connection-lost', () => {
     const { network, a, results, ask } = joiner();
     network.kill(a);
     ask();
@@ -55,7 +55,7 @@ describe('guests: links for questions alone', () => {
     ]);
   });
 
-  test('a joiner says nothing of Raft', () => {
+  test('a joining process may not send Raft messages', () => {
     const { network, a } = listener();
     const stranger = network.stranger(a);
     const guest = hello({ member: 0, clusterId: 0, to: 0 });
@@ -63,7 +63,7 @@ describe('guests: links for questions alone', () => {
     expect(codes(a)).toEqual(['malformed-message by self']);
   });
 
-  test('with TLS its certificate must be one of a member', () => {
+  test('with TLS, a joining process needs a member certificate', () => {
     const { network, a, results, ask } = joiner({ certificate: [] }, { certificate: ['m1'] });
     ask();
     network.run(100);
@@ -71,7 +71,7 @@ describe('guests: links for questions alone', () => {
     expect(results).toMatchObject([{ ok: false, error: { code: 'wrong-member' } }]);
   });
 
-  test('bounded: so many guests, so many questions, so much idleness', () => {
+  test('limits the number of clients, their concurrent calls and their idle time', () => {
     const settings = { guestsMax: 2, guestCallsInMax: 3, guestIdleMsMax: 8000 };
     const { network, a, guest, results, ask } = joiner({}, { settings });
     a.onCall = () => {};
@@ -84,11 +84,11 @@ describe('guests: links for questions alone', () => {
     expect(codes(guest)).toEqual(['too-many-connections by peer']);
     expect(a.openLinks).toBe(2);
     network.run(9000);
-    // The one whose questions are not answered yet stays.
+    // The link with pending calls stays open.
     expect(a.openLinks).toBe(1);
   });
 
-  test('a member asks by address too, without being taken for a peer', () => {
+  test('a member can dial by address without replacing its Raft link', () => {
     const network = new WiredNetwork();
     const [a, b] = startMembers(network, 2) as [WiredProcess, WiredProcess];
     const results: CallResult[] = [];

@@ -1,4 +1,4 @@
-/** Who may talk to whom: refusals by name, on both sides. */
+/** Which peers may connect, and the error codes that both sides see on rejection. */
 import { describe, expect, test } from 'vitest';
 import { codes } from '../../../test/peers/by-hand.ts';
 import {
@@ -12,7 +12,7 @@ import {
 import { knownFeatures } from '../../base/features.ts';
 import type { PeerRecord } from './handshake.ts';
 
-/** Members 1 and 2, of which 2 is made otherwise, and what 1 knows of it. */
+/** Connects members 1 and 2, given the options of 2 and the record that 1 has of it. */
 function meet(
   two: ProcessOptions,
   known: Partial<PeerRecord> = {},
@@ -27,7 +27,7 @@ function meet(
   return { network, a, b };
 }
 
-describe('refusals, on both sides', () => {
+describe('handshake rejections', () => {
   const cases: [
     code: string,
     two: ProcessOptions,
@@ -46,14 +46,14 @@ describe('refusals, on both sides', () => {
   test.each(cases)('%s: %j', (code, two, known, one) => {
     const { a, b } = meet(two, known, one);
     const [first, second] = [codes(a), codes(b)];
-    // Each link is refused by one side, and the other one is told.
+    // One side rejects each link, and notifies the other.
     expect(first.join()).toContain(code);
     expect(second.join()).toContain(code);
     expect([a.peers.isUp(2), b.peers.isUp(1)]).toEqual([false, false]);
     expect([a.told.peers, b.told.peers]).toEqual([[], []]);
   });
 
-  test('a member that lacks what is in force is told so, on links that are up too', () => {
+  test('a member that lacks a required feature is rejected, even on an established link', () => {
     const [feature] = knownFeatures;
     const { network, a, b } = meet({ features: ['another'] }, {}, { features: [feature] });
     expect([a.peers.allKnow([1], feature), a.peers.allKnow([1, 2], feature)]).toEqual([
@@ -69,14 +69,14 @@ describe('refusals, on both sides', () => {
     expect(b.told.refusals[0]?.message).toContain(feature);
   });
 
-  test('a removed member is told so, and may believe it', () => {
+  test('a removed member receives an authenticated rejection', () => {
     const { a, b } = meet({ secret: 's' }, { removed: true }, { secret: 's' });
     expect(codes(a)).toEqual(['removed-member by self']);
     expect(codes(b)).toEqual(['removed-member by peer']);
     expect(b.told.refusals[0]).toMatchObject({ peer: 1, origin: { by: 'peer', proven: true } });
   });
 
-  test('one who does not know the secret can make nobody believe that it was removed', () => {
+  test('a peer without the secret cannot convince a member that it was removed', () => {
     const network = new WiredNetwork();
     const b = network.start('m2:1', { member: 2, secret: 's' });
     b.peers.setPeers(recordsOf([1, 2]));
@@ -85,12 +85,12 @@ describe('refusals, on both sides', () => {
     network.run(1500);
     for (const { origin } of b.told.refusals)
       expect(origin).not.toMatchObject({ by: 'peer', proven: true });
-    // Neither does it learn who is a member.
+    // Nor does the impostor learn the membership.
     expect(codes(impostor)).toEqual(['wrong-secret by self']);
     expect(codes(b)).toEqual(['wrong-secret by peer']);
   });
 
-  test('an unknown member is refused, and let in once it is known', () => {
+  test('an unknown member is rejected, and accepted once it is known', () => {
     const network = new WiredNetwork();
     const a = network.start('m1:1', { member: 1 });
     const b = network.start('m2:1', { member: 2 });
@@ -104,7 +104,7 @@ describe('refusals, on both sides', () => {
     expect(a.peers.isUp(2)).toBe(true);
   });
 
-  test('links end when their member is removed, or turns out to be another', () => {
+  test('links close when their member is removed or has a different incarnation', () => {
     const { network, a, b } = meet({});
     a.peers.setPeers(recordsOf([1, 2], { 2: { removed: true } }));
     a.run();
@@ -119,7 +119,7 @@ describe('refusals, on both sides', () => {
     expect(codes(b)).toContain('wrong-incarnation by peer');
   });
 
-  test('a directory that was met before the cluster knew it is held to', () => {
+  test('an incarnation seen before the cluster registered one is enforced', () => {
     const { network, a, b } = meet({ incarnation: 5 }, { incarnation: undefined });
     expect(a.peers.isUp(2)).toBe(true);
     network.kill(b);
@@ -129,7 +129,7 @@ describe('refusals, on both sides', () => {
     expect(codes(wiped)).toContain('wrong-incarnation by peer');
   });
 
-  test.each(['member 1 dials itself', 'a joiner does'])('itself: %s', (who) => {
+  test.each(['member 1 dials itself', 'a joiner does'])('self-dial: %s', (who) => {
     const network = new WiredNetwork();
     const member = who.startsWith('member') ? 1 : 0;
     const process = network.start('m1:1', { member, clusterId: member === 0 ? 0 : CLUSTER });
@@ -140,7 +140,7 @@ describe('refusals, on both sides', () => {
     expect(process.told.refusals[0]!.message).toContain('itself');
   });
 
-  test('a copy of a member is refused by it', () => {
+  test('a member rejects a process that claims its own id', () => {
     const network = new WiredNetwork();
     const [a] = startMembers(network, 1) as [WiredProcess];
     const copy = network.start('m9:1', { member: 1 });
@@ -151,7 +151,7 @@ describe('refusals, on both sides', () => {
   });
 
   test.each([[['other', 'M2']], [['m2.example.org']], [['10.0.0.2']]])(
-    'a certificate of %j is one of member m2 or of its address',
+    'accepts a certificate for %j, which matches the member name or host',
     (certificate) => {
       const host = certificate.length > 1 ? 'm2' : certificate[0]!;
       const network = new WiredNetwork();

@@ -13,6 +13,9 @@
  * reflection. Membership is not disclosed to unauthenticated peers, and a member may act on a
  * rejection that carries a proof. Without a secret, proofs are empty.
  *
+ * With several secrets, the listener accepts a proof of any and responds with the same one. The dialer
+ * tries them in order, one per connection, which also works with a listener that has only one.
+ *
  * The secret authenticates peers but does not protect later traffic from tampering. That requires
  * TLS.
  */
@@ -28,7 +31,9 @@ import type { Frame, FrameType } from './frame.ts';
 import { decodeHello, encodeHello, type Hello, magic, NONCE_BYTES, protocol } from './hello.ts';
 import type { Link } from './link.ts';
 
-/** Who this process is. */
+export type Mac = (bytes: Uint8Array) => Uint8Array;
+
+/** The identity of this process. */
 export interface Self {
   /** 0 while it has not joined. */
   readonly clusterId: number;
@@ -36,46 +41,48 @@ export interface Self {
   readonly member: MemberId;
   readonly incarnation: number;
   readonly features: readonly string[];
-  /** Keyed with the join secret, where one is shared. */
-  readonly mac: ((bytes: Uint8Array) => Uint8Array) | undefined;
-  /** Unpredictable bytes for nonces; the generator of jitter serves where there is no secret. */
+  /** A MAC keyed with the join secret, or one for each of several, if any is configured. */
+  readonly mac: Mac | readonly Mac[] | undefined;
+  /** Secure random bytes for nonces. Without a secret, the jitter generator is sufficient. */
   readonly randomBytes?: ((size: number) => Uint8Array) | undefined;
 }
 
-/** What the cluster knows of a member. */
+/** A member's entry in the cluster membership. */
 export interface PeerRecord {
   readonly name: string;
   readonly address: string;
-  /** Where it may be as well: dialed every other time. */
+  /** An alternative address, dialed on every second attempt. */
   readonly hint?: string | undefined;
-  /** The life of its directory; undefined until it was first seen. */
+  /** The incarnation of its data directory; undefined until the member is first seen. */
   readonly incarnation: number | undefined;
   readonly removed: boolean;
 }
 
-/** What a step of the handshake leads to. */
+/** The outcome of a handshake step, including the frame to send, if any. */
 export interface Greeted {
   readonly say: FrameType | undefined;
   readonly bytes: Uint8Array;
-  /** The other side, once it is known. */
+  /** The peer's hello, once the handshake is complete. */
   readonly met: Hello | undefined;
 }
 
 export class Handshake {
   self: Self;
-  /** Of this process; see {@link Hello.session}. */
+  /** This process's session; see {@link Hello.session}. */
   readonly session: number;
   readonly #random: Random;
   #records: ReadonlyMap<MemberId, PeerRecord> = new Map();
-  /** Ids count up: whoever has a higher one came later than all that are known. */
+  /** The highest known member id. Ids increase, so a higher one joined after all known members. */
   #newest: MemberId = NOBODY;
-  /** Whether members that came while this one was away are asked who there is, or refused. */
+  /**
+   * Whether members that joined while this one was offline may connect to report the membership.
+   */
   hearsNewcomers = false;
-  /** Whoever lacks one of them is not talked to. */
+  /** Peers that lack any of these features are rejected. */
   required: Features = noFeatures;
-  /** What members have said that they know, when they were last met. */
+  /** The features that each member announced in its last handshake. */
   readonly #known = new Map<MemberId, readonly string[]>();
-  /** Incarnations that were met before the cluster had registered them. */
+  /** Incarnations seen in a handshake before the cluster registered them. */
   readonly #met = new Map<MemberId, number>();
 
   constructor(self: Self, random: Random) {
@@ -93,13 +100,13 @@ export class Handshake {
     }
   }
 
-  /** What the dialer says first, behind the magic. */
+  /** Encodes the dialer's hello, which follows the magic. */
   greet(link: Link): Uint8Array {
     link.helloSent = encodeHello(this.#hello(link.peer, link.byAddress));
     return link.helloSent;
   }
 
-  /** Takes the magic off what an accepted link brings first; `foreign` if it is not ours. */
+  /** Strips the magic from an accepted link's first bytes; `foreign` means another protocol. */
   strip(link: Link, bytes: Uint8Array): Uint8Array | 'foreign' {
     const joined = new Uint8Array(link.preamble.length + bytes.length);
     joined.set(link.preamble);
@@ -113,8 +120,8 @@ export class Handshake {
   }
 
   /**
-   * Hears a frame of the handshake.
-   * @throws QuorateError naming what is wrong
+   * Processes a handshake frame.
+   * @throws QuorateError with the reason for rejecting the link
    */
   hear(link: Link, { type, meta }: Frame): Greeted {
     const { helloHeard } = link;
@@ -124,7 +131,7 @@ export class Handshake {
       link.hello = hello;
       link.helloHeard = meta.slice();
       if (link.dialed) {
-        // Before the proof: the listener takes the link for good as soon as it has that.
+        // Check before sending the proof, because the listener starts using the link on receipt.
         this.#checkMember(link, hello);
         return { say: 'proof', bytes: this.#ownProof(link), met: undefined };
       }
@@ -147,8 +154,9 @@ export class Handshake {
   }
 
   /**
-   * A refusal, with a proof for those who have proven themselves; and for a listener that was greeted:
-   * the dialer proves itself first, so that it would have been given the same one.
+   * Encodes a rejection. It includes a proof if the peer has authenticated, or if this side dialed
+   * and received a welcome: the dialer authenticates first, so it would have sent that proof
+   * anyway.
    */
   encodeRefusal(link: Link, error: QuorateError): Uint8Array {
     const isDue = link.proven || (link.dialed && link.helloHeard !== undefined);
@@ -156,7 +164,7 @@ export class Handshake {
     return writeError(new ByteWriter(), error).bytes(proof).finish();
   }
 
-  /** A refusal that came, and whether it comes from one who knows the secret, if there is one. */
+  /** Decodes a rejection, and checks that its sender knows the secret, if there is one. */
   decodeRefusal(link: Link, meta: Uint8Array): { error: QuorateError; proven: boolean } {
     const reader = new ByteReader(meta);
     const error = readError(reader);
@@ -164,7 +172,13 @@ export class Handshake {
     return { error, proven: link.state === 'up' || link.proven || this.#proves(link, proof) };
   }
 
-  /** Whether a member, or this one, knows a feature, as far as was heard. */
+  /** Whether a dialer whose proof was rejected has another secret to try. */
+  hasAnotherSecret(link: Link, { code }: QuorateError): boolean {
+    const hasProved = link.dialed && link.state === 'greeting' && link.helloHeard !== undefined;
+    return hasProved && code === 'wrong-secret' && link.secret + 1 < this.#macs.length;
+  }
+
+  /** Whether a member (or this one) supports a feature, according to its last handshake. */
   knows(member: MemberId, feature: Feature): boolean {
     const known = member === this.self.member ? this.self.features : this.#known.get(member);
     return known?.includes(feature) === true;
@@ -195,7 +209,7 @@ export class Handshake {
     return { ...protocol, ...whoIs, secret, callsOnly, features, nonce };
   }
 
-  /** What can be said before the other side has proven itself. */
+  /** The checks that are possible before the peer has authenticated. */
   #check(link: Link, hello: Hello): void {
     const { clusterId, member, mac } = this.self;
     if (hello.session === this.session) {
@@ -225,7 +239,7 @@ export class Handshake {
       refuse('wrong-member', `dialed member ${link.peer}, but member ${hello.member} responded`);
     }
     if (member !== 0 && hello.member === member) {
-      refuse('wrong-member', `another process claims to be member ${member}`);
+      refuse('wrong-member', `${ownIdClaimed} ${member}`);
     }
     if (hello.secret === (mac !== undefined)) return;
     refuse('wrong-secret', 'one side has a join secret, and the other one has none');
@@ -234,8 +248,9 @@ export class Handshake {
   #checkMember(link: Link, hello: Hello): void {
     const names = link.certifiedNames;
     const isGuest = hello.member === NOBODY || this.self.member === NOBODY;
-    link.ofNewcomer =
-      this.hearsNewcomers && !isGuest && !hello.callsOnly && hello.member > this.#newest;
+    // A member that was away may find only newer members at the addresses that it probes.
+    const mayBeNew = link.dialed || !hello.callsOnly;
+    link.ofNewcomer = this.hearsNewcomers && !isGuest && mayBeNew && hello.member > this.#newest;
     if (isGuest || link.ofNewcomer) {
       if (names?.length !== 0) return;
       refuse('wrong-member', 'the certificate does not belong to a cluster member');
@@ -250,7 +265,7 @@ export class Handshake {
     }
   }
 
-  /** To be done again for a newcomer, once it is known. */
+  /** Verifies and records the peer. Call it again when an unknown member enters the membership. */
   meet(link: Link, hello: Hello): void {
     this.#checkMember(link, hello);
     const { member, incarnation } = hello;
@@ -264,23 +279,33 @@ export class Handshake {
     this.#known.set(member, features);
   }
 
-  #ownProof(link: Link): Uint8Array {
-    return this.self.mac?.(proven(link, link.dialed)) ?? nothing;
+  get #macs(): readonly Mac[] {
+    return [this.self.mac ?? []].flat();
   }
 
-  /** Compared in constant time, as far as JavaScript can. */
+  #ownProof(link: Link): Uint8Array {
+    return this.#macs[link.secret]?.(proven(link, link.dialed)) ?? nothing;
+  }
+
+  /** Verifies the peer's proof. A listener adopts the secret that it was made with. */
   #proves(link: Link, proof: Uint8Array): boolean {
-    const { mac } = this.self;
-    if (mac === undefined) return true;
+    if (this.self.mac === undefined) return true;
     if (link.helloHeard === undefined) return false;
-    const expected = mac(proven(link, !link.dialed));
-    let difference = proof.length ^ expected.length;
-    for (let at = 0; at < expected.length; at++) difference |= (proof[at] ?? 0) ^ expected[at]!;
-    return difference === 0;
+    const input = proven(link, !link.dialed);
+    const secret = this.#macs.map((mac) => isEqual(proof, mac(input))).indexOf(true);
+    if (secret >= 0 && !link.dialed) link.secret = secret;
+    return secret >= 0;
   }
 }
 
-/** What a proof is over: whose it is, and both hellos as they were sent. */
+/** Compares in constant time, as far as JavaScript allows. */
+function isEqual(proof: Uint8Array, expected: Uint8Array): boolean {
+  let difference = proof.length ^ expected.length;
+  for (let at = 0; at < expected.length; at++) difference |= (proof[at] ?? 0) ^ expected[at]!;
+  return difference === 0;
+}
+
+/** The input to a proof's MAC: the prover's role and both hellos as sent. */
 function proven(link: Link, byDialer: boolean): Uint8Array {
   const sent = link.helloSent ?? nothing;
   const heard = link.helloHeard ?? nothing;
@@ -289,6 +314,19 @@ function proven(link: Link, byDialer: boolean): Uint8Array {
     .bytes(link.dialed ? sent : heard)
     .bytes(link.dialed ? heard : sent)
     .finish();
+}
+
+const ownIdClaimed = 'another process claims to be member';
+
+/** Whether the two sides of a rejected connection have the same cluster id and member id. */
+export function isOwnIdClaimed({ code, message }: QuorateError): boolean {
+  return code === 'wrong-member' && message.includes(ownIdClaimed);
+}
+
+/** The cluster ids of a `wrong-cluster` rejection. Released members send them only in its text. */
+export function clustersIn({ code, message }: QuorateError): number[] {
+  if (code !== 'wrong-cluster') return [];
+  return [...message.matchAll(/cluster (\d+)/g)].map(([, id]) => Number(id));
 }
 
 const nothing = new Uint8Array(0);

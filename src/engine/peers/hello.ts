@@ -9,13 +9,13 @@ import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { MemberId } from '../../raft/entry.ts';
 
-/** The first bytes of a link between members; no other protocol begins so. */
+/** The first bytes of a peer link, which distinguish it from other protocols. */
 export const magic: Uint8Array = new Uint8Array([0x51, 0x52, 0x54, 0x0a]);
 
-/** The versions of the protocol that this one speaks. */
+/** The range of protocol versions that this release supports. */
 export const protocol = { oldest: 1, newest: 1 } as const;
 
-/** Who speaks, and to whom. */
+/** Identifies the sender and the intended recipient. */
 export interface Hello {
   readonly oldest: number;
   readonly newest: number;
@@ -24,17 +24,17 @@ export interface Hello {
   /** 0 for a process that is not a member yet: it may only ask to join. */
   readonly member: MemberId;
   readonly incarnation: number;
-  /** Drawn when the process started: two links of one session end in the same process. */
+  /** Chosen at random at startup. Two links with the same session lead to the same process. */
   readonly session: number;
-  /** Whom the speaker means; 0 for whoever answers. */
+  /** The intended recipient, or 0 for any member. */
   readonly to: MemberId;
-  /** The speaker has a join secret, and expects that the other one does. */
+  /** Whether the sender has a join secret, and so expects the recipient to have one. */
   readonly secret: boolean;
-  /** The link is for calls alone: Raft's messages have another one, or none. */
+  /** The link carries only calls. Raft messages, if any, use another link. */
   readonly callsOnly: boolean;
-  /** What the speaker understands beyond the protocol version. */
+  /** The features that the sender supports in addition to the protocol version. */
   readonly features: readonly string[];
-  /** Fresh for each link: both proofs are over it. */
+  /** Fresh for each link, and covered by both proofs. */
   readonly nonce: Uint8Array;
 }
 
@@ -44,7 +44,7 @@ const FEATURES_MAX = 64;
 const SECRET = 1;
 const CALLS_ONLY = 2;
 
-/** The largest frame before both sides are known to each other. */
+/** The maximum frame size until the handshake completes. */
 export const GREETING_BYTES_MAX = 8 * 1024;
 
 export function encodeHello(hello: Hello): Uint8Array {
@@ -64,14 +64,14 @@ export function encodeHello(hello: Hello): Uint8Array {
 }
 
 /**
- * What a later version adds behind is left unread.
+ * Ignores trailing fields, which a later version may add.
  * @throws QuorateError `malformed-message`, `version-mismatch`
  */
 export function decodeHello(bytes: Uint8Array): Hello {
   const reader = new ByteReader(bytes);
   const oldest = reader.number();
   const newest = reader.number();
-  // What follows may have another form in another version.
+  // The remaining fields may have a different layout in another version.
   if (oldest > protocol.newest || newest < protocol.oldest) {
     const message = `incompatible peer protocol versions: ${oldest} to ${newest} versus ${protocol.oldest} to ${protocol.newest}`;
     throw new QuorateError('version-mismatch', message, { details: { oldest, newest } });

@@ -7,76 +7,83 @@ import { GREETING_BYTES_MAX, type Hello, magic } from './hello.ts';
 export type LinkId = number;
 
 /**
- * `dialing`: the driver is connecting. `greeting`: bytes flow, the other side is not known yet.
- * `up`: it is. `closed`: nothing more comes of it.
+ * `dialing`: the driver is connecting. `greeting`: the handshake is in progress. `up`: the
+ * handshake is complete. `closed`: the link no longer processes data.
  */
 export type LinkState = 'dialing' | 'greeting' | 'up' | 'closed';
 
-/** How a link begins. */
+/** The initial properties of a link. */
 export interface LinkInit {
   readonly id: LinkId;
   /** Whether this side dialed. */
   readonly dialed: boolean;
-  /** Whom this side means to reach; 0 for whoever answers. */
+  /** The member being dialed, or 0 for any member. */
   readonly peer: MemberId;
-  /** What was dialed, or the host that it comes from; empty if unknown. */
+  /** The dialed address or the remote host; empty if unknown. */
   readonly address: string;
   readonly nowMs: number;
 }
 
 export class Link {
   readonly id: LinkId;
+  /** The driver's id for its connection, which differs from `id` after {@link Link.restart}. */
+  stream: LinkId;
+  /** The index of the secret in use. */
+  secret = 0;
+  /** The member name that was dialed, for its certificate. */
+  dialedName: string | undefined = undefined;
   readonly dialed: boolean;
-  /** Dialed by its address alone: it is for calls to whoever answers, not for Raft. */
+  /** Whether it was dialed by address alone, for calls to any member and not for Raft. */
   readonly byAddress: boolean;
   readonly address: string;
-  /** Whom this side meant to reach, 0 on an accepted link; once up, who it is (0: a joiner). */
+  /** The dialed member, or 0 on an accepted link. Once up, the actual peer (0 for a non-member). */
   peer: MemberId;
   state: LinkState;
-  readonly reader: FrameReader;
+  reader: FrameReader;
   readonly outbox = new Outbox();
-  /** What the certificate of the other side names; undefined without TLS. */
+  /** The names in the peer's certificate; undefined without TLS. */
   certifiedNames: readonly string[] | undefined = undefined;
 
-  /** The handshake: both hellos as they were sent, and the other side's as it is understood. */
+  /** The handshake state: both hellos as sent, and the peer's hello decoded. */
   helloSent: Uint8Array | undefined = undefined;
   helloHeard: Uint8Array | undefined = undefined;
   hello: Hello | undefined = undefined;
-  /** The other side has shown that it knows the secret, if there is one. */
+  /** Whether the peer has proven that it knows the secret, if there is one. */
   proven = false;
-  /** On an accepted link, what has come before the first frame: the magic, or another protocol. */
+  /** On an accepted link, the bytes before the first frame: the magic, or another protocol's. */
   preamble: Uint8Array;
 
-  /** When the handshake began; moves on while this process stands still. */
+  /** When the handshake began. Shifted forward by any time that this process was stalled. */
   openedMs: number;
   /** When it came up; undefined if it never did. */
   upMs: number | undefined = undefined;
-  /** When bytes came last. */
+  /** When bytes were last received. */
   heardMs: number;
-  /** When a call came last. */
+  /** When a call was last received. */
   calledMs: number;
-  /** When the ping that is not answered yet was sent; undefined if there is none. */
+  /** When the outstanding ping was sent; undefined if there is none. */
   pingedMs: number | undefined = undefined;
   roundTripMs: number | undefined = undefined;
   /** Pongs arrive in order, so these counts tell which ping a pong responds to. */
   pingsSent = 0;
   pongsReceived = 0;
 
-  /** The other side says that it came after all members that are known here: nobody has vouched yet. */
+  /** Whether the peer claims to have joined after all known members, which is not confirmed yet. */
   ofNewcomer = false;
-  /** It is up, and for Raft's messages: the other side may send them. */
+  /** Whether the link is up and the peer may send Raft messages on it. */
   carriesMessages = false;
-  /** The stream has more unsent than it likes: what can wait waits. */
+  /** Whether the stream signals backpressure. Writes are deferred while it does. */
   blocked = false;
   bytesIn = 0;
   bytesOut = 0;
-  /** Questions of the other side that are not answered yet. */
+  /** The number of incoming calls that have no response yet. */
   callsIn = 0;
   /** Why it was closed. */
   fault: QuorateError | undefined = undefined;
 
   constructor({ id, dialed, peer, address, nowMs }: LinkInit) {
     this.id = id;
+    this.stream = id;
     this.dialed = dialed;
     this.byAddress = dialed && peer === 0;
     this.peer = peer;
@@ -89,7 +96,25 @@ export class Link {
     this.reader = new FrameReader(GREETING_BYTES_MAX);
   }
 
-  /** It is for questions alone, not for Raft: somebody is joining, or asks whoever answers. */
+  /** Begins the handshake again on another connection, with the next secret. */
+  restart(stream: LinkId, nowMs: number): void {
+    this.stream = stream;
+    this.secret++;
+    this.state = 'dialing';
+    this.openedMs = nowMs;
+    this.blocked = false;
+    this.helloSent = undefined;
+    this.helloHeard = undefined;
+    this.hello = undefined;
+    this.ofNewcomer = false;
+    this.reader = new FrameReader(GREETING_BYTES_MAX);
+    this.outbox.take();
+  }
+
+  /**
+   * Whether the link carries only calls: its peer is unconfirmed or not a member, or it was dialed
+   * by address.
+   */
   get callsOnly(): boolean {
     const isAsked = this.byAddress || this.ofNewcomer;
     return isAsked || this.peer === 0 || (this.hello?.callsOnly ?? false);

@@ -19,19 +19,21 @@ import { PeerLinks } from './peer-links.ts';
 import type { PeerSettings } from './peer-settings.ts';
 import { Reach } from './reach.ts';
 
-/** Whose links these are. */
+/** The callbacks from {@link Links} to its owner. */
 export interface LinkOwner {
-  /** A link is up, be it to a peer or to a guest. */
+  /** A link to a member or a client completed its handshake. */
   linkUp(link: Link): void;
-  /** A whole frame on a link that is up, other than what keeps it alive or ends it. */
+  /** A frame other than a ping, pong or rejection arrived on an established link. */
   frame(link: Link, frame: Frame): void;
-  /** A link is over. */
+  /** A link was closed. */
   linkEnded(link: Link, fault: QuorateError): void;
-  /** Whether nothing is waited for on a link. */
+  /** Whether a link has no pending calls. */
   isDrained(link: Link): boolean;
   peerUp(peer: MemberId): void;
   peerDown(peer: MemberId): void;
-  /** A link is up to a member that came while this one was away. */
+  /** See `PeerHandler.linkBroke`. */
+  linkBroke(peer: MemberId, error: QuorateError): void;
+  /** A member that joined while this one was offline has connected. */
   newcomer(link: Link): void;
   refused(peer: MemberId, error: QuorateError, origin: RefusalOrigin): void;
 }
@@ -40,13 +42,13 @@ export interface LinksInit {
   readonly self: Self;
   readonly settings: PeerSettings;
   readonly random: Random;
-  /** The time, on the clock of the ticks. */
+  /** The current time, on the same clock as the ticks. */
   readonly nowMs?: number | undefined;
 }
 
 export class Links {
   nowMs: number;
-  /** When these links began. */
+  /** When this object was created. */
   readonly sinceMs: number;
   readonly self: Self;
   readonly #owner: LinkOwner;
@@ -55,6 +57,8 @@ export class Links {
   readonly handshake: Handshake;
   readonly claims = new IdentityClaims();
   readonly #links = new Map<LinkId, Link>();
+  /** Links that were restarted, by their current stream. */
+  readonly #restarted = new Map<LinkId, Link>();
   readonly #peerLinks = new PeerLinks();
   readonly #reach = new Map<MemberId, Reach>();
   #records: ReadonlyMap<MemberId, PeerRecord> = new Map();
@@ -70,7 +74,7 @@ export class Links {
     this.#settings = init.settings;
     this.#random = init.random;
     this.handshake = new Handshake(init.self, init.random);
-    // Odd, and not where an earlier object of this process began: its links may still be closing.
+    // Odd, and random because links of an earlier instance in this process may still be closing.
     this.#nextLink = 2 * init.random.uint32() + 1;
   }
 
@@ -83,7 +87,7 @@ export class Links {
     return this.#links.get(id);
   }
 
-  /** What is known of reaching a peer; it is there once dialing was considered. */
+  /** A peer's reconnect state. It exists from the first tick that considers dialing the peer. */
   reach(peer: MemberId): Reach | undefined {
     return this.#reach.get(peer);
   }
@@ -92,7 +96,7 @@ export class Links {
     return this.#records.keys();
   }
 
-  /** Who the peers are. Links to those who are gone are closed. */
+  /** Updates the membership, and closes links to members that are no longer in it. */
   setPeers(records: ReadonlyMap<MemberId, PeerRecord>): void {
     const before = this.#records;
     this.#records = records;
@@ -111,14 +115,15 @@ export class Links {
     }
   }
 
-  /** Something happened to a link. */
+  /** Handles an event from the stream driver. */
   handle(event: PeerEvent): void {
     if (event.type === 'link-accepted') {
       this.#accepted(event);
       return;
     }
-    const link = this.#links.get(event.link);
-    if (link === undefined || (link.state === 'closed' && event.type !== 'link-closed')) return;
+    const link = this.#links.get(event.link) ?? this.#restarted.get(event.link);
+    if (link?.stream !== event.link) return;
+    if (link.state === 'closed' && event.type !== 'link-closed') return;
     if (event.type === 'link-connected') this.#connected(link, event.certifiedNames);
     else if (event.type === 'link-received') this.#received(link, event.bytes);
     else if (event.type === 'link-blocked') link.blocked = event.blocked;
@@ -126,11 +131,11 @@ export class Links {
     this.#decideClaims();
   }
 
-  /** Time has passed. */
+  /** Advances the clock: runs keepalives and timeouts, and dials peers that are due. */
   tick(nowMs: number): void {
     const passedMs = nowMs - this.nowMs;
     this.nowMs = nowMs;
-    // While this process stood still it could hear nobody: that is not their silence.
+    // This process could not receive while it was stalled, so do not count that as peer silence.
     if (passedMs > this.#settings.pingAfterMs) {
       for (const link of this.#links.values()) {
         link.heardMs += passedMs;
@@ -146,23 +151,24 @@ export class Links {
     }
   }
 
-  /** Closes all links once what was sent has left; none comes up any more. */
+  /** Closes all links after sending their queued data, and rejects new ones. */
   close(): void {
     this.#closing = true;
     for (const link of this.#links.values()) this.end(link, lost('this member is closing'));
   }
 
-  /** What was gathered: one write a link. */
+  /** Returns the accumulated effects, with one write per link. */
   flush(): readonly PeerEffect[] {
     for (const link of this.#links.values()) {
       const isClosed = link.state === 'closed';
       const waits = link.state === 'dialing' || (link.blocked && !isClosed);
       if (link.outbox.bytes > 0 && !waits) {
         link.bytesOut += link.outbox.bytes;
-        this.#effects.push({ type: 'write', link: link.id, buffers: link.outbox.take() });
+        this.#effects.push({ type: 'write', link: link.stream, buffers: link.outbox.take() });
       }
       if (!isClosed) continue;
-      this.#effects.push({ type: 'close', link: link.id });
+      this.#effects.push({ type: 'close', link: link.stream });
+      this.#restarted.delete(link.stream);
       this.#links.delete(link.id);
     }
     const effects = this.#effects;
@@ -195,12 +201,23 @@ export class Links {
 
   #dialIfDue(peer: MemberId, { address, hint }: PeerRecord): void {
     const reach = this.#reachOf(peer);
-    if (this.nowMs < reach.nextDialMs) return;
+    if (this.nowMs < reach.nextDialMs || this.#hasLink(peer)) return;
+    this.dial(peer, reach.choose(address, hint));
+  }
+
+  /** Dials a peer without waiting for the backoff, unless a link is open or opening. */
+  redial(peer: MemberId): void {
+    const record = this.#records.get(peer);
+    if (record === undefined || record.removed || this.#closing || this.#hasLink(peer)) return;
+    this.dial(peer, record.address);
+  }
+
+  #hasLink(peer: MemberId): boolean {
     for (const link of this.#links.values()) {
       const other = link.hello?.member ?? link.peer;
-      if (other === peer && link.state !== 'closed' && !link.callsOnly) return;
+      if (other === peer && link.state !== 'closed' && !link.callsOnly) return true;
     }
-    this.dial(peer, reach.choose(address, hint));
+    return false;
   }
 
   #reachOf(peer: MemberId): Reach {
@@ -213,11 +230,12 @@ export class Links {
     return made;
   }
 
-  /** @param peer 0 for whoever answers. */
+  /** @param peer 0 for any member. */
   dial(peer: MemberId, address: string, name = this.#records.get(peer)?.name): LinkId {
     const { nowMs } = this;
     const link = new Link({ id: this.#nextLink, dialed: true, peer, address, nowMs });
     this.#nextLink += 2;
+    link.dialedName = name;
     this.#links.set(link.id, link);
     this.#effects.push({ type: 'dial', link: link.id, address, peer, name });
     return link.id;
@@ -251,7 +269,7 @@ export class Links {
     });
   }
 
-  /** Whatever operating error comes of it closes the link by its name. */
+  /** Runs `action`. If it throws a QuorateError, rejects the link with that error. */
   attempt(link: Link, action: () => void): void {
     try {
       action();
@@ -288,13 +306,13 @@ export class Links {
     if (link.ofNewcomer && !link.dialed) this.#owner.newcomer(link);
   }
 
-  /** A newcomer is known now: from here on its link is like any other. */
+  /** Promotes the link of a previously unknown member that is now in the membership. */
   #vouched(link: Link): void {
     this.handshake.meet(link, link.hello!);
     this.#use(link);
   }
 
-  /** Nobody has vouched for whoever is at the other end. */
+  /** Rejects the link if its peer has still not been confirmed as a member. */
   refuseNewcomer(link: Link): void {
     if (link.ofNewcomer) this.#refuse(link, unknown(link.peer));
   }
@@ -398,7 +416,7 @@ export class Links {
     }
   }
 
-  /** Closes a link by name; the other side is told, if it listens. */
+  /** Closes a link with an error, which is sent to the peer if it is connected. */
   #refuse(link: Link, error: QuorateError): void {
     if (link.state === 'closed') return;
     if (link.state !== 'dialing') {
@@ -407,10 +425,22 @@ export class Links {
     this.#refused(link, error, { by: 'self', proven: true });
   }
 
-  /** The other side has refused. */
+  /** Handles a rejection from the peer. */
   #told(link: Link, { meta }: Frame): void {
     const { error, proven } = this.handshake.decodeRefusal(link, meta);
-    this.#refused(link, error, { by: 'peer', proven });
+    if (this.handshake.hasAnotherSecret(link, error)) this.#restart(link);
+    else this.#refused(link, error, { by: 'peer', proven });
+  }
+
+  /** The owner sees one attempt, whose calls wait until a secret is accepted or none is left. */
+  #restart(link: Link): void {
+    const { address, peer, dialedName: name } = link;
+    this.#effects.push({ type: 'close', link: link.stream });
+    this.#restarted.delete(link.stream);
+    link.restart(this.#nextLink, this.nowMs);
+    this.#nextLink += 2;
+    this.#restarted.set(link.stream, link);
+    this.#effects.push({ type: 'dial', link: link.stream, address, peer, name });
   }
 
   #refused(link: Link, error: QuorateError, by: Pick<RefusalOrigin, 'by' | 'proven'>): void {
@@ -421,11 +451,17 @@ export class Links {
   }
 
   #closed(link: Link, error: QuorateError | null): void {
+    const { peer, state, address } = link;
     this.end(link, error ?? lost('the peer closed the connection'));
     this.#links.delete(link.id);
+    this.#restarted.delete(link.stream);
+    if (state === 'closed' || link.callsOnly || this.of(peer) !== undefined) return;
+    // A hint may be outdated, so a failure there says nothing about the peer.
+    if (state === 'dialing' && address !== this.#records.get(peer)?.address) return;
+    this.#owner.linkBroke(peer, link.fault!);
   }
 
-  /** Closes a link, once what was sent has left. */
+  /** Closes a link after sending its queued data. */
   end(link: Link, fault: QuorateError): void {
     if (link.state === 'closed') return;
     const { state } = link;
@@ -453,7 +489,7 @@ export class Links {
   }
 }
 
-/** Asked anew: whoever was told something in between may have closed it. */
+/** Rereads the state, which TypeScript has narrowed but a callback may have changed. */
 function isClosed(link: Link): boolean {
   return link.state === 'closed';
 }

@@ -3,7 +3,7 @@ import { LogThrottle } from './log-throttle.ts';
 
 const minuteMs = 60_000;
 
-test('the same is said of somebody once, and again after some minutes', () => {
+test('logs a repeated message once every ten minutes', () => {
   const said = new LogThrottle();
   const at = (minutes: number): boolean =>
     said.isNew('10.0.0.1', 'wrong-secret', minutes * minuteMs);
@@ -12,7 +12,7 @@ test('the same is said of somebody once, and again after some minutes', () => {
   expect(said.isNew('10.0.0.2', 'wrong-secret', 0)).toBe(true);
 });
 
-test('what was said of somebody who is well again is forgotten, and of nobody else', () => {
+test('forget resets only the given peer', () => {
   const said = new LogThrottle();
   for (const who of ['member 1', 'member 11']) said.isNew(who, 'timeout', 0);
   said.forget('member 1');
@@ -20,7 +20,7 @@ test('what was said of somebody who is well again is forgotten, and of nobody el
   expect(said.isNew('member 11', 'timeout', 0)).toBe(false);
 });
 
-test('of more than it keeps, the oldest is forgotten', () => {
+test('evicts the oldest message when full', () => {
   const said = new LogThrottle();
   for (let n = 0; n < 257; n++) said.isNew(`host ${n}`, 'timeout', n);
   expect(said.isNew('host 1', 'timeout', 300)).toBe(false);

@@ -4,10 +4,10 @@ const AGAIN_MS = 10 * 60_000;
 const KEPT_MAX = 256;
 
 export class LogThrottle {
-  /** When something was said last of somebody, the oldest first. */
+  /** When each peer and message was last logged, oldest first. */
   readonly #saidMs = new Map<string, number>();
 
-  /** Whether it was not said of them lately; it is then taken as said. */
+  /** Whether this message was not logged for this peer recently. If so, records it as logged. */
   isNew(who: string, what: string, nowMs: number): boolean {
     const key = `${who} ${what}`;
     const saidMs = this.#saidMs.get(key);
@@ -19,7 +19,7 @@ export class LogThrottle {
     return true;
   }
 
-  /** They are well again: what happens to them from now on is news. */
+  /** Resets a peer that has recovered, so that its next problem is logged. */
   forget(who: string): void {
     for (const key of this.#saidMs.keys()) {
       if (key.startsWith(`${who} `)) this.#saidMs.delete(key);

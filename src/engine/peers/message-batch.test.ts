@@ -12,7 +12,7 @@ type Grouped = readonly [group: number, message: Message];
 const group = fc.oneof(fc.nat(20), fc.constantFrom(2 ** 40, Number.MAX_SAFE_INTEGER));
 const traffic = fc.array(fc.tuple(group, anyMessage(3, 4)), { maxLength: 20 });
 
-/** What a batch of these becomes on the wire, and what is left out. */
+/** Encodes the messages as a batch, and returns its bytes and the omitted messages. */
 function encode(messages: readonly Grouped[], frameBytesMax = 1e6) {
   const batch = new MessageBatch();
   for (const [to, message] of messages) batch.add(to, message);
@@ -42,7 +42,7 @@ test('every message of every group arrives as it was sent, in order', () => {
   );
 });
 
-test('what a suspect member answers or asks arrives with its mark', () => {
+test('messages from a suspect member retain their suspect flag', () => {
   const ends = { from: 3, to: 4, term: 7, suspect: true } as const;
   const rejected = { rejected: true, hintIndex: 2, hintTerm: 1 };
   const messages: Grouped[] = [
@@ -54,7 +54,7 @@ test('what a suspect member answers or asks arrives with its mark', () => {
   expect(decode(encode(messages).bytes).messages).toEqual(messages);
 });
 
-test('is counted with no less than it takes', () => {
+test('the size estimate is an upper bound on the encoded size', () => {
   fc.assert(
     fc.property(traffic, (messages) => {
       const { bytes, counted } = encode(messages);
@@ -63,7 +63,7 @@ test('is counted with no less than it takes', () => {
   );
 });
 
-test('what does not fit into one frame is split by message, and what fits into none left out', () => {
+test('splits a batch between messages, and omits those too large for any frame', () => {
   fc.assert(
     fc.property(traffic, fc.integer({ min: 150, max: 700 }), (messages, frameBytesMax) => {
       const { bytes, left } = encode(messages, frameBytesMax);
@@ -88,7 +88,7 @@ const same = (a: Grouped, b: Grouped): boolean => {
   }
 };
 
-test('any damage to a frame of messages is found', () => {
+test('detects any corruption in a frame of messages', () => {
   fc.assert(
     fc.property(traffic, fc.nat(), fc.integer({ min: 1, max: 255 }), (messages, at, flip) => {
       const { bytes } = encode(messages);
@@ -102,7 +102,7 @@ test('any damage to a frame of messages is found', () => {
         if (!(error instanceof QuorateError)) throw error;
         code = error.code;
       }
-      // A type from 128 on is passed over, but its head is checked like any other.
+      // Types from 128 are skipped, but their header is still verified.
       expect(code).toBe('malformed-message');
       expect(arrived).toEqual([]);
     }),
@@ -110,7 +110,7 @@ test('any damage to a frame of messages is found', () => {
   );
 });
 
-test('whatever bytes come, they are refused by name or read', () => {
+test('arbitrary bytes either decode or throw a QuorateError', () => {
   const parts = fc.record({
     meta: fc.uint8Array({ maxLength: 60 }),
     bulk: fc.uint8Array({ maxLength: 20 }),
@@ -188,7 +188,7 @@ test('heartbeats are dropped first', () => {
   expect([batch.size, batch.bytes]).toEqual([1, 64]);
 });
 
-test('a frame that was given out stays as it is while the batch goes on', () => {
+test('a returned frame is not modified when the batch is reused', () => {
   const voters = Array.from({ length: 2000 }, (_, at) => at + 1);
   const configuration = {
     voters,

@@ -31,18 +31,18 @@ const LOWER_GROUP = 64;
 const SAME_GROUP = 32;
 const TYPE_MASK = 31;
 
-/** What a message is counted with beside its block: no less than its numbers take. */
+/** An upper bound on the size of a message, excluding its block. */
 const MESSAGE_BYTES = 64;
-/** What an entry is counted with beside its data. */
+/** The overhead counted for each entry, in addition to its data. */
 const ENTRY_BYTES = 16;
 
 /**
- * A frame ends behind the message that goes beyond this: on a slow network what has arrived is read
- * while the rest is on its way, and shows that the sender lives.
+ * A frame ends after the message that exceeds this size. On a slow network, the receiver can then
+ * process early frames while the rest is in transit, and sees that the sender is alive.
  */
 const FRAME_BYTES_ENOUGH = 256 * 1024;
 
-/** A message that fits into no frame. */
+/** A message that exceeds the frame size limit. */
 export interface TooLarge {
   readonly group: GroupId;
   readonly bytes: number;
@@ -54,10 +54,10 @@ interface Waiting {
 }
 
 export class MessageBatch {
-  /** A bound on what the messages take in a frame. */
+  /** An upper bound on the encoded size of the queued messages. */
   bytes = 0;
   #waiting: Waiting[] = [];
-  /** Small frames, of which there are many, are made in one buffer. */
+  /** A buffer that is reused for small frames, which are the most common. */
   readonly #scratch = new ByteWriter(COPIED_BYTES_MAX);
 
   get size(): number {
@@ -69,7 +69,7 @@ export class MessageBatch {
     this.bytes += bytesOf(message);
   }
 
-  /** Drops heartbeats and their answers: they are worth the least, and the next ones come soon. */
+  /** Drops heartbeats and their replies, which matter least because the next ones follow soon. */
   dropHeartbeats(): void {
     this.#waiting = this.#waiting.filter(({ message }) => {
       const dropped = message.type === 'heartbeat' || message.type === 'heartbeat-reply';
@@ -79,8 +79,8 @@ export class MessageBatch {
   }
 
   /**
-   * Puts all messages into frames of at most `frameBytesMax` bytes. Those that do not fit into any
-   * are left out, and returned.
+   * Encodes all messages into frames of at most `frameBytesMax` bytes. Messages too large for a
+   * frame are omitted and returned.
    */
   flush(outbox: Outbox, blocks: EntryBlocks, frameBytesMax: number): readonly TooLarge[] {
     const waiting = this.#waiting;
@@ -114,7 +114,7 @@ export class MessageBatch {
 }
 
 class PendingFrame {
-  /** A bound on what the frame's parts take. */
+  /** An upper bound on the size of the frame's parts. */
   bytes = 0;
   readonly #meta: ByteWriter;
   readonly #bulk: Uint8Array[] = [];
@@ -153,7 +153,8 @@ class PendingFrame {
   finish(outbox: Outbox): void {
     if (this.bytes === 0) return;
     const meta = this.#meta.finish();
-    // What is not copied must not be written to again: a snapshot's members may be many.
+    // The outbox does not copy a large meta part, so copy it out of the reused buffer. A snapshot
+    // with many members can make it large.
     const isKept = meta.length >= COPIED_BYTES_MAX;
     outbox.frame('messages', isKept ? meta.slice() : meta, this.#bulk);
   }
@@ -167,7 +168,7 @@ function blockFor(message: Message, blocks: EntryBlocks): Block | undefined {
   return bytes.length === 0 ? undefined : blockOf(bytes);
 }
 
-/** No less than a message's numbers take in the meta part. */
+/** An upper bound on a message's size in the meta part. */
 function boundOf(message: Message): number {
   if (message.type !== 'snapshot') return MESSAGE_BYTES;
   const { voters, votersOutgoing, learners, learnersNext } = message.snapshot.configuration;
@@ -185,7 +186,7 @@ function bytesOf(message: Message): number {
 }
 
 /**
- * Reads a frame of messages, handing out each as soon as it is read.
+ * Decodes a frame of messages, delivering each as soon as it is read.
  * @throws QuorateError `malformed-message`
  */
 export function readMessages(
@@ -209,7 +210,7 @@ export function readMessages(
 
 class BlockReader {
   readonly #bulk: Uint8Array;
-  /** Most frames of messages have no blocks. */
+  /** Created lazily, because most frames have no blocks. */
   #view: DataView | undefined;
   #at = 0;
 
@@ -217,7 +218,7 @@ class BlockReader {
     this.#bulk = bulk;
   }
 
-  /** The next block, by the length and checksum that stand next in `meta`. */
+  /** Returns the next block, using the next length and checksum in `meta`. */
   next(meta: ByteReader): Uint8Array {
     const from = this.#at;
     const to = from + meta.number();

@@ -21,7 +21,7 @@ import type { ConfigurationState, MemberId } from '../../raft/configuration.ts';
 import { type Entry, emptyBytes, type Proposal } from '../../raft/entry.ts';
 import type { InstallSnapshot, Message, MessageType } from '../../raft/message.ts';
 
-// Positions are the wire's numbers: only ever append.
+// The array indexes are the wire type numbers. Append only.
 const types: readonly MessageType[] = [
   'append',
   'append-reply',
@@ -43,7 +43,10 @@ const types: readonly MessageType[] = [
 
 const numbers = new Map<MessageType, number>(types.map((type, number) => [type, number]));
 
-/** The same once more, from a member that must not be counted; see raft/recovering.ts. */
+/**
+ * Types with a second wire number, used by a member that must not count towards a quorum; see
+ * raft/recovering.ts.
+ */
 const suspectTypes: readonly MessageType[] = [
   'append-reply',
   'heartbeat-reply',
@@ -51,7 +54,7 @@ const suspectTypes: readonly MessageType[] = [
   'quiesce-reply',
 ];
 
-/** The number that stands for a message's type: below 32. */
+/** The wire number of a message's type, which is below 32. */
 export function typeNumber(message: Message): number {
   if (message.suspect) {
     const at = suspectTypes.indexOf(message.type);
@@ -61,8 +64,8 @@ export function typeNumber(message: Message): number {
 }
 
 /**
- * The bytes that travel beside a message; none for most.
- * @param encode how entries become a block: given by those who share blocks between messages.
+ * The block that is sent with a message; empty for most types.
+ * @param encode encodes the entries. Callers that share blocks between messages supply their own.
  */
 export function messageBlock(
   message: Message,
@@ -75,7 +78,7 @@ export function messageBlock(
   return message.type === 'forward' ? encodeProposals(message.entries) : emptyBytes;
 }
 
-/** Writes a message's numbers: all but its type, its two members and its block. */
+/** Writes a message's numeric fields: everything except its type, sender, receiver and block. */
 export function writeMessage(writer: ByteWriter, message: Message): void {
   writer.number(message.term);
   switch (message.type) {
@@ -131,13 +134,13 @@ export function writeMessage(writer: ByteWriter, message: Message): void {
   }
 }
 
-/** What is known of a message beside its numbers. */
+/** The parts of a message that {@link writeMessage} does not encode. */
 export interface Around {
   /** See {@link typeNumber}. */
   readonly type: number;
   readonly from: MemberId;
   readonly to: MemberId;
-  /** See {@link messageBlock}; the message keeps views on it. */
+  /** See {@link messageBlock}. The decoded message holds views of it. */
   readonly block: Uint8Array;
 }
 
@@ -146,7 +149,7 @@ export interface Around {
  * @throws QuorateError `malformed-message`
  */
 export function readMessage(reader: ByteReader, around: Around): Message {
-  // Mostly it is not one of those: asking an array for what is before its beginning is slow.
+  // Handle the common case first, because a negative array index is slow.
   if (around.type < types.length) return readFields(reader, around, types[around.type]);
   const suspect = suspectTypes[around.type - types.length];
   if (suspect === undefined) throw unknownType(around);
@@ -256,7 +259,7 @@ function readConfiguration(reader: ByteReader): ConfigurationState {
 const CONFIGURATION = 2;
 const NEW_TERM = 1;
 
-/** Entries in ascending order without gaps, whose terms never fall. */
+/** Encodes entries, which must be consecutive and have non-decreasing terms. */
 export function encodeEntries(entries: readonly Entry[]): Uint8Array {
   const writer = new ByteWriter(roomFor(entries) + 8 * entries.length);
   writer.number(entries.length);
@@ -279,7 +282,7 @@ export function encodeEntries(entries: readonly Entry[]): Uint8Array {
 }
 
 /**
- * The entries of a block, the first of which has index `firstIndex`. Their data are views.
+ * Decodes a block whose first entry has index `firstIndex`. Entry data are views of the block.
  * @throws QuorateError `malformed-message`
  */
 export function decodeEntries(block: Uint8Array, firstIndex: number): Entry[] {
@@ -299,7 +302,7 @@ export function decodeEntries(block: Uint8Array, firstIndex: number): Entry[] {
   return entries;
 }
 
-/** What a follower passes on: entries that have neither term nor index yet. */
+/** Encodes the proposals that a follower forwards, which have no term or index yet. */
 export function encodeProposals(proposals: readonly Proposal[]): Uint8Array {
   const writer = new ByteWriter(roomFor(proposals));
   writer.number(proposals.length);
@@ -323,14 +326,14 @@ export function decodeProposals(block: Uint8Array): Proposal[] {
   return proposals;
 }
 
-/** Enough for all but the terms, so that the writer need not grow. */
+/** The encoded size excluding terms, so that the writer need not grow. */
 function roomFor(proposals: readonly Proposal[]): number {
   let bytes = 8;
   for (const { data } of proposals) bytes += numberBytes(data.length * 4) + data.length;
   return bytes;
 }
 
-/** The flags are the lowest two bits, also of a number that is too large for bit operations. */
+/** The flags are the lowest two bits, so this also works for numbers beyond 32 bits. */
 function typeOf(head: number): Proposal['type'] {
   return head & CONFIGURATION ? 'configuration' : 'normal';
 }
@@ -339,7 +342,7 @@ function dataOf(reader: ByteReader, head: number): Uint8Array {
   return head < 4 ? emptyBytes : reader.raw(Math.floor(head / 4));
 }
 
-/** Bytes that never change, and their XXH32. */
+/** Immutable bytes and their XXH32. */
 export interface Block {
   readonly bytes: Uint8Array;
   readonly hash: number;
@@ -349,7 +352,7 @@ export function blockOf(bytes: Uint8Array): Block {
   return { bytes, hash: xxhash32Of(bytes) };
 }
 
-/** How many blocks are remembered: more than a turn has for one follower and one busy group. */
+/** The maximum number of cached blocks: more than one busy group sends a follower per turn. */
 const REMEMBERED_MAX = 64;
 
 export class EntryBlocks {
@@ -359,12 +362,12 @@ export class EntryBlocks {
   of(entries: readonly Entry[]): Block {
     for (const known of this.#remembered) if (same(known.entries, entries)) return known.block;
     const block = blockOf(encodeEntries(entries));
-    // Once a peer's messages fill the memory, the next peer's find the first of them there.
+    // Do not evict when full, so that the next peer still finds the first blocks cached.
     if (this.#remembered.length < REMEMBERED_MAX) this.#remembered.push({ entries, block });
     return block;
   }
 
-  /** At the end of a turn: entries are not to be kept alive for this. */
+  /** Clears the cache at the end of a turn, so that it does not keep entries alive. */
   forget(): void {
     if (this.#remembered.length > 0) this.#remembered = [];
   }

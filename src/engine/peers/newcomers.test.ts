@@ -1,4 +1,4 @@
-/** Members that came while this one was away: asked who there is, and heard once they are known. */
+/** Members that joined while this one was offline, and are accepted once they are confirmed. */
 import { describe, expect, test } from 'vitest';
 import { codes } from '../../../test/peers/by-hand.ts';
 import {
@@ -11,7 +11,7 @@ import type { Message } from '../../raft/message.ts';
 
 const message = (from: number, to: number): Message => ({ type: 'timeout-now', term: 3, from, to });
 
-/** Member 1 knows of no other one; member 2 knows both. `asked` is what member 1 was told to ask. */
+/** Member 1 knows only itself, and member 2 knows both. `asked` has member 1's `newcomer` calls. */
 function returning(options: ProcessOptions = {}, newcomer: ProcessOptions = {}) {
   const network = new WiredNetwork();
   const asked: { link: number; refuse: () => void }[] = [];
@@ -30,8 +30,8 @@ function send(network: WiredNetwork, from: WiredProcess, sent: Message): void {
   network.settle();
 }
 
-describe('a member that came while this one was away', () => {
-  test('can be asked, and nothing else that it says is heard', () => {
+describe('a member that joined while this one was offline', () => {
+  test('can be called, but its own calls and messages are not accepted', () => {
     const { network, a, b, asked } = returning();
     expect(asked).toHaveLength(1);
     const results: unknown[] = [];
@@ -46,7 +46,7 @@ describe('a member that came while this one was away', () => {
     expect([a.peers.isUp(2), b.peers.isUp(1)]).toEqual([false, true]);
   });
 
-  test('is heard on the same link as soon as it is known', () => {
+  test('can use the same link as soon as it is in the membership', () => {
     const { network, a, b } = returning({}, { features: ['later'] });
     a.peers.setPeers(recordsOf([1, 2]));
     expect([a.peers.isUp(2), a.peers.allKnow([2], 'later' as never)]).toEqual([true, true]);
@@ -59,7 +59,7 @@ describe('a member that came while this one was away', () => {
     expect(b.told.peers).toEqual(['up 1']);
   });
 
-  test('is refused where nobody vouches for it', () => {
+  test('is rejected if its membership is not confirmed', () => {
     const { network, a, b, asked } = returning();
     asked[0]!.refuse();
     a.run();
@@ -72,14 +72,14 @@ describe('a member that came while this one was away', () => {
   test.each([
     ['removed-member', { removed: true }],
     ['wrong-incarnation', { incarnation: 5 }],
-  ])('is refused as %s where that comes out', (code, record) => {
+  ])('is rejected with %s if the updated membership shows that', (code, record) => {
     const { a } = returning();
     a.peers.setPeers(recordsOf([1, 2], { 2: record }));
     expect(codes(a)).toEqual([`${code} by self`]);
     expect(a.peers.isUp(2)).toBe(false);
   });
 
-  test('needs the certificate of the member that it turns out to be', () => {
+  test('needs a certificate that matches its membership record', () => {
     const { a, asked } = returning({ certificate: ['m1'] }, { certificate: ['m3'] });
     expect(asked).toHaveLength(1);
     a.peers.setPeers(recordsOf([1, 2]));
@@ -90,13 +90,13 @@ describe('a member that came while this one was away', () => {
     [{ secret: 'right' }, { secret: 'wrong' }, 'wrong-secret'],
     [{}, { clusterId: 78 }, 'wrong-cluster'],
     [{ certificate: ['m1'] }, { certificate: [] }, 'wrong-member'],
-  ])('is not asked where it does not know the cluster: %j, %j', (own, others, code) => {
+  ])('is rejected for a wrong cluster or credential: %j, %j', (own, others, code) => {
     const { a, asked } = returning(own, others);
     expect(asked).toEqual([]);
     expect(codes(a)).toEqual([`${code} by self`]);
   });
 
-  test('who is older than a known member was removed: it is refused at once', () => {
+  test('is rejected at once if its id is below a known one, as it must have been removed', () => {
     const { network, a, asked } = returning();
     a.peers.setPeers(recordsOf([1, 4]));
     const c = network.start('m3:1', { member: 3 });

@@ -3,20 +3,20 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import type { LinkId } from './link.ts';
 
-/** Somebody connected to our listener. The driver chooses even link numbers. */
+/** The listener accepted a connection. The driver assigns even link ids. */
 export interface LinkAccepted {
   readonly type: 'link-accepted';
   readonly link: LinkId;
-  /** The host that it comes from, if that is known. */
+  /** The remote host, if known. */
   readonly host?: string;
   /**
-   * The names and IP addresses that the other side's certificate carries; none where it is not one
-   * for members, undefined without TLS.
+   * The names and IP addresses in the peer's certificate. Empty if it is not a member certificate,
+   * and undefined without TLS.
    */
   readonly certifiedNames: readonly string[] | undefined;
 }
 
-/** A dial came through. */
+/** A dial succeeded. */
 export interface LinkConnected {
   readonly type: 'link-connected';
   readonly link: LinkId;
@@ -27,18 +27,18 @@ export interface LinkConnected {
 export interface LinkReceived {
   readonly type: 'link-received';
   readonly link: LinkId;
-  /** The engine's own from now on. */
+  /** Ownership passes to the engine. */
   readonly bytes: Uint8Array;
 }
 
-/** The stream has more unsent than it likes (`blocked`), or has sent it (`not`). */
+/** The stream's send buffer is full (`blocked` is true) or has drained (false). */
 export interface LinkBlocked {
   readonly type: 'link-blocked';
   readonly link: LinkId;
   readonly blocked: boolean;
 }
 
-/** The stream is over, or the dial failed. */
+/** The stream closed, or the dial failed. */
 export interface LinkClosed {
   readonly type: 'link-closed';
   readonly link: LinkId;
@@ -49,8 +49,8 @@ export type PeerEvent = LinkAccepted | LinkConnected | LinkReceived | LinkBlocke
 
 export type PeerEffect =
   /**
-   * Connect; the name is resolved anew each time. The engine chooses odd link numbers. `peer` is 0
-   * and `name` absent where it is whoever answers.
+   * Connect, resolving the host name on every attempt. The engine assigns odd link ids. When
+   * dialing any member, `peer` is 0 and `name` may be undefined.
    */
   | {
       readonly type: 'dial';
@@ -62,5 +62,5 @@ export type PeerEffect =
   | { readonly type: 'write'; readonly link: LinkId; readonly buffers: readonly Uint8Array[] }
   /** Send what was written, then close. */
   | { readonly type: 'close'; readonly link: LinkId }
-  /** The link speaks another protocol: it belongs to the application, with these first bytes. */
+  /** The link uses another protocol: pass it to the application, with the bytes read so far. */
   | { readonly type: 'hand-over'; readonly link: LinkId; readonly bytes: Uint8Array };

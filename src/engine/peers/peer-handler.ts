@@ -6,59 +6,61 @@ import type { GroupId } from '../ids.ts';
 import type { CallResult, Question } from './calls.ts';
 import type { LinkId } from './link.ts';
 
-/** Who refused a link. */
+/** Which side rejected a link. */
 export interface RefusalOrigin {
   readonly by: 'self' | 'peer';
   /**
-   * The other side has shown that it knows the join secret, if there is one: only then should
-   * anything be done on its word. Always true for our own refusals.
+   * Whether the peer has proven that it knows the join secret, if there is one. Act on its
+   * rejection only if so. Always true for this side's own rejections.
    */
   readonly proven: boolean;
   /** Whether this side had dialed. */
   readonly dialed: boolean;
-  /** Where the other side is: what was dialed, or the host that it came from; empty if unknown. */
+  /** The dialed address or the remote host; empty if unknown. */
   readonly address: string;
 }
 
-/** Who takes Raft's messages. What it throws closes the link, as with {@link PeerHandler.call}. */
+/** Receives Raft messages. Throwing closes the link, as with {@link PeerHandler.call}. */
 export interface MessageHandler {
   message(from: MemberId, group: GroupId, message: Message): void;
 }
 
-/** Who is told of all else. */
+/** Receives calls and connection events. */
 export interface PeerHandler {
   /**
-   * A question; `answer` is called once, now or later. A QuorateError that this throws closes the
-   * link by its name: for what breaks the protocol, not for what merely fails.
+   * Handles a request. Call `answer` once, now or later. Throwing a QuorateError closes the link
+   * with that error, so throw only for protocol violations, not for ordinary failures.
    */
   call(call: Question, answer: (result: CallResult) => void): void;
   peerUp(peer: MemberId): void;
-  /** What was sent lately may be lost. */
+  /** The link is down, and recently sent messages may be lost. */
   peerDown(peer: MemberId): void;
+  /** The peer or the network closed a link or failed a dial, and no other link to the peer is up. */
+  linkBroke?(peer: MemberId, error: QuorateError): void;
   /**
-   * A link has come up to a member that is newer than all that are known here, and has proven that it
-   * knows the cluster. It may be asked; nothing else it says is heard before it is among the peers.
-   * `refuse` ends the link if it is not. Where this is left out such members are refused.
+   * An authenticated member of this cluster has connected, with an id higher than any known one. It
+   * can be called, but its own calls and messages are not accepted until it is among the peers.
+   * `refuse` closes the link if it still is not. Without this callback, such members are rejected.
    */
   newcomer?(link: LinkId, refuse: () => void): void;
-  /** Messages of these groups to this peer were dropped, because too much waits for it. */
+  /** Messages of these groups were dropped, because the queue to this peer is full. */
   dropped(peer: MemberId, groups: ReadonlySet<GroupId>): void;
-  /** A link was refused, or found broken. `peer` is 0 where nobody has said who it is. */
+  /** A link was rejected or found broken. `peer` is 0 if the other side did not identify itself. */
   refused(peer: MemberId, error: QuorateError, origin: RefusalOrigin): void;
 }
 
-/** What is known of a peer; times are those of the ticks. */
+/** A peer's connection status. Times use the clock of the ticks. */
 export interface PeerStatus {
   readonly peer: MemberId;
   readonly connected: boolean;
   readonly sinceMs: number | undefined;
   readonly heardMs: number | undefined;
-  /** Of the last ping: only idle links are pinged. No finer than the ticks. */
+  /** Measured by the last ping, at tick resolution. Only idle links are pinged. */
   readonly roundTripMs: number | undefined;
-  /** All that was ever received, and sent. */
+  /** The total bytes received and sent, across all links. */
   readonly bytesIn: number;
   readonly bytesOut: number;
-  /** What waits to be sent. */
+  /** The bytes queued for sending. */
   readonly queueBytes: number;
   /** Why the last link, or attempt, failed. */
   readonly lastError: QuorateError | undefined;

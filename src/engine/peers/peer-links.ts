@@ -12,7 +12,7 @@ import type { Link } from './link.ts';
 interface Spare {
   readonly link: Link;
   readonly sinceMs: number;
-  /** What had come on the link in use by then: more is a sign of life. */
+  /** The active link's `bytesIn` when the spare came up. An increase shows that it is alive. */
   readonly bytesIn: number;
 }
 
@@ -21,21 +21,21 @@ export interface Pair {
   spare: Spare | undefined;
 }
 
-/** How long things take. */
+/** The timeouts for choosing between two links. */
 export interface SparePatience {
-  /** The link in use must have given a sign of life within this. */
+  /** The active link is closed unless it receives data within this time. */
   readonly trialMs: number;
-  /** A spare is kept at least this long: something may still be on its way. */
+  /** A spare is kept at least this long, because data may still be in flight. */
   readonly graceMs: number;
-  /** A spare is kept no longer, even if it is not drained. */
+  /** A spare is closed after this long, even if it has not drained. */
   readonly spareMsMax: number;
 }
 
 export class PeerLinks {
-  /** The links to each peer that has one: messages go to the one in use. */
+  /** The links to each connected peer. Messages are sent on `inUse`. */
   readonly pairs = new Map<MemberId, Pair>();
 
-  /** The links to the peer of `link` that must be dead because `link` has come up. */
+  /** The peer's links that were dialed by the same side as `link`, and so must be dead. */
   outlived(link: Link): readonly Link[] {
     const pair = this.pairs.get(link.peer);
     if (pair === undefined) return [];
@@ -44,8 +44,8 @@ export class PeerLinks {
   }
 
   /**
-   * Takes a link that is up, when those it has outlived are gone. Returns whether it is the peer's
-   * only one.
+   * Adds an established link, after its {@link outlived} links were removed. Returns whether it is
+   * the peer's only link.
    */
   add(link: Link, facts: { readonly self: MemberId; readonly nowMs: number }): boolean {
     const pair = this.pairs.get(link.peer);
@@ -61,7 +61,7 @@ export class PeerLinks {
     return false;
   }
 
-  /** A link is over. `down`: the peer has none any more. `replaced`: its spare is in use now. */
+  /** Removes a closed link. `down`: the peer has no link left. `replaced`: the spare took over. */
   remove(link: Link): 'down' | 'replaced' | 'unused' {
     const pair = this.pairs.get(link.peer);
     if (pair?.spare?.link === link) pair.spare = undefined;
@@ -75,7 +75,7 @@ export class PeerLinks {
     return 'replaced';
   }
 
-  /** The links to close now: drained spares, or links in use that gave no sign of life. */
+  /** The links to close now: drained or expired spares, and active links that stayed silent. */
   toClose(
     nowMs: number,
     patience: SparePatience,

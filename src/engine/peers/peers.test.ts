@@ -50,7 +50,7 @@ function pair(options = {}): { network: WiredNetwork; a: WiredProcess; b: WiredP
 const codeOf = (result: CallResult | undefined): string =>
   result === undefined ? 'nothing' : result.ok ? 'ok' : result.error.code;
 
-describe('meeting', () => {
+describe('connecting', () => {
   test('the member with the lower id dials, and one link serves both', () => {
     const { a, b } = pair();
     expect([a.told.peers, b.told.peers]).toEqual([['up 2'], ['up 1']]);
@@ -58,14 +58,14 @@ describe('meeting', () => {
     expect([a.ends.size, b.ends.size]).toEqual([1, 1]);
   });
 
-  test('a link survives years of silence: it is pinged', () => {
+  test('pings keep an idle link open', () => {
     const { network, a, b } = pair();
     network.run(60_000);
     expect([a.told.peers, b.told.peers]).toEqual([['up 2'], ['up 1']]);
     expect(a.peers.status()[0]).toMatchObject({ peer: 2, connected: true, roundTripMs: 0 });
   });
 
-  test('where only the higher one gets through, it does', () => {
+  test('the member with the higher id connects if the other cannot dial it', () => {
     const network = new WiredNetwork();
     network.blockedDials.add('m1:1>m2:1');
     const [a, b] = startMembers(network, 2) as [WiredProcess, WiredProcess];
@@ -73,7 +73,7 @@ describe('meeting', () => {
     expect([a.peers.isUp(2), b.peers.isUp(1)]).toEqual([true, true]);
   });
 
-  test('dials again with growing patience, and at once when the address changes', () => {
+  test('redials with exponential backoff, and at once when the address changes', () => {
     const network = new WiredNetwork();
     const a = network.start('m1:1', { member: 1 });
     a.peers.setPeers(recordsOf([1, 2]));
@@ -97,13 +97,13 @@ describe('two links to one peer', () => {
     network.pieceBytesMax = 1 + (seed % 60);
     const [a, b] = startMembers(network, 2) as [WiredProcess, WiredProcess];
     network.holdDials = true;
-    // The patient one dials half a second later.
+    // The member with the higher id dials later.
     network.run(600 + (seed % 40) * 10);
     network.holdDials = false;
     return { network, a, b };
   }
 
-  test('exactly one survives, nobody is ever down, and no question is lost', () => {
+  test('exactly one survives, neither peer goes down, and no call is lost', () => {
     let withTwo = 0;
     for (let seed = 1; seed <= 30; seed++) {
       const { network, a, b } = both(seed);
@@ -122,13 +122,13 @@ describe('two links to one peer', () => {
       expect(new Set(answers.map(([result]) => codeOf(result)))).toEqual(new Set(['ok']));
       if ([...a.ends.values()].filter(({ other }) => other !== undefined).length > 1) withTwo++;
     }
-    // The test is about something only where two did come up.
+    // The test is meaningful only if two links really came up.
     expect(withTwo).toBeGreaterThan(10);
   });
 });
 
 describe('links that fail', () => {
-  test('a broken link is replaced, and questions on it have an unknown outcome', () => {
+  test('a broken link is replaced, and its pending calls have an unknown outcome', () => {
     const { network, a, b } = pair();
     b.onCall = () => {};
     const result = ask(a, 2, 'question', 10_000);
@@ -145,7 +145,7 @@ describe('links that fail', () => {
     expect([a.openLinks, b.openLinks]).toEqual([1, 1]);
   });
 
-  test('a half-open link is found by its silence, on both sides', () => {
+  test('both sides detect a half-open link by its silence', () => {
     const { network, a, b } = pair();
     network.halfOpen([...network.streams()][0]!);
     network.run(2500);
@@ -159,7 +159,7 @@ describe('links that fail', () => {
     expect(a.told.refusals.map(({ code }) => code)).toContain('connection-lost');
   });
 
-  test('a process that stood still does not take its own silence for that of others', () => {
+  test('a stalled process does not count the stall as peer silence', () => {
     const { network, a } = pair();
     network.nowMs += 20_000;
     a.peers.tick(network.nowMs);
@@ -167,7 +167,7 @@ describe('links that fail', () => {
     expect(a.told.peers).toEqual(['up 2']);
   });
 
-  test('nor does it count that time for a handshake', () => {
+  test('a stalled process does not count the stall towards the handshake timeout', () => {
     const network = new WiredNetwork();
     const a = network.start('m1:1', { member: 1 });
     const b = network.start('m2:1', { member: 2 });
@@ -204,10 +204,10 @@ describe('links that fail', () => {
     },
   );
 
-  test('where the preferred link has died without a sign, the other one takes over', () => {
+  test('the spare link takes over if the preferred one dies silently', () => {
     const { network, a, b } = pair();
     network.halfOpen([...network.streams()][0]!);
-    // Only the higher member hears of it, and dials.
+    // Only the member with the higher id notices, and redials.
     const end = [...b.ends.values()][0]!;
     end.over = true;
     b.peers.handle({ type: 'link-closed', link: end.link, error: null });
@@ -221,7 +221,7 @@ describe('links that fail', () => {
     expect(codeOf(answered(network, ask(b, 1, 'there?')))).toBe('ok');
   });
 
-  test('through resets, half-open links and pieces: in the end one link each, which carries', () => {
+  test('resets, half-open links and fragmentation end in one working link per pair', () => {
     for (let seed = 1; seed <= 12; seed++) {
       const network = new WiredNetwork(seed);
       network.pieceBytesMax = 1 + (seed % 50);
@@ -255,8 +255,8 @@ function answered(network: WiredNetwork, results: CallResult[]): CallResult | un
   return results[0];
 }
 
-describe('questions', () => {
-  test('are answered with bytes of any size, or with a coded error', () => {
+describe('calls', () => {
+  test('return a payload of any size, or a coded error', () => {
     const { network, a, b } = pair();
     const results: CallResult[] = [];
     const question = (bytes: number) => ({
@@ -281,7 +281,7 @@ describe('questions', () => {
     });
   });
 
-  test('have deadlines and bounds', () => {
+  test('have deadlines and concurrency limits', () => {
     const { network, a, b } = pair({ settings: { callsMax: 3, callsInMax: 2 } });
     b.onCall = () => {};
     const results = [1, 2, 3, 4].map((at) => ask(a, 2, `q${at}`, 500));
@@ -307,16 +307,18 @@ describe('questions', () => {
     expect(order).toEqual(['message', 'call', 'message']);
   });
 
-  test('and answers that no frame can hold are refused by name', () => {
+  test('fail with message-too-large if the request or response exceeds a frame', () => {
     const { network, a, b } = pair({ settings: { frameBytesMax: 10_000 } });
     expect(codeOf(ask(a, 2, 'x'.repeat(10_000))[0])).toBe('message-too-large');
     b.onCall = (_kind, _payload, answer) => answer({ ok: true, value: new Uint8Array(10_000) });
-    expect(codeOf(answered(network, ask(a, 2, 'x')))).toBe('message-too-large');
+    expect(answered(network, ask(a, 2, 'x'))).toMatchObject({
+      error: { code: 'message-too-large', maybeApplied: true },
+    });
   });
 });
 
 describe('a slow peer', () => {
-  test('is sent no more than the bound, costs nobody else, and the engine hears of it', () => {
+  test('has a bounded queue, does not affect other peers, and its drops are reported', () => {
     const network = new WiredNetwork();
     const settings = { queueBytesMax: 100_000, queueMessagesMax: 500 };
     const [a, b, c] = startMembers(network, 3, () => ({ settings })) as [
@@ -348,12 +350,12 @@ describe('a slow peer', () => {
     a.run();
     network.settle();
     const appends = b.told.messages.filter(({ message }) => message.type === 'append');
-    // Heartbeats made room for appends.
+    // Heartbeats were dropped in favour of appends.
     expect(appends.length).toBeGreaterThan(85);
     expect(a.peers.status()[0]!.queueBytes).toBe(0);
   });
 
-  test('messages that fit into no frame are named', () => {
+  test('messages too large for a frame are dropped and reported', () => {
     const { network, a, b } = pair({ settings: { frameBytesMax: 10_000 } });
     a.peers.send(2, 4, append(1, 2, 10_000));
     a.peers.send(2, 4, append(1, 2, 9_000));
@@ -364,7 +366,7 @@ describe('a slow peer', () => {
   });
 });
 
-test('closes all links once what was sent has left', () => {
+test('closes all links after sending their queued data', () => {
   const { network, a, b } = pair();
   a.peers.send(2, 4, heartbeat(1, 2));
   a.run();
@@ -374,7 +376,7 @@ test('closes all links once what was sent has left', () => {
   expect([a.openLinks, b.openLinks]).toEqual([0, 0]);
 });
 
-test('a member that hides an operating error in a message is cut off by its name', () => {
+test('a QuorateError from the message handler closes the link with its code', () => {
   const { network, a, b } = pair();
   b.message = () => {
     throw new QuorateError('out-of-range', 'nonsense');

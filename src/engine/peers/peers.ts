@@ -30,10 +30,10 @@ import { type PeerSettings, peerDefaults } from './peer-settings.ts';
 
 export { type PeerHandler, type PeerSettings, type PeerStatus, peerDefaults };
 
-/** How the links of a member are made. */
+/** The options of {@link Peers}. */
 export interface PeersInit extends LinksInit {
   readonly handler: PeerHandler;
-  /** Left out by a process that is no member: it is sent none. */
+  /** Omitted by a non-member, which receives no Raft messages. */
   readonly messages?: MessageHandler;
 }
 
@@ -47,7 +47,7 @@ export class Peers implements LinkOwner {
   readonly #calls = new Calls();
   /** Groups whose messages to a peer were dropped since the last tick. */
   #dropped = new Map<MemberId, Set<GroupId>>();
-  /** Messages that fit into no frame since the last tick. */
+  /** Messages that exceeded the frame size limit since the last tick. */
   #tooLarge: { readonly peer: MemberId; readonly error: QuorateError }[] = [];
 
   constructor(init: PeersInit) {
@@ -58,27 +58,33 @@ export class Peers implements LinkOwner {
     this.#links.handshake.hearsNewcomers = init.handler.newcomer !== undefined;
   }
 
-  /** Who the peers are. Links to those who are gone are closed. */
+  /** Updates the membership, and closes links to members that are no longer in it. */
   setPeers(records: ReadonlyMap<MemberId, PeerRecord>): void {
     this.#links.setPeers(records);
   }
 
-  /** What a peer must know from now on, to be talked to. */
+  /** Makes a non-member reject all other clusters from now on; 0 accepts any. */
+  expectCluster(clusterId: number): void {
+    const { handshake } = this.#links;
+    handshake.self = { ...handshake.self, clusterId };
+  }
+
+  /** Sets the features that a peer must support from now on to be accepted. */
   require(features: Features): void {
     this.#links.handshake.required = features;
   }
 
-  /** Whether each of these members has said, when it was last met, that it knows a feature. */
+  /** Whether all of these members announced the feature in their last handshake. */
   allKnow(members: readonly MemberId[], feature: Feature): boolean {
     return members.every((member) => this.#links.handshake.knows(member, feature));
   }
 
-  /** Something happened to a link. */
+  /** Handles an event from the stream driver. */
   handle(event: PeerEvent): void {
     this.#links.handle(event);
   }
 
-  /** Time has passed. To be called several times in `pingAfterMs`. */
+  /** Advances the clock. Call it several times per `pingAfterMs`. */
   tick(nowMs: number): void {
     this.#report();
     this.#calls.expire(nowMs);
@@ -86,12 +92,16 @@ export class Peers implements LinkOwner {
   }
 
   /**
-   * Connects to whoever answers at an address, for questions alone: for a process that wants to
-   * join.
-   * @param name whose address it should be, if that is known: certificates may name members
+   * Opens a calls-only link to any member at an address. Used by a process that wants to join.
+   * @param name the expected member name, if known, because a certificate may carry that name
    */
   dialAddress(address: string, name?: string): LinkId {
     return this.#links.dial(0, address, name);
+  }
+
+  /** Dials a disconnected peer without waiting for the backoff. */
+  redial(peer: MemberId): void {
+    this.#links.redial(peer);
   }
 
   /** Closes a link that was dialed by its address. */
@@ -108,13 +118,13 @@ export class Peers implements LinkOwner {
     return this.#links.get(id)?.state === 'up';
   }
 
-  /** Which member answers on a link that was dialed by its address; undefined while nobody does. */
+  /** The member at the other end of a link dialed by address; undefined unless one is connected. */
   answering(id: LinkId): MemberId | undefined {
     const link = this.#links.get(id);
     return link?.state === 'up' && link.peer !== 0 ? link.peer : undefined;
   }
 
-  /** For how long nothing was heard of a member, as far as this process can know. */
+  /** How long since data was last received from a member, counted from startup at the earliest. */
   silentMs(peer: MemberId): number {
     if (peer === this.#links.self.member) return 0;
     const heardMs = this.#links.of(peer)?.heardMs ?? this.#links.reach(peer)?.heardMs;
@@ -131,7 +141,9 @@ export class Peers implements LinkOwner {
     return this.#links.of(peer) !== undefined;
   }
 
-  /** Sends at the end of the turn; without a link, or beyond the bound, the message is lost. */
+  /**
+   * Queues a message for the end of the turn. It is dropped without a link or if the queue is full.
+   */
   send(to: MemberId, group: GroupId, message: Message): void {
     const link = this.#links.of(to);
     const batch = this.#batches.get(to);
@@ -148,9 +160,9 @@ export class Peers implements LinkOwner {
   }
 
   /**
-   * Asks a peer. `done` is called once: within this call if the question cannot be sent
-   * (`unreachable`, `too-many-calls`, `message-too-large`); else with the answer, or with what the
-   * other side failed with, or as `connection-lost` or `timeout` with `maybeApplied`.
+   * Calls a peer. `done` is called once: synchronously if the request cannot be sent
+   * (`unreachable`, `too-many-calls`, `message-too-large`), and otherwise with the response, the
+   * peer's error, or `connection-lost` or `timeout` with `maybeApplied`.
    */
   call(to: MemberId, call: Call, done: (result: CallResult) => void): void {
     const link = this.#links.of(to);
@@ -163,8 +175,8 @@ export class Peers implements LinkOwner {
   }
 
   /**
-   * Asks whoever is at the other end of a link that was dialed by address; as soon as it is up.
-   * Where it does not come up the question fails with the reason, a refusal's name for instance.
+   * Sends a call on a link that was dialed by address, as soon as the link is up. If it never comes
+   * up, the call fails with the cause, such as the peer's rejection.
    */
   callLink(linkId: LinkId, call: Call, done: (result: CallResult) => void): void {
     const link = this.#links.get(linkId);
@@ -177,19 +189,19 @@ export class Peers implements LinkOwner {
     else this.#sendCall(link, this.#calls.open(link.id, call, done));
   }
 
-  /** Closes all links once what was sent has left, and dials no more. */
+  /** Closes all links after sending their queued data, and stops dialing. */
   close(): void {
     this.#links.close();
   }
 
-  /** Whether something leaves for the peer at the end of this turn. */
+  /** Whether data will be sent to the peer at the end of this turn. */
   isSpokenTo(peer: MemberId): boolean {
     const link = this.#links.of(peer);
     if (link === undefined) return false;
     return link.outbox.bytes > 0 || (this.#batches.get(peer)?.size ?? 0) > 0;
   }
 
-  /** Everything gathered in this turn: one write a link. */
+  /** Returns this turn's effects, with one write per link. */
   flush(): readonly PeerEffect[] {
     for (const [peer, batch] of this.#batches) {
       if (batch.size === 0) continue;
@@ -205,7 +217,7 @@ export class Peers implements LinkOwner {
     return [...this.#links.peers].filter((peer) => this.#links.of(peer) !== undefined);
   }
 
-  /** What is known of each peer. */
+  /** The connection status of each peer. */
   status(): readonly PeerStatus[] {
     const { member } = this.#links.self;
     return [...this.#links.peers].filter((peer) => peer !== member).map((peer) => this.#of(peer));
@@ -227,7 +239,7 @@ export class Peers implements LinkOwner {
     };
   }
 
-  // For the links alone.
+  // The LinkOwner callbacks, called only by Links.
 
   linkUp(link: Link): void {
     for (const call of this.#calls.linkUp(link.id)) this.#sendCall(link, call);
@@ -251,6 +263,10 @@ export class Peers implements LinkOwner {
     this.#handler.peerDown(peer);
   }
 
+  linkBroke(peer: MemberId, error: QuorateError): void {
+    this.#handler.linkBroke?.(peer, error);
+  }
+
   newcomer(link: Link): void {
     this.#handler.newcomer?.(link.id, () => this.#links.refuseNewcomer(link));
   }
@@ -271,14 +287,14 @@ export class Peers implements LinkOwner {
   }
 
   #messages(link: Link, frame: Frame): void {
-    // Raft sends again what is lost.
+    // Safe to drop, because Raft retransmits.
     if (this.#isUnverified(link)) return;
     if (!link.carriesMessages) {
       throw new QuorateError('malformed-message', 'received Raft messages on a client connection');
     }
     const { peer } = link;
     readMessages(frame, { from: peer, to: this.#links.self.member }, (group, message) => {
-      // A message before it may have shown that the sender is not one of us any more.
+      // An earlier message may have revealed that the sender is no longer a member.
       if (link.state === 'up') this.#taker?.message(peer, group, message);
     });
   }
@@ -316,7 +332,8 @@ export class Peers implements LinkOwner {
   #answer(link: Link, id: number, result: CallResult): void {
     const { frameBytesMax, queueBytesMax } = this.#settings;
     if (result.ok && result.value.length + CALL_BYTES > frameBytesMax) {
-      this.#answer(link, id, { ok: false, error: tooLarge(result.value.length) });
+      // Only the response is too large: the request itself has been carried out.
+      this.#answer(link, id, { ok: false, error: tooLarge(result.value.length, true) });
       return;
     }
     this.#keepOrder(link);
@@ -344,7 +361,7 @@ export class Peers implements LinkOwner {
     link.outbox.frame('call', meta, [bulk]);
   }
 
-  /** What was sent before a question or an answer arrives before it. */
+  /** Flushes queued Raft messages, so that they arrive before a later request or response. */
   #keepOrder(link: Link): void {
     if (this.#links.of(link.peer) === link) this.#flushBatch(link);
   }
@@ -371,7 +388,7 @@ export class Peers implements LinkOwner {
     else groups.add(group);
   }
 
-  /** Later, not from within a call of the engine, which may be in the middle of something. */
+  /** Reports dropped messages on the next tick, to avoid re-entering the engine during a send. */
   #report(): void {
     const dropped = this.#dropped;
     const tooLarge = this.#tooLarge;
@@ -385,9 +402,9 @@ export class Peers implements LinkOwner {
   }
 }
 
-function tooLarge(bytes: number): QuorateError {
+function tooLarge(bytes: number, maybeApplied = false): QuorateError {
   const message = `a message of ${bytes} bytes exceeds the peer frame size limit`;
-  return new QuorateError('message-too-large', message, { details: { bytes } });
+  return new QuorateError('message-too-large', message, { maybeApplied, details: { bytes } });
 }
 
 function fail(done: (result: CallResult) => void, error: QuorateError): void {

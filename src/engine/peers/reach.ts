@@ -10,17 +10,17 @@ export interface ReachSettings {
   readonly dialBackoffMsMax: number;
 }
 
-/** How many of the shortest waits the patient side waits longer. */
+/** The extra delay of the side that dials later, as a multiple of the minimum backoff. */
 const PATIENCE = 10;
-/** At first it waits less: the other side may not know yet that this one is back. */
+/** The first delay is shorter, because the peer may not know yet that this member is back. */
 const FIRST_PATIENCE = 2;
 
 export class Reach {
   nextDialMs: number;
-  /** Of links that are gone. */
+  /** Totals of closed links. */
   bytesIn = 0;
   bytesOut = 0;
-  /** When something came last on a link that is gone. */
+  /** When data was last received on a link that has since closed. */
   heardMs: number | undefined = undefined;
   lastError: QuorateError | undefined = undefined;
   readonly #settings: ReachSettings;
@@ -36,14 +36,14 @@ export class Reach {
   }
 
   /**
-   * Which address to dial now: every other time the hint, where there is one. Should all members have
-   * moved at once, nobody could tell the others through the cluster.
+   * The address to dial. Every second attempt uses the hint, if any: if all members move at once,
+   * none can announce its new address through the cluster.
    */
   choose(address: string, hint: string | undefined): string {
     return hint !== undefined && this.#attempts++ % 2 === 1 ? hint : address;
   }
 
-  /** A link, or an attempt, is over. */
+  /** Schedules the next dial after a link closed or an attempt failed. */
   lost(nowMs: number, error: QuorateError, random: Random): void {
     this.lastError = error;
     const waitMs = this.#backoffMs * (0.5 + random.fraction() / 2);
@@ -51,12 +51,12 @@ export class Reach {
     this.#backoffMs = Math.min(this.#backoffMs * 2, this.#settings.dialBackoffMsMax);
   }
 
-  /** The link held for a while: the next failure is a first one again. */
+  /** Resets the backoff, because the link stayed up for a while. */
   held(): void {
     this.#backoffMs = this.#settings.dialBackoffMsMin;
   }
 
-  /** The peer has another address. */
+  /** Resets the backoff and dials soon, because the peer's address changed. */
   hopeful(nowMs: number): void {
     this.held();
     this.nextDialMs = Math.min(this.nextDialMs, nowMs + this.#patienceMs);

@@ -1,4 +1,4 @@
-/** The join secret: proofs that open, and those that do not. */
+/** The join secret: which proofs are accepted, and which are rejected. */
 import { describe, expect, test } from 'vitest';
 import { codes, framesIn, helloOf, listener, nothing, say } from '../../../test/peers/by-hand.ts';
 import { keyedHash } from '../../../test/peers/keyed-hash.ts';
@@ -12,7 +12,7 @@ describe('the join secret', () => {
   const proofOf = (side: 1 | 2, ofDialer: Uint8Array, ofListener: Uint8Array, key = secret) =>
     keyedHash(key)(new ByteWriter().byte(side).bytes(ofDialer).bytes(ofListener).finish());
 
-  /** Says hello; answers with the stranger and the welcome's bytes. */
+  /** Sends a hello, and returns the listener, the connection and the bytes of the welcome. */
   function begin(ownHello: Uint8Array): {
     a: WiredProcess;
     stranger: Stranger;
@@ -26,7 +26,7 @@ describe('the join secret', () => {
 
   const own = helloOf({ secret: true });
 
-  test('a true proof opens, and is answered by one', () => {
+  test('a valid proof is accepted, and the listener responds with its own', () => {
     const { a, stranger, welcome } = begin(own);
     stranger.say(say(['proof', proofOf(1, own, welcome)]));
     expect(a.peers.isUp(2)).toBe(true);
@@ -55,7 +55,7 @@ describe('the join secret', () => {
       (welcome) => joined([proofOf(1, own, welcome), nothing, Uint8Array.of(0)]),
     ],
     ['empty', () => nothing],
-  ])('a proof %s does not, and gets none', (_what, proof) => {
+  ])('a proof %s is rejected, and gets no proof in response', (_what, proof) => {
     const { a, stranger, welcome } = begin(own);
     stranger.say(say(['proof', proof(welcome)]));
     expect(codes(a)).toEqual(['wrong-secret by self']);

@@ -1,4 +1,4 @@
-/** What strangers may say to a listener, and what becomes of them. */
+/** How a listener handles input from unidentified connections. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
@@ -15,8 +15,8 @@ import { CLUSTER } from '../../../test/peers/wired-peers.ts';
 import { ByteWriter } from '../../base/binary.ts';
 import { decodeHello, magic } from './hello.ts';
 
-describe('what strangers may say', () => {
-  test('a whole handshake by hand is understood', () => {
+describe('unidentified connections', () => {
+  test('accepts a hand-written handshake', () => {
     const { network, a } = listener();
     const stranger = network.stranger(a);
     stranger.say(say(magic, hello()));
@@ -53,7 +53,7 @@ describe('what strangers may say', () => {
       say(magic, hello(), ['proof', nothing], ['call', nothing]),
     ],
   ];
-  test.each(cases)('%s: refused as malformed', (_what, bytes) => {
+  test.each(cases)('%s: rejected as malformed', (_what, bytes) => {
     const { network, a } = listener();
     const stranger = network.stranger(a);
     stranger.say(bytes);
@@ -66,7 +66,7 @@ describe('what strangers may say', () => {
   test.each([
     [2, 9],
     [0, 0],
-  ])('versions %i to %i: refused, whatever stands behind', (oldest, newest) => {
+  ])('rejects protocol versions %i to %i, whatever follows them', (oldest, newest) => {
     const { network, a } = listener();
     const later = new ByteWriter()
       .number(oldest)
@@ -77,14 +77,14 @@ describe('what strangers may say', () => {
     expect(codes(a)).toEqual(['version-mismatch by self']);
   });
 
-  test('a later version that still speaks ours is understood, with what it adds', () => {
+  test('accepts a later, compatible version, and ignores its extra fields', () => {
     const { network, a } = listener();
     const added = joined([helloOf({ newest: 7 }), Uint8Array.of(1, 2, 3)]);
     network.stranger(a).say(say(magic, ['hello', added], ['proof', nothing]));
     expect(a.peers.isUp(2)).toBe(true);
   });
 
-  test('refusing is not answered by refusing', () => {
+  test('does not respond to a rejection with another rejection', () => {
     const { network, a } = listener();
     const stranger = network.stranger(a);
     const refusal = new ByteWriter().bytes(new TextEncoder().encode('toString'));
@@ -95,7 +95,7 @@ describe('what strangers may say', () => {
     expect(stranger.closed).toBe(true);
   });
 
-  test('silence ends with the handshake time, and there are no more of them than the bound', () => {
+  test('times out silent connections, and limits their number', () => {
     const { network, a } = listener({ settings: { strangersMax: 3 } });
     const strangers = [1, 2, 3, 4].map(() => network.stranger(a));
     a.run();
@@ -108,7 +108,7 @@ describe('what strangers may say', () => {
     expect(codes(a).at(-1)).toBe('timeout by self');
   });
 
-  test('any bytes at all, cut anywhere: never a crash', () => {
+  test('never crashes on arbitrary bytes at any point of the handshake', () => {
     const start = say(magic, hello(), ['proof', nothing]);
     const byte = fc.uint8Array({ maxLength: 60 });
     fc.assert(
@@ -124,8 +124,8 @@ describe('what strangers may say', () => {
   });
 });
 
-describe('services', () => {
-  test('what does not begin with our magic is handed over, with all that came', () => {
+describe('other protocols', () => {
+  test('a connection without the magic is handed over with the bytes received', () => {
     const { network, a } = listener();
     const http = network.stranger(a);
     http.say(new TextEncoder().encode('GET /'));
@@ -137,7 +137,7 @@ describe('services', () => {
     expect(a.told.refusals).toEqual([]);
   });
 
-  test('also where it begins like it, in pieces', () => {
+  test('a connection is handed over after a partial magic that arrives byte by byte', () => {
     const { network, a } = listener();
     const other = network.stranger(a);
     for (const byte of [0x51, 0x52, 0x54, 0x20]) other.say(Uint8Array.of(byte));

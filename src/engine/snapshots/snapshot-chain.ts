@@ -14,19 +14,21 @@ export class SnapshotChain {
   #checksum = 0;
   #pieces = 0;
   #stateBytes = 0;
-  /** Where the next piece begins. */
+  /** The offset of the next frame. */
   offset = 0;
-  /** Known after the first piece. */
+  /** Set by the first frame. */
   facts: SnapshotFacts | undefined;
-  /** The end has come. */
+  /** Whether the end frame was read. */
   complete = false;
 
-  /** @param path what errors name. */
+  /** @param path the file name to use in errors. */
   constructor(path: string) {
     this.#path = path;
   }
 
-  /** Takes the next piece, which begins `bytes`; an error changes nothing. `snapshot-damaged`. */
+  /**
+   * Validates the frame at the start of `bytes`. An error (`snapshot-damaged`) changes no state.
+   */
   take(bytes: Uint8Array): Piece | QuorateError {
     const piece = decodePiece(bytes);
     if (piece === undefined) return this.#damaged('a chunk is truncated or corrupt');

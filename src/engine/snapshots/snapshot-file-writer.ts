@@ -7,7 +7,7 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { DiskRequests } from '../log/disk-requests.ts';
 import { snapshotDirectory } from '../log/format.ts';
 
-/** Pieces that wait for the disk, at most: more must not be given until some are written. */
+/** The maximum number of queued bytes. At the limit, callers must wait for the disk. */
 export const waitingBytesMax = 2 ** 20;
 
 const syncEveryBytes = 4 * 2 ** 20;
@@ -22,11 +22,11 @@ export class SnapshotFileWriter {
   #unsyncedBytes = 0;
   #finishing: ((error: QuorateError | null) => void) | undefined;
   #abandoned = false;
-  /** Bytes of the file that are written: where to go on. */
+  /** The number of bytes written, which is the offset of the next write. */
   writtenBytes = 0;
   failed: QuorateError | undefined;
 
-  /** Begins the file; one of that name is replaced. */
+  /** Creates the temporary file, replacing any existing one. */
   constructor(disk: DiskRequests, paths: { readonly temporary: string; readonly path: string }) {
     this.#disk = disk;
     this.#temporary = paths.temporary;
@@ -37,12 +37,12 @@ export class SnapshotFileWriter {
     });
   }
 
-  /** Whether more may be given now. */
+  /** Whether more data may be appended now. */
   get ready(): boolean {
     return this.#waitingBytes < waitingBytesMax && this.failed === undefined;
   }
 
-  /** Appends bytes, which must not change any more. */
+  /** Appends bytes, which the caller must not modify afterwards. */
   append(bytes: Uint8Array): void {
     assert(this.#finishing === undefined, 'data was written after the end of a snapshot');
     if (this.failed !== undefined) return;
@@ -51,13 +51,13 @@ export class SnapshotFileWriter {
     this.#write();
   }
 
-  /** All is given: makes it durable under its own name. On failure nothing of it stays. */
+  /** Makes the file durable under its final name. On failure, removes the temporary file. */
   finish(then: (error: QuorateError | null) => void): void {
     this.#finishing = then;
     if (!this.#busy) this.#continue(this.failed ?? null);
   }
 
-  /** Gives the file up; nothing more may be given. `then` is called when it is gone. */
+  /** Aborts the file, after which nothing may be appended. Calls `then` once it is removed. */
   abandon(then: () => void = () => {}): void {
     this.#waiting = [];
     this.#waitingBytes = 0;

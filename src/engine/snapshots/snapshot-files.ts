@@ -1,4 +1,4 @@
-/** The snapshots of a directory: finding them after a start, and removing what is old. */
+/** Finds a directory's snapshots at startup, and removes old ones. */
 import { QuorateError } from '../../base/errors.ts';
 import type { GroupId } from '../ids.ts';
 import type { DiskTask } from '../log/disk-operation.ts';
@@ -22,21 +22,21 @@ export interface FoundSnapshot {
   readonly path: string;
   readonly facts: SnapshotFacts;
   readonly sizeBytes: number;
-  /** Of state. */
+  /** The size of the machine's state. */
   readonly stateBytes: number;
 }
 
 export interface FoundSnapshots {
   /** The newest complete one of each group. */
   readonly newest: ReadonlyMap<GroupId, FoundSnapshot>;
-  /** Those that have a complete one's name and are not whole: they stay where they are. */
+  /** Errors for files that have a final name but are corrupt. These files are not removed. */
   readonly damaged: readonly QuorateError[];
 }
 
 /**
- * Looks for snapshots; removes those that were never completed, and those older than a complete
- * one. Called after the log is opened and before a snapshot is written. `wrong-directory` where a
- * snapshot is another cluster's; `format-too-new`.
+ * Finds the snapshots, and removes incomplete ones and those older than a complete one. Call it
+ * after opening the log and before writing a snapshot. Fails with `wrong-directory` for a snapshot
+ * of another cluster, or with `format-too-new`.
  */
 export function findSnapshots(
   disk: DiskRequests,
@@ -54,8 +54,8 @@ export function findSnapshots(
       const file = complete[at];
       if (file === undefined) {
         const paths = useless.map((name) => `${snapshotDirectory}/${name}`);
-        // Also without anything to remove: a process that was killed may not have come to this, and the
-        // log that a snapshot replaces may go from now on.
+        // Sync even if there is nothing to remove. A killed process may not have synced the
+        // directory, and the log that a snapshot replaces may be deleted from now on.
         removeAndSync(disk, paths, (error) => then(error ?? { newest, damaged }));
         return;
       }
@@ -81,8 +81,8 @@ export function findSnapshots(
 }
 
 /**
- * Removes a group's snapshots of before `beforeIndex`. A later one stays, though nothing may rest on
- * it yet: one from the leader lies there before its message has been stepped.
+ * Removes a group's snapshots before `beforeIndex`. Later ones are retained even if unused, because
+ * one from the leader is stored before Raft processes its message.
  */
 export function removeSnapshots(
   disk: DiskRequests,
@@ -112,7 +112,7 @@ function removeAndSync(
   disk.inOrder(tasks, then);
 }
 
-/** Reads a snapshot's header and end. */
+/** Reads and validates a snapshot's header and end frames. */
 function inspect(
   disk: DiskRequests,
   { group, index }: { group: GroupId; index: number },

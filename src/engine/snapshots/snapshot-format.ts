@@ -22,13 +22,13 @@ import type { ConfigurationState } from '../../raft/configuration.ts';
 import type { GroupId } from '../ids.ts';
 import { checkFormat, snapshotDirectory } from '../log/format.ts';
 
-/** 2: may hold what the engine keeps beside the machine. */
+/** Version 2 added frames for engine state. */
 export const snapshotFormat = 2;
 
-/** What a piece takes beside its bytes. */
+/** The size of a frame's header. */
 export const pieceHeadBytes = 20;
 
-/** The most that one piece carries: a reader needs no more memory than this. */
+/** The maximum payload of one frame, which bounds a reader's memory. */
 export const pieceBytesMax = 256 * 2 ** 10;
 
 const magic = 0x70616e53;
@@ -36,7 +36,7 @@ const kinds = ['header', 'chunk', 'end', 'engine'] as const;
 
 export type PieceKind = (typeof kinds)[number];
 
-/** What a snapshot is of. */
+/** A snapshot's metadata. */
 export interface SnapshotFacts {
   readonly clusterId: number;
   readonly group: GroupId;
@@ -45,14 +45,14 @@ export interface SnapshotFacts {
   readonly configuration: ConfigurationState;
 }
 
-/** A piece that was found to be whole. */
+/** A verified frame. */
 export interface Piece {
   readonly kind: PieceKind;
   /** A view, not a copy. */
   readonly content: Uint8Array;
   readonly checksumBefore: number;
   readonly checksum: number;
-  /** With its head: where the next piece begins. */
+  /** The frame's size including its header, which is the distance to the next frame. */
   readonly totalBytes: number;
 }
 
@@ -60,7 +60,7 @@ export function snapshotPath(group: GroupId, index: number): string {
   return `${snapshotDirectory}/${group}-${index}`;
 }
 
-/** The group and index that a file's name stands for, if it is that of a complete snapshot. */
+/** Parses the group and index from the file name of a complete snapshot. */
 export function snapshotOfName(name: string): { group: GroupId; index: number } | undefined {
   const match = /^(\d{1,16})-(\d{1,16})$/.exec(name);
   if (match === null) return undefined;
@@ -79,12 +79,12 @@ export function encodePiece(kind: PieceKind, content: Uint8Array, before: number
   return piece;
 }
 
-/** The checksum in a piece's head. */
+/** The checksum stored in a frame's header. */
 export function pieceChecksum(piece: Uint8Array): number {
   return readUint32(piece, 16);
 }
 
-/** The piece that begins at the beginning of `bytes`; undefined where none is whole. */
+/** Decodes the frame at the start of `bytes`. Returns undefined if it is truncated or corrupt. */
 export function decodePiece(bytes: Uint8Array): Piece | undefined {
   if (bytes.length < pieceHeadBytes || readUint32(bytes, 0) !== magic) return undefined;
   const kind = kinds[readUint32(bytes, 4)];
@@ -97,7 +97,7 @@ export function decodePiece(bytes: Uint8Array): Piece | undefined {
   return { kind, content, checksumBefore: readUint32(bytes, 12), checksum, totalBytes };
 }
 
-/** @throws QuorateError `invalid-config` where a configuration is too large for a piece. */
+/** @throws QuorateError `invalid-config` if the configuration is too large for a frame. */
 export function encodeFacts(facts: SnapshotFacts): Uint8Array {
   const { configuration } = facts;
   const writer = new ByteWriter();
@@ -131,15 +131,15 @@ export function decodeFacts(header: Piece, path: string): SnapshotFacts {
   return { clusterId, group, index, term, configuration };
 }
 
-/** What the end says about all before it. */
+/** The totals in the end frame, which cover all preceding frames. */
 export interface SnapshotTotals {
   readonly pieces: number;
-  /** Of state, without heads and header. */
+  /** The size of the machine's state, excluding all headers. */
   readonly stateBytes: number;
 }
 
 export function encodeEnd({ pieces, stateBytes }: SnapshotTotals, before: number): Uint8Array {
-  // Of a fixed length, so that it can be found from the end of the file.
+  // A fixed length lets a reader locate it from the end of the file.
   const content = new Uint8Array(endBytes - pieceHeadBytes);
   content.set(new ByteWriter().number(pieces).number(stateBytes).finish());
   return encodePiece('end', content, before);
@@ -163,7 +163,7 @@ function memberLists(state: ConfigurationState): readonly (readonly number[])[] 
   return [state.voters, state.votersOutgoing, state.learners, state.learnersNext];
 }
 
-/** Over everything but itself, from the checksum before on. */
+/** Covers the frame except its magic and this checksum, seeded with the previous checksum. */
 function checksumOf(piece: Uint8Array, end: number): number {
   return crc32c(piece, pieceHeadBytes, end, crc32c(piece, 4, 16, readUint32(piece, 12)));
 }

@@ -14,25 +14,25 @@ import {
 
 export interface ReadPiece {
   readonly kind: PieceKind;
-  /** Where the piece begins in the file. */
+  /** The frame's offset in the file. */
   readonly offset: number;
-  /** As it lies on disk, to be sent. */
+  /** The raw frame as stored on disk, for sending. */
   readonly bytes: Uint8Array;
-  /** What is in it: for a `chunk`, state. */
+  /** The payload, which for a `chunk` is machine state. */
   readonly content: Uint8Array;
 }
 
 export class SnapshotReader {
   readonly #disk: DiskRequests;
   readonly #path: string;
-  /** Undefined where reading began in the midst: then each piece is checked by itself only. */
+  /** Undefined if reading started mid-file, in which case each frame is verified on its own. */
   readonly #chain: SnapshotChain | undefined;
   #offset: number;
   #reading = false;
-  /** The last piece has been read. */
+  /** Whether the end frame was read. */
   ended = false;
 
-  /** @param offset where a piece begins: what a receiver has already. */
+  /** @param offset the frame boundary to start at: the number of bytes a receiver already has. */
   constructor(disk: DiskRequests, path: string, offset = 0) {
     this.#disk = disk;
     this.#path = path;
@@ -40,14 +40,14 @@ export class SnapshotReader {
     this.#chain = offset === 0 ? new SnapshotChain(path) : undefined;
   }
 
-  /** Known after the first piece, where reading began with it. */
+  /** Available after the first frame, if reading started at offset 0. */
   get facts(): SnapshotFacts | undefined {
     return this.#chain?.facts;
   }
 
   /**
-   * The next piece. One at a time, and none after the end. `snapshot-damaged`, `format-too-new`,
-   * or what the disk failed with.
+   * Reads the next frame. Must not be called concurrently or after the end. Fails with
+   * `snapshot-damaged`, `format-too-new` or a disk error.
    */
   next(then: (piece: ReadPiece | QuorateError) => void): void {
     assert(!this.#reading && !this.ended, 'the snapshot reader is busy or has ended');
@@ -70,7 +70,7 @@ export class SnapshotReader {
     });
   }
 
-  /** Lets go of the file. */
+  /** Closes the file. */
   close(): void {
     this.#disk.run({ type: 'close', path: this.#path }, () => {});
   }

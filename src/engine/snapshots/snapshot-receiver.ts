@@ -26,22 +26,22 @@ export class SnapshotReceiver {
     this.#chain = new SnapshotChain(temporary);
   }
 
-  /** The offset that the next piece must have: all before it was taken. */
+  /** The number of bytes accepted, which is the required offset of the next frame. */
   get goodBytes(): number {
     return this.#chain.offset;
   }
 
-  /** Whether {@link take} may be called: not too much waits for the disk. */
+  /** Whether {@link take} may be called, because the write queue is not full. */
   get ready(): boolean {
     return this.#file.ready;
   }
 
-  /** Everything has come: {@link finish} it. */
+  /** Whether all frames have arrived, so that {@link finish} can be called. */
   get complete(): boolean {
     return this.#chain.complete;
   }
 
-  /** Known after the first piece. */
+  /** Available after the first frame. */
   get facts(): SnapshotFacts | undefined {
     return this.#chain.facts;
   }
@@ -51,9 +51,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Takes the piece at `offset`, which is not copied. One that was taken before (sent again after a
-   * broken connection) changes nothing. `snapshot-damaged`: not the piece that must come; it may
-   * be asked for once more.
+   * Accepts the frame at `offset` without copying it. A duplicate (resent after a broken
+   * connection) is ignored. Returns `snapshot-damaged` if it is not the expected frame, which may
+   * then be resent.
    */
   take(offset: number, piece: Uint8Array): QuorateError | null {
     if (offset < this.goodBytes) return null;
@@ -64,7 +64,7 @@ export class SnapshotReceiver {
         `received a chunk for offset ${offset} instead`,
       );
     }
-    // A header of another snapshot is whole as well: looked at before it counts.
+    // Another snapshot's header has a valid checksum too, so compare it before accepting it.
     if (offset === 0) {
       const wrong = this.#wrongHeader(piece);
       if (wrong !== null) return wrong;
@@ -77,12 +77,12 @@ export class SnapshotReceiver {
     return null;
   }
 
-  /** Makes it durable under its name; see `SnapshotWriter.finish`. */
+  /** Makes the snapshot durable under its final name; see `SnapshotWriter.finish`. */
   finish(then: (error: QuorateError | null) => void): void {
     this.#file.finish(then);
   }
 
-  /** Gives it up. */
+  /** Aborts the transfer and removes its file. */
   abandon(then?: () => void): void {
     this.#file.abandon(then);
   }

@@ -1,4 +1,4 @@
-/** Who is to blame where a machine does not get its state back. */
+/** Which error is reported when a machine fails to restore a snapshot. */
 import { describe, expect, it } from 'vitest';
 import { DiskModel } from '../../../test/engine/disk-model.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
@@ -17,7 +17,7 @@ const sound: Required<MachineRestore> = {
   finish: () => {},
 };
 
-/** Restores a snapshot into a machine that takes it as `restore` says; answers how it ended. */
+/** Restores a snapshot into a machine that behaves like `restore`, and returns any error. */
 function restoring(
   restore: Partial<MachineRestore>,
   turns: (() => void)[] = [],
@@ -49,8 +49,8 @@ function failing(error: Error): () => never {
   };
 }
 
-describe('a machine that does not get its state back', () => {
-  it('is not blamed for its store', () => {
+describe('a failed restore', () => {
+  it('reports store errors unchanged', () => {
     expect(restoring({})).toBeUndefined();
     for (const code of ['disk-failed', 'disk-full', 'store-damaged'] satisfies ErrorCode[]) {
       const error = new QuorateError(code, 'the store fails');
@@ -60,12 +60,12 @@ describe('a machine that does not get its state back', () => {
     }
   });
 
-  it('is not blamed for a state of a newer version', () => {
+  it('reports format-too-new unchanged', () => {
     const error = new QuorateError('format-too-new', 'a snapshot of a later release');
     expect(restoring({ chunk: failing(error) })).toBe(error);
   });
 
-  it('is blamed for what it throws itself, with the cause', () => {
+  it('reports other errors as machine-failed, with the cause', () => {
     const cause = new TypeError('no such field');
     const refusal = new QuorateError('invalid-input', 'not like this');
     expect(restoring({ chunk: failing(cause) })).toMatchObject({ code: 'machine-failed', cause });

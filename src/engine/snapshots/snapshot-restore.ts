@@ -11,15 +11,15 @@ import type { GroupState } from '../group/state.ts';
 import { type SnapshotFacts, snapshotPath } from './snapshot-format.ts';
 import { SnapshotReader } from './snapshot-reader.ts';
 
-/** What a snapshot is of. */
+/** The machine and engine state that a snapshot is restored into. */
 export interface RestoreTarget {
   readonly machine: Machine;
   readonly state: GroupState;
 }
 
 /**
- * Reads a snapshot into a machine. Fails with what the disk or the machine's store failed with, or
- * as `machine-failed` where the machine cannot take it.
+ * Restores a snapshot file into a machine. Fails with the error of the disk or the machine's store,
+ * or with `machine-failed` if the machine cannot restore it.
  */
 export function restoreFile(
   { disk, wake }: Pick<Context, 'disk' | 'wake'>,
@@ -47,7 +47,7 @@ export function restoreFile(
   next();
 }
 
-/** How the group begins: its state is in the message, or is nothing at all. */
+/** Restores a group's initial state, which is either carried in the message or empty. */
 export function restoreBeginning(
   target: RestoreTarget,
   { data }: Snapshot,
@@ -59,7 +59,7 @@ export function restoreBeginning(
   return restore.finish();
 }
 
-/** Restores a machine, and remembers the first thing that went wrong. */
+/** Restores a machine, and records the first error. */
 class Restoring {
   readonly #target: RestoreTarget;
   readonly #restore: MachineRestore;
@@ -71,7 +71,7 @@ class Restoring {
     this.#restore = target.machine.restore();
   }
 
-  /** Part of what the engine keeps; read at the end. */
+  /** Buffers a chunk of engine state, which `finish` decodes. */
   engine(bytes: Uint8Array): void {
     this.#engine.push(bytes);
   }
@@ -80,7 +80,7 @@ class Restoring {
     this.#try(() => this.#restore.chunk(bytes));
   }
 
-  /** Goes on when the machine can take more, or its store has failed. */
+  /** Calls `then` when the machine can accept more data, or its store has failed. */
   drain(then: () => void): void {
     if (this.#restore.drain === undefined || this.#failed !== undefined) return then();
     this.#restore.drain((error) => {
@@ -109,15 +109,15 @@ class Restoring {
   }
 }
 
-/** What may end a restore although the machine is sound. */
+/** Errors that can fail a restore without a bug in the machine. */
 const othersFaults: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  // Another version of the program can take it.
+  // A different version of the program can restore the snapshot.
   'machine-too-old',
   'machine-too-new',
   'wrong-machine',
   'version-mismatch',
   'format-too-new',
-  // What a machine's store fails with.
+  // Errors from the machine's store.
   'disk-failed',
   'disk-full',
   'store-damaged',

@@ -22,12 +22,12 @@ function leader(): { model: DiskModel; disk: DiskRequests } {
   return { model, disk };
 }
 
-it('a snapshot that is sent again while it gets its name leaves that one whole', () => {
+it('resending a snapshot while it is being finalized leaves the first file intact', () => {
   const { model: theirs, disk: sending } = leader();
   const [model, disk] = [new DiskModel(), new DiskRequests()];
   const receive = new SnapshotReceive(disk, facts.clusterId);
   const received: number[] = [];
-  /** Sends it; of the second time no more than the beginning and the first piece come. */
+  /** Sends the snapshot. The second attempt delivers only `begin` and the first frame. */
   const send = (time: number): void => {
     let pieces = 0;
     const { term, index } = facts;
@@ -42,7 +42,7 @@ it('a snapshot that is sent again while it gets its name leaves that one whole',
           if (time === 1 || pieces++ === 0) receive.piece(payload, answer);
         } else {
           receive.end(payload, answer, (group) => received.push(group));
-          // Another leader begins before anything of that is on disk.
+          // Another leader starts a transfer before the first one is durable.
           send(2);
         }
       },

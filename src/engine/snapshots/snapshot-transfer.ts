@@ -17,7 +17,7 @@ import { pieceBytesMax, snapshotPath } from './snapshot-format.ts';
 import { type ReadPiece, SnapshotReader } from './snapshot-reader.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 
-/** A snapshot on its way, as both sides name it. */
+/** Identifies a transfer on both sides. */
 interface TransferKey {
   readonly group: GroupId;
   readonly term: number;
@@ -36,7 +36,7 @@ export class SnapshotSend {
   readonly #ended: (error: QuorateError | null) => void;
   readonly #key: TransferKey;
   #reader: SnapshotReader | undefined;
-  /** What may be sent now, by the rate; may fall below zero by one piece. */
+  /** The bytes that the rate limit allows now. It may go negative by up to one frame. */
   #allowance = pieceBytesMax;
   #waiting = true;
 
@@ -56,13 +56,13 @@ export class SnapshotSend {
     this.#key = { group: init.group, term, index };
   }
 
-  /** Time passes: so many bytes more may leave, within a burst of as much. */
+  /** Adds `bytes` to the allowance, capped at that amount or one frame, whichever is larger. */
   refill(bytes: number): void {
     this.#allowance = Math.min(this.#allowance + bytes, Math.max(bytes, pieceBytesMax));
     if (!this.#waiting) this.#next();
   }
 
-  /** Asks how much is there already, and goes on from there. It may have ended when this returns. */
+  /** Asks the follower for its offset, and resumes from there. May call `ended` synchronously. */
   begin(): void {
     this.#ask(callKinds.snapshotBegin, encodeKey(this.#key).finish(), (result) => {
       if (!result.ok) return this.#end(result.error);
@@ -108,17 +108,17 @@ export class SnapshotSend {
   }
 }
 
-/** The receiving side: one transfer a group at a time. */
+/** The receiving side. Each group has at most one transfer at a time. */
 export class SnapshotReceive {
   readonly #disk: DiskRequests;
   readonly #clusterId: number;
   readonly #receivers = new Map<GroupId, SnapshotReceiver>();
   /**
-   * Groups whose last transfer is over, but not yet on disk, and what waits for that: the next one
-   * would write to the same file.
+   * Groups whose last transfer is still finishing on disk, with the requests waiting for it. They
+   * must wait because the next transfer could write to the same file.
    */
   readonly #ending = new Map<GroupId, (() => void)[]>();
-  /** Pieces that were taken, whose senders wait until the disk has caught up. */
+  /** Accepted frames whose responses are delayed until the disk catches up. */
   held: { readonly receiver: SnapshotReceiver; readonly answer: AnswerCall }[] = [];
 
   constructor(disk: DiskRequests, clusterId: number) {
@@ -126,7 +126,7 @@ export class SnapshotReceive {
     this.#clusterId = clusterId;
   }
 
-  /** Answers how much of it is here already. */
+  /** Responds with the number of bytes already received. */
   begin(payload: Uint8Array, answer: AnswerCall): void {
     this.#begin(decodeKey(new ByteReader(payload)), answer);
   }
@@ -150,7 +150,7 @@ export class SnapshotReceive {
     answer({ ok: true, value: new ByteWriter(10).number(receiver.goodBytes).finish() });
   }
 
-  /** A group's transfer is over: answers what is to be called once nothing more is done to its file. */
+  /** Ends a group's transfer. Call the returned function once its file operations are done. */
   #endOf(group: GroupId): () => void {
     const waiting: (() => void)[] = [];
     this.#receivers.delete(group);
@@ -172,7 +172,7 @@ export class SnapshotReceive {
     this.releaseHeld();
   }
 
-  /** Answers the pieces for which the disk has made room again. */
+  /** Responds to the delayed frames whose receiver is ready again or has failed. */
   releaseHeld(): void {
     if (this.held.length === 0) return;
     const held = this.held;
@@ -184,7 +184,7 @@ export class SnapshotReceive {
     }
   }
 
-  /** All pieces are here: `received` gets the message once they are durable. */
+  /** Completes a transfer. `received` gets the Raft message once the file is durable. */
   end(
     payload: Uint8Array,
     answer: AnswerCall,

@@ -1,4 +1,4 @@
-/** Snapshots that are sent, and states that are saved or must not be. */
+/** Sending snapshots, and when a machine's state must not be saved. */
 import { describe, expect, it } from 'vitest';
 import { contextOf } from '../../../test/engine/context.ts';
 import { DiskModel } from '../../../test/engine/disk-model.ts';
@@ -7,15 +7,15 @@ import { emptyBytes } from '../../raft/entry.ts';
 import type { Replica } from '../group/replica.ts';
 import { SnapshotWork } from './snapshot-work.ts';
 
-describe('a snapshot for a member to which there is no link', () => {
-  it('is sent again when it is wanted again', () => {
+describe('a snapshot for a disconnected member', () => {
+  it('is retried when it is requested again', () => {
     const context = contextOf(new DiskModel());
     const work = new SnapshotWork(context);
     const snapshot = { index: 9, term: 2, configuration: emptyConfiguration, data: emptyBytes };
     const message = { type: 'snapshot', from: 1, to: 2, term: 3, snapshot } as const;
     expect(work.send(4, message)).toBe(true);
     expect(work.send(4, message)).toBe(true);
-    // What cannot be sent fails at once.
+    // Each attempt fails immediately.
     const failures = context
       .takeEffects()
       .filter((effect) => effect.type === 'log' && effect.level === 'warn');
@@ -23,8 +23,8 @@ describe('a snapshot for a member to which there is no link', () => {
   });
 });
 
-describe('a machine that takes in a snapshot', () => {
-  it('is not saved meanwhile: its position is that of the state before', () => {
+describe('a machine that is installing a snapshot', () => {
+  it('is not saved, because its position still refers to the previous state', () => {
     const saved: string[] = [];
     const kept = {
       mark: () => undefined,

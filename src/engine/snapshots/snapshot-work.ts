@@ -15,6 +15,7 @@ import type { Replica } from '../group/replica.ts';
 import type { GroupId } from '../ids.ts';
 import type { GroupLog } from '../log/group-log.ts';
 import type { CallResult, Question } from '../peers/calls.ts';
+import { CatchingUp } from './catching-up.ts';
 import { findSnapshots, removeSnapshots } from './snapshot-files.ts';
 import type { SnapshotFacts } from './snapshot-format.ts';
 import { type RestoreTarget, restoreBeginning, restoreFile } from './snapshot-restore.ts';
@@ -25,25 +26,28 @@ import { StoreCheckpoints, savedIndex } from './store-checkpoints.ts';
 export class SnapshotWork {
   readonly #context: Context;
   readonly receive: SnapshotReceive;
-  /** What was found at the start. */
+  /** The newest snapshot of each group, as found at startup. */
   #found = new Map<GroupId, { readonly facts: SnapshotFacts }>();
   readonly #kept: StoreCheckpoints;
-  /** Those being made: each goes on by a chunk a turn. */
+  /** The snapshots being created. Each advances by one chunk per turn. */
   readonly making = new Map<Replica, Making>();
-  /** Groups whose snapshot could not be made just now: not tried again before the next tick. */
+  /** Groups whose snapshot just failed. They are not retried before the next tick. */
   readonly #failing = new Set<GroupId>();
   readonly #sends = new Map<string, SnapshotSend>();
+  readonly #catchingUp: CatchingUp;
 
   constructor(context: Context) {
     this.#context = context;
     this.receive = new SnapshotReceive(context.disk, context.clusterId);
+    this.#catchingUp = new CatchingUp(context);
     this.#kept = new StoreCheckpoints(context, {
+      catchingUpFrom: (group, upTo) => this.#catchingUp.neededFrom(group, upTo),
       neededFrom: (group) => this.#neededFrom(group),
       compacted: (group, firstIndex) => this.#removeOld(group, firstIndex - 1),
     });
   }
 
-  /** Finds what snapshots there are, once, before any group is loaded. */
+  /** Finds the existing snapshots. Call it once, before loading any group. */
   lookUp(then: (error: QuorateError | null) => void): void {
     findSnapshots(this.#context.disk, this.#context.clusterId, (found) => {
       if (found instanceof QuorateError) return then(found);
@@ -52,7 +56,7 @@ export class SnapshotWork {
     });
   }
 
-  /** Brings a group's machine to where its store stands, or to its newest snapshot. */
+  /** Restores a group's machine from its store, or else from its newest snapshot. */
   load(group: GroupLog, target: RestoreTarget, then: (loaded: Position | QuorateError) => void) {
     const facts = this.#found.get(group.id)?.facts;
     const usable = facts !== undefined && facts.index >= group.firstIndex() - 1;
@@ -74,14 +78,14 @@ export class SnapshotWork {
     });
   }
 
-  /** The log may be asked for this snapshot. */
+  /** Registers the snapshot with the group's log, so that Raft can send it. */
   #standsFor(group: GroupLog, { index, term, configuration }: SnapshotFacts): void {
     group.setSnapshot({ term, index, configuration, data: emptyBytes });
   }
 
   /**
-   * The member stopped between receiving a snapshot and beginning its log behind it; or its log was
-   * damaged, and cut before there.
+   * Restarts the log after a position. Needed if the member stopped between receiving a snapshot
+   * and resetting its log, or if a corrupt log was truncated before that position.
    */
   #beginLogAt(group: GroupLog, { index, term }: Position): void {
     const { hardState } = group;
@@ -95,7 +99,7 @@ export class SnapshotWork {
     });
   }
 
-  /** Takes over a snapshot message whose state is in a file; false where it travels as it is. */
+  /** Starts the transfer for a file-backed snapshot. False if the message should be sent as is. */
   send(group: GroupId, message: Message): boolean {
     if (message.type !== 'snapshot' || isBeginning(message.snapshot)) return false;
     const name = `${group}-${message.to}`;
@@ -116,15 +120,16 @@ export class SnapshotWork {
         this.#sends.delete(name);
         const failed = error !== null;
         if (failed) context.say('warn', { group, member, err: error }, 'sending a snapshot failed');
+        else this.#catchingUp.sent(group, member, snapshot.index);
         context.replicas.get(group)?.step({ type: 'report-snapshot', member, failed });
       },
     });
-    // Known before it begins: without a link to the member it has ended by then.
+    // Register it first, because `begin` ends it synchronously if the member is not connected.
     this.#sends.set(name, send);
     send.begin();
   }
 
-  /** A question about a transfer; `received` gets what has come whole. False for other questions. */
+  /** Handles a transfer request, or returns false. `received` gets each completed snapshot. */
   called(
     { from, kind, payload }: Question,
     answer: (result: CallResult) => void,
@@ -141,11 +146,11 @@ export class SnapshotWork {
     return true;
   }
 
-  /** The log begins behind this snapshot now: brings the replica's machine there. */
+  /** Restores the replica's machine from the snapshot that its log now starts after. */
   install(replica: Replica, snapshot: Snapshot, then: (error: QuorateError | null) => void): void {
     const group = this.#context.log.openGroup(replica.id);
-    // A later snapshot may come while this one is read: the log begins behind that then, and it is
-    // installed next.
+    // A later snapshot may arrive while this one is being read. The log then starts after that one,
+    // which is installed next.
     const isLast = (): boolean => group.base.index <= snapshot.index;
     const settled = (error: QuorateError | undefined): void => {
       if (error !== undefined) return then(error);
@@ -178,14 +183,15 @@ export class SnapshotWork {
       send.refill((snapshotBytesPerSecondMax * tickMs) / 1000);
   }
 
-  /** A turn has passed: looks at replicas that may need a snapshot, and goes on with what is begun. */
+  /** Starts snapshots for the replicas that need one, and advances those in progress. */
   endOfTurn(busy: readonly Replica[]): void {
     this.receive.releaseHeld();
     for (const replica of busy) {
-      // Its state is in pieces, and the position that it was at does not stand for them.
+      // Its state is only partly restored, so it does not match its applied position.
       if (replica.isInstalling) continue;
       const isKept = this.#kept.endOfTurn(replica, this.#context.settings.snapshotAfterBytes);
-      if (isKept ? this.#isWanted(replica) : this.#isDue(replica)) this.#make(replica);
+      const isDue = isKept ? this.#isWanted(replica) : this.#isDue(replica);
+      if (isDue && this.#kept.prepare(replica)) this.#make(replica);
       if ((replica.machine.outdatedUpTo ?? 0) > 0) this.#leaveBehind(replica);
     }
     for (const making of this.making.values()) this.#goOn(making);
@@ -202,7 +208,7 @@ export class SnapshotWork {
     return due && !this.making.has(replica) && replica.appliedIndex > newest;
   }
 
-  /** Lets the log go that the machine calls outdated, once it is saved and nobody here needs it. */
+  /** Compacts the entries that the machine marks as outdated, once they are saved and unused. */
   #leaveBehind({ id, machine, settledIndex }: Replica): void {
     const log = this.#context.log.group(id);
     const upTo = machine.outdatedUpTo!;
@@ -217,7 +223,7 @@ export class SnapshotWork {
     machine.compacted?.(upTo);
   }
 
-  /** The machine has a store, so only a member that is far behind needs a file. */
+  /** A store-backed machine needs a snapshot file only for a member that is far behind. */
   #isWanted(replica: Replica): boolean {
     if (this.making.has(replica) || this.#failing.has(replica.id)) return false;
     return this.#context.log.group(replica.id)?.snapshotWanted === true;
@@ -238,7 +244,7 @@ export class SnapshotWork {
     this.making.set(replica, { replica, writer, engine, chunks, finishing: false });
   }
 
-  /** One more chunk a turn, as long as the disk keeps up. */
+  /** Writes one more chunk per turn, as long as the disk keeps up. */
   #goOn(making: Making): void {
     const { writer, engine, chunks, finishing } = making;
     if (finishing || (!writer.ready && writer.failed === undefined)) return;
@@ -254,13 +260,13 @@ export class SnapshotWork {
     writer.finish((error) => this.#finished(making, error));
   }
 
-  /** A snapshot from the leader takes the place of what is being made. */
+  /** Aborts the snapshot being created, for example because one from the leader supersedes it. */
   #giveUp(replica: Replica): void {
     this.making.get(replica)?.chunks.return?.();
     this.making.delete(replica);
   }
 
-  /** The group is gone from here: whatever is under way for it ends, and its files go. */
+  /** Aborts a removed group's snapshot work, and deletes its snapshot files. */
   remove(group: GroupId, replica: Replica | undefined, then: () => void): void {
     if (replica !== undefined) this.#giveUp(replica);
     this.#found.delete(group);
@@ -269,13 +275,13 @@ export class SnapshotWork {
     else this.#kept.afterFlush(replica.machine, then);
   }
 
-  /** A group that is not open begins anew: no file of it is left. */
+  /** Deletes all snapshot files of a group that is not open, so that it starts from scratch. */
   removeFiles(group: GroupId, then: (error: QuorateError | null) => void): void {
     this.#found.delete(group);
     removeSnapshots(this.#context.disk, group, Infinity, then);
   }
 
-  /** As if it had been found at the start. */
+  /** Registers a snapshot file as if it had been found at startup. */
   placed(facts: SnapshotFacts): void {
     this.#found.set(facts.group, { facts });
   }
@@ -285,27 +291,27 @@ export class SnapshotWork {
     return this.#found.has(group);
   }
 
-  /** Groups of which a snapshot was found at the start. */
+  /** The groups for which a snapshot was found at startup. */
   found(): Iterable<GroupId> {
     return this.#found.keys();
   }
 
   #finished({ replica, writer }: Making, error: QuorateError | null): void {
-    // A snapshot from the leader may have taken its place meanwhile.
+    // A snapshot from the leader may have superseded it meanwhile.
     const current = this.making.get(replica)?.writer === writer;
     if (current) this.making.delete(replica);
     const { group, index } = writer.facts;
     if (error !== null) {
       this.#failing.add(group);
       this.#context.say('warn', { group, index, err: error }, 'creating a snapshot failed');
-      // No state of the member rests on this file, but nobody knows what the disk has kept.
+      // Nothing depends on this file, but after a failed sync the disk's contents are unknown.
       if (error.code === 'disk-sync-failed') this.#context.stop(error);
     } else if (current) {
       this.#made(writer.facts);
     }
   }
 
-  /** Members that are a little behind still find their entries in the log. */
+  /** Publishes a new snapshot and compacts the log, retaining entries for lagging members. */
   #made({ group, index, term, configuration }: SnapshotFacts): void {
     const log = this.#context.log.group(group);
     if (log === undefined || index < log.firstIndex() - 1) return;
@@ -324,7 +330,7 @@ export class SnapshotWork {
     if (sending.length === 0) this.#removeOld(group, index);
   }
 
-  /** Behind the store's position, the log is needed from here on. */
+  /** The lowest index of the snapshots being sent or created. The log after it must be retained. */
   #neededFrom(group: GroupId): number {
     const sending = [...this.#sends.values()].filter((send) => send.group === group);
     const making = [...this.making.values()].filter(({ replica }) => replica.id === group);
@@ -340,7 +346,7 @@ export class SnapshotWork {
   }
 }
 
-/** A snapshot being made. */
+/** A snapshot being created. */
 export interface Making {
   readonly replica: Replica;
   readonly writer: SnapshotWriter;
@@ -349,7 +355,7 @@ export interface Making {
   finishing: boolean;
 }
 
-/** No snapshot file: the group is as it began, or this member has nothing of it yet. */
+/** Loads a group without a snapshot file: it has its initial state, or no local data yet. */
 function beginning(group: GroupLog, target: RestoreTarget): Position | QuorateError {
   const snapshot = group.ownSnapshot;
   if (snapshot !== undefined) return restoreBeginning(target, snapshot) ?? origin;
@@ -357,7 +363,7 @@ function beginning(group: GroupLog, target: RestoreTarget): Position | QuorateEr
   return new QuorateError('snapshot-damaged', `the snapshot of group ${group.id} is missing`);
 }
 
-/** Whether a log does not lead up to a position, or, damaged, has something else there. */
+/** Whether the log ends before a position or, after corruption, has a different term there. */
 function lacks(group: GroupLog, { index, term }: Position): boolean {
   return index > group.lastIndex() || group.term(index) !== term;
 }

@@ -26,7 +26,7 @@ export class SnapshotWriter {
     this.#add(encodeFacts(facts));
   }
 
-  /** Whether {@link write} may be called: not too much waits for the disk. */
+  /** Whether {@link write} may be called, because the write queue is not full. */
   get ready(): boolean {
     return this.#file.ready;
   }
@@ -35,14 +35,14 @@ export class SnapshotWriter {
     return this.#file.failed;
   }
 
-  /** The next part of what the engine keeps, of any length; it is copied. */
+  /** Writes the next chunk of engine state, of any length. It is copied. */
   writeEngine(part: Uint8Array): void {
     for (let at = 0; at < part.length; at += pieceBytesMax) {
       this.#add(encodePiece('engine', part.subarray(at, at + pieceBytesMax), this.#checksum));
     }
   }
 
-  /** The next part of the machine's state, of any length; it is copied. */
+  /** Writes the next chunk of machine state, of any length. It is copied. */
   write(state: Uint8Array): void {
     for (let at = 0; at < state.length; at += pieceBytesMax) {
       const part = state.subarray(at, at + pieceBytesMax);
@@ -52,9 +52,9 @@ export class SnapshotWriter {
   }
 
   /**
-   * The state is complete: `then` is called when the snapshot is durable under its name, or with
-   * why it is not: `disk-full`, `short-write` (nothing of it stays), `disk-failed`,
-   * `disk-sync-failed` (the member must stop).
+   * Completes the snapshot. `then` is called once it is durable under its final name, or with an
+   * error: `disk-full`, `short-write` (the file is removed), `disk-failed` or `disk-sync-failed`
+   * (the member must stop).
    */
   finish(then: (error: QuorateError | null) => void): void {
     const totals = { pieces: this.#pieces, stateBytes: this.#stateBytes };
@@ -62,7 +62,7 @@ export class SnapshotWriter {
     this.#file.finish(then);
   }
 
-  /** Gives it up. */
+  /** Aborts the snapshot and removes its file. */
   abandon(then?: () => void): void {
     this.#file.abandon(then);
   }

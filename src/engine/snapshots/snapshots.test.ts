@@ -31,7 +31,7 @@ function state(bytes: number): Uint8Array {
   return made;
 }
 
-/** Writes a snapshot as its owner would; answers how it ended. */
+/** Writes a snapshot, respecting backpressure, and returns the error or null. */
 function write(
   model: DiskModel,
   content: Uint8Array,
@@ -52,7 +52,7 @@ function write(
   return result;
 }
 
-/** All pieces, or what reading failed with. */
+/** Reads all frames, or returns the error. */
 function read(model: DiskModel, offset = 0): ReadPiece[] | QuorateError {
   const disk = new DiskRequests();
   const reader = new SnapshotReader(disk, path, offset);
@@ -93,7 +93,7 @@ function find(model: DiskModel, clusterId = 77): FoundSnapshots | QuorateError {
 }
 
 describe('a snapshot', () => {
-  it('is read back as it was written, and its facts are found after a restart', () => {
+  it('is read back as it was written, and its metadata is found after a restart', () => {
     const model = new DiskModel();
     const content = state(3 * pieceBytesMax + 17);
     expect(write(model, content)).toBeNull();
@@ -110,7 +110,7 @@ describe('a snapshot', () => {
     expect(sameBytes(stateOf(read(model)), state(0))).toBe(true);
   });
 
-  it('with any byte flipped is refused by name', () => {
+  it('is rejected with snapshot-damaged if any byte is flipped', () => {
     const model = new DiskModel();
     write(model, state(300));
     const length = model.content(path).length;
@@ -126,7 +126,7 @@ describe('a snapshot', () => {
     }
   });
 
-  it('cut off anywhere is damaged, with pieces swapped as well; it stays where it is', () => {
+  it('is reported as corrupt, but not deleted, if it is truncated or reordered', () => {
     const model = new DiskModel();
     write(model, state(2 * pieceBytesMax));
     const whole = model.content(path);
@@ -148,7 +148,7 @@ describe('a snapshot', () => {
     expect(read(model)).toMatchObject({ code: 'snapshot-damaged' });
   });
 
-  it('is there wholly or not at all, wherever the power goes', () => {
+  it('is either complete or absent after a power loss at any point', () => {
     const content = state(2 * pieceBytesMax);
     let kept = 0;
     for (let operations = 0; operations < 14; operations++) {
@@ -180,7 +180,7 @@ describe('a snapshot', () => {
     expect(kept).toBeGreaterThan(0);
   });
 
-  it('fails by name where the disk is full or broken, and leaves nothing behind', () => {
+  it('fails with the error code of a full or broken disk, and leaves no temporary file', () => {
     for (const code of ['disk-full', 'short-write', 'disk-failed', 'disk-sync-failed'] as const) {
       for (let nth = 1; nth <= 6; nth++) {
         const model = new DiskModel();
@@ -193,8 +193,8 @@ describe('a snapshot', () => {
     }
   });
 
-  // One that has just come from the leader lies there before anything rests on it.
-  it('gives way to a newer one, and never to an older', () => {
+  // A snapshot from the leader is stored before anything depends on it.
+  it('is removed only if it is older than the given index', () => {
     const model = new DiskModel();
     for (const index of [10, 30, 20, 40]) write(model, state(10), { ...facts, index });
     write(model, state(10), { ...facts, group: 4, index: 5 });
@@ -217,7 +217,7 @@ describe('receiving a snapshot', () => {
   const { clusterId, group, index, term } = facts;
   const expected = { clusterId, group, index, term };
 
-  it('goes on after a broken connection where it stopped, and never takes a wrong piece', () => {
+  it('resumes after a broken connection, and never accepts a wrong frame', () => {
     const model = new DiskModel();
     const disk = new DiskRequests();
     const receiver = new SnapshotReceiver(disk, expected);
@@ -227,7 +227,7 @@ describe('receiving a snapshot', () => {
       expect(receiver.take(offset, broken)).toMatchObject({ code: 'snapshot-damaged' });
       expect(receiver.take(offset, bytes)).toBeNull();
     }
-    // Left out, and sent again.
+    // A frame after a gap is rejected, and a duplicate is ignored.
     expect(receiver.take(pieces[4]!.offset, pieces[4]!.bytes)).toMatchObject({
       code: 'snapshot-damaged',
     });
@@ -251,7 +251,7 @@ describe('receiving a snapshot', () => {
     expect(receiver.facts).toEqual(facts);
   });
 
-  it('refuses the header of another one', () => {
+  it('rejects the header of a different snapshot', () => {
     for (const other of [{ clusterId: 1 }, { group: 9 }, { index: 7 }, { term: 11 }]) {
       const receiver = new SnapshotReceiver(new DiskRequests(), { ...expected, ...other });
       const { offset, bytes } = pieces[0]!;
@@ -260,7 +260,7 @@ describe('receiving a snapshot', () => {
     }
   });
 
-  it('leaves nothing when it is given up, in the midst or after a restart', () => {
+  it('leaves no file after an abort or a restart', () => {
     const model = new DiskModel();
     const disk = new DiskRequests();
     const receiver = new SnapshotReceiver(disk, expected);
@@ -280,7 +280,7 @@ describe('receiving a snapshot', () => {
     expect(model.names.size).toBe(0);
   });
 
-  it('holds no more than a little that waits for the disk', () => {
+  it('bounds the data queued for the disk', () => {
     const receiver = new SnapshotReceiver(new DiskRequests(), expected);
     let taken = 0;
     for (const { offset, bytes } of pieces) {

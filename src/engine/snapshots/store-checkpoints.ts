@@ -19,11 +19,13 @@ import type { GroupLog } from '../log/group-log.ts';
 import { lowSpaceBytes } from '../log/settings.ts';
 import type { RestoreTarget } from './snapshot-restore.ts';
 
-/** What only the work on snapshots knows, or has to do. */
+/** The callbacks into `SnapshotWork`. */
 export interface SnapshotFiles {
-  /** The entry behind which the log is needed for a snapshot on its way, or infinity. */
+  /** The index after which a snapshot in progress still needs the log, or infinity. */
   neededFrom(group: GroupId): number;
-  /** The log begins at `firstIndex` now: a snapshot that does not lead up to it serves nobody. */
+  /** The index after which members that were sent a snapshot still need the log, or infinity. */
+  catchingUpFrom(group: GroupId, upTo: number): number;
+  /** The log now starts at `firstIndex`, so snapshots that do not reach it are obsolete. */
   compacted(group: GroupId, firstIndex: number): void;
 }
 
@@ -32,20 +34,27 @@ export function savedIndex(kept: Kept): number {
   return kept.mark()?.position.index ?? 0;
 }
 
+/** A group with fewer turns per tick has time to spare, so a preparation runs without pauses. */
+const busyTurnsPerTick = 8;
+/** A member that is catching up can make the log retain at most this multiple of `keptEntries`. */
+const catchUpFactorMax = 100;
+
 export class StoreCheckpoints {
   readonly #context: Context;
   readonly #files: SnapshotFiles;
-  /** Flushes under way, and who waits for their end. */
+  /** The flushes in flight, with the callbacks waiting for each. */
   readonly #flushing = new Map<Machine, (() => void)[]>();
-  /** Whose store had no room: not flushed again before the next tick. */
+  /** Machines whose store ran out of space. They are not flushed again before the next tick. */
   readonly #full = new Set<Machine>();
+  /** The machines that are preparing for a flush or snapshot, with their turns since the last tick. */
+  readonly #preparing = new WeakMap<Replica, { turns: number; isHurried: boolean }>();
 
   constructor(context: Context, files: SnapshotFiles) {
     this.#context = context;
     this.#files = files;
   }
 
-  /** Where the machine's store stands, if the log goes on from there; undefined if it does not. */
+  /** Returns the store's position if the log continues from it, and otherwise undefined. */
   resume(group: GroupLog, { machine, state }: RestoreTarget): Position | QuorateError | undefined {
     const mark = machine.kept?.mark();
     if (mark === undefined || mark.position.index < group.firstIndex() - 1) return undefined;
@@ -58,14 +67,16 @@ export class StoreCheckpoints {
     return mark.position;
   }
 
-  /** Calls `then` when no flush is under way: at once for a machine without a store. */
+  /**
+   * Calls `then` when no flush is in flight, which is immediately for a machine without a store.
+   */
   afterFlush(machine: Machine, then: () => void): void {
     const waiting = this.#flushing.get(machine);
     if (waiting === undefined) then();
     else waiting.push(then);
   }
 
-  /** A snapshot was restored into the machine: its store keeps it, before the log relies on that. */
+  /** Flushes a restored snapshot to the machine's store, before the log relies on it. */
   settle(
     group: GroupId,
     target: RestoreTarget,
@@ -77,7 +88,7 @@ export class StoreCheckpoints {
     else this.#flush(target, { group, index, term, configuration }, then);
   }
 
-  /** A turn has passed: flushes if it is time. False for a machine without a store. */
+  /** Starts a flush if one is due. Returns false for a machine without a store. */
   endOfTurn(replica: Replica, flushAfterBytes: number): boolean {
     const { machine, bytesSinceSnapshot } = replica;
     const { kept } = machine;
@@ -89,6 +100,7 @@ export class StoreCheckpoints {
       (kept.pressure?.() ?? 'little') !== 'little' ||
       ((machine.outdatedUpTo ?? 0) > 0 && savedIndex(kept) < machine.outdatedUpTo!);
     if (!due || this.#flushing.has(machine) || this.#full.has(machine)) return true;
+    if (!this.prepare(replica)) return true;
     const { id, appliedIndex: index, appliedTerm: term, configuration } = replica;
     replica.snapshotBegun();
     this.#flush(replica, { group: id, index, term, configuration }, (error) => {
@@ -100,12 +112,35 @@ export class StoreCheckpoints {
     return true;
   }
 
-  /** Time has passed: there may be room again. */
-  tick(): void {
-    this.#full.clear();
+  /**
+   * Runs a slice of the machine's preparation, and returns whether it is ready to be saved. A busy
+   * group adds no turns for this, so that requests do not compete with it for the processor.
+   */
+  prepare(replica: Replica): boolean {
+    if (replica.machine.kept?.prepare?.() !== true) {
+      this.#preparing.delete(replica);
+      return true;
+    }
+    const pace = this.#preparing.get(replica) ?? { turns: 0, isHurried: false };
+    this.#preparing.set(replica, pace);
+    pace.turns++;
+    if (pace.isHurried || replica.storeIsFull) replica.goOn();
+    return false;
   }
 
-  /** Nothing is lost, for the log has it all; what the member kept for such times is given up. */
+  /** Allows another flush of stores that were full, and speeds up slow preparations. */
+  tick(): void {
+    this.#full.clear();
+    for (const replica of this.#context.replicas.values()) {
+      const pace = this.#preparing.get(replica);
+      if (pace === undefined || pace.isHurried) continue;
+      pace.isHurried = pace.turns < busyTurnsPerTick;
+      pace.turns = 0;
+      if (pace.isHurried) replica.goOn();
+    }
+  }
+
+  /** Releases the disk reserve for a later retry. Nothing is lost, as the log has the entries. */
   #lacksRoom(machine: Machine): void {
     this.#full.add(machine);
     this.#context.log.giveRoom();
@@ -129,17 +164,25 @@ export class StoreCheckpoints {
     });
   }
 
-  /** Members that are a little behind still find their entries in the log. */
+  /** Compacts the log after a flush, retaining recent entries for lagging members. */
   #flushed(group: GroupId, index: number): void {
     const log = this.#context.log.group(group);
-    // A snapshot from the leader may have taken the log further meanwhile, or the group is gone.
+    // The group may have been removed, or a leader's snapshot may have advanced the log meanwhile.
     if (log === undefined || index < log.firstIndex()) return;
     const had = log.ownSnapshot !== undefined;
     const { log: all, settings } = this.#context;
     const retained = all.savesSpace
       ? { ...settings, keptBytes: Math.min(settings.keptBytes, lowSpaceBytes) }
       : settings;
-    const upTo = all.space === 'enough' ? log.needlessUpTo(index, retained) : index;
+    // Otherwise a member that installs slowly would need one snapshot after another.
+    const behind = index - this.#files.catchingUpFrom(group, index - retained.keptEntries);
+    const keptEntries = Math.min(
+      Math.max(retained.keptEntries, behind),
+      retained.keptEntries * catchUpFactorMax,
+    );
+    const { keptBytes } = retained;
+    const upTo =
+      all.space === 'enough' ? log.needlessUpTo(index, { keptEntries, keptBytes }) : index;
     log.compactTo(Math.min(upTo, this.#files.neededFrom(group)));
     if (had && log.ownSnapshot === undefined) this.#files.compacted(group, log.firstIndex());
   }

@@ -54,7 +54,7 @@ const txn = fc.record({
   failure: fc.array(operation, { maxLength: 4 }),
 });
 
-test('so are deletions and transactions', () => {
+test('decodes deletions and transactions like the library', () => {
   fc.assert(
     fc.property(deletion, txn, (ofDeletion, ofTxn) => {
       const aDeletion = create(pb.DeleteRangeRequestSchema, ofDeletion);
@@ -66,7 +66,7 @@ test('so are deletions and transactions', () => {
   );
 });
 
-test('transactions inside others, and operations without content, are unusual', () => {
+test('falls back for nested transactions and empty operations', () => {
   const inner = { request: { case: 'requestTxn' as const, value: {} } };
   for (const success of [[inner], [{}]]) {
     const outer = create(pb.TxnRequestSchema, { success });
@@ -74,7 +74,7 @@ test('transactions inside others, and operations without content, are unusual', 
   }
 });
 
-test('what the library writes is read by hand as the same message', () => {
+test("decodes the library's output to the same message", () => {
   fc.assert(
     fc.property(put, range, (ofPut, ofRange) => {
       const aPut = create(pb.PutRequestSchema, ofPut);
@@ -85,7 +85,7 @@ test('what the library writes is read by hand as the same message', () => {
   );
 });
 
-test('any bytes at all are left to the library, or read as it reads them', () => {
+test('arbitrary bytes either fall back or decode as the library does', () => {
   const field = fc
     .tuple(fc.constantFrom(10, 18, 24, 32, 40, 48, 56, 64, 72, 80), fc.uint8Array({ maxLength: 9 }))
     .map(([tag, rest]) => [tag, ...rest]);
@@ -93,7 +93,7 @@ test('any bytes at all are left to the library, or read as it reads them', () =>
     fc.uint8Array({ maxLength: 40 }),
     fc.array(field, { maxLength: 6 }).map((all) => Uint8Array.from(all.flat())),
   );
-  // Messages inside a message, cut and spoiled.
+  // Nested messages, truncated and corrupted.
   const spoiled = fc
     .tuple(txn, fc.nat(), fc.nat(255), fc.boolean())
     .map(([ofTxn, place, byte, cut]) => {
@@ -121,7 +121,7 @@ test('any bytes at all are left to the library, or read as it reads them', () =>
   );
 });
 
-test('negative and huge numbers, and bounds on revisions, are unusual', () => {
+test('falls back for negative or huge numbers and revision filters', () => {
   const lease = create(pb.PutRequestSchema, { lease: -1n });
   expect(decodePutRequest(toBinary(pb.PutRequestSchema, lease))).toBeUndefined();
   const huge = create(pb.RangeRequestSchema, { limit: 2n ** 62n });

@@ -7,7 +7,7 @@ import type * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
 
 const nothing: Uint8Array = new Uint8Array(0);
 
-/** Reads fields one after the other; `odd` once anything is not as usual. */
+/** Reads fields sequentially. Sets `odd` on any input that the fast path does not handle. */
 class FieldReader {
   odd = false;
   readonly #bytes: Uint8Array;
@@ -21,12 +21,12 @@ class FieldReader {
     return !this.odd && this.#at < this.#bytes.length;
   }
 
-  /** A tag of one byte, or any other byte. */
+  /** Reads one byte, usually a tag. */
   tag(): number {
     return this.#bytes[this.#at++]!;
   }
 
-  /** A number in 0 … 2^49 − 1, in up to seven bytes: larger and negative ones are unusual. */
+  /** Reads a varint of up to seven bytes (0 … 2^49 − 1). Larger or negative values set `odd`. */
   number(): number {
     let value = 0;
     for (let scale = 1; scale < 2 ** 49; scale *= 128) {
@@ -39,14 +39,14 @@ class FieldReader {
     return 0;
   }
 
-  /** A number that must be below `limit` to be usual. */
+  /** Reads a varint, and sets `odd` unless it is below `limit`. */
   small(limit: number): number {
     const value = this.number();
     if (value >= limit) this.odd = true;
     return value;
   }
 
-  /** A message inside this one: a reader of its own. */
+  /** Returns a reader for a nested message. */
   message(): FieldReader {
     return new FieldReader(this.bytes());
   }
@@ -65,7 +65,7 @@ class FieldReader {
   }
 }
 
-/** PutRequest; undefined if it is not of the usual form. */
+/** Decodes a PutRequest, or returns undefined to fall back to the generated code. */
 export function decodePutRequest(bytes: Uint8Array): pb.PutRequest | undefined {
   return readPut(new FieldReader(bytes));
 }
@@ -113,7 +113,7 @@ function readPut(reader: FieldReader): pb.PutRequest | undefined {
   };
 }
 
-/** RangeRequest; undefined if it is not of the usual form, such as one with bounds on revisions. */
+/** Decodes a RangeRequest, or returns undefined to fall back, as for revision filters. */
 export function decodeRangeRequest(bytes: Uint8Array): pb.RangeRequest | undefined {
   return readRange(new FieldReader(bytes));
 }
@@ -180,7 +180,7 @@ function readRange(reader: FieldReader): pb.RangeRequest | undefined {
   };
 }
 
-/** DeleteRangeRequest; undefined if it is not of the usual form. */
+/** Decodes a DeleteRangeRequest, or returns undefined to fall back. */
 export function decodeDeleteRangeRequest(bytes: Uint8Array): pb.DeleteRangeRequest | undefined {
   return readDeleteRange(new FieldReader(bytes));
 }
@@ -208,7 +208,7 @@ function readDeleteRange(reader: FieldReader): pb.DeleteRangeRequest | undefined
   return { $typeName: 'etcdserverpb.DeleteRangeRequest', key, rangeEnd, prevKv };
 }
 
-/** TxnRequest; undefined if it is not of the usual form, such as one with others inside it. */
+/** Decodes a TxnRequest, or returns undefined to fall back, as for nested transactions. */
 export function decodeTxnRequest(bytes: Uint8Array): pb.TxnRequest | undefined {
   const reader = new FieldReader(bytes);
   const compare: pb.Compare[] = [];
@@ -230,7 +230,7 @@ export function decodeTxnRequest(bytes: Uint8Array): pb.TxnRequest | undefined {
   return { $typeName: 'etcdserverpb.TxnRequest', compare, success, failure };
 }
 
-/** Exactly one field: an empty operation means something, and several are merged, elsewhere. */
+/** Requires exactly one field. The fallback handles empty operations and merges multiple fields. */
 function readOperation(reader: FieldReader): pb.RequestOp | undefined {
   if (!reader.more) return undefined;
   const tag = reader.tag();
@@ -291,7 +291,7 @@ function readCompare(reader: FieldReader): pb.Compare | undefined {
       case 0x40:
         targetUnion = { case: 'lease', value: BigInt(reader.number()) };
         break;
-      // The end of a range has a number of two bytes, 64.
+      // `range_end` is field 64, so its tag takes two bytes.
       case 0x82:
         if (reader.tag() !== 0x04) return undefined;
         rangeEnd = reader.bytes();

@@ -67,7 +67,7 @@ function same<Schema extends DescMessage>(
   expect(fromBinary(schema, encoded)).toEqual(message);
 }
 
-test('what is written by hand is read by the library as the same message', () => {
+test('the library decodes hand-encoded responses to the same message', () => {
   fc.assert(
     fc.property(
       header,
@@ -112,7 +112,7 @@ test('what is written by hand is read by the library as the same message', () =>
   );
 });
 
-test('so are the answers of transactions, with others inside them', () => {
+test('the library decodes hand-encoded transaction responses, including nested ones', () => {
   const inner = fc
     .tuple(fc.option(header, { nil: undefined }), fc.array(kv, { maxLength: 3 }), signed)
     .map(([of, kvs, count]) => {
@@ -141,7 +141,7 @@ test('so are the answers of transactions, with others inside them', () => {
   );
 });
 
-test('pairs that lie ready as bytes are sent as the objects that they stand for', () => {
+test('pre-encoded pairs are sent like the equivalent objects', () => {
   fc.assert(
     fc.property(
       facts,
@@ -170,7 +170,7 @@ test('pairs that lie ready as bytes are sent as the objects that they stand for'
   );
 });
 
-test('an answer without header, and an empty one', () => {
+test('encodes a response without a header, and an empty one', () => {
   const empty = create(pb.RangeResponseSchema, {});
   same(pb.RangeResponseSchema, empty, encodeRangeResponse(empty));
 });

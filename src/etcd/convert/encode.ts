@@ -5,6 +5,7 @@
  * A protobuf field is a varint tag followed by a varint or length-prefixed bytes. Nested messages
  * need their length first, so sizes are computed before writing. Zero values are omitted.
  */
+import { has } from '../../base/prototypes.ts';
 import { prefixBytes } from '../../grpc/frame.ts';
 import { roomBytes } from '../../mvcc/key-pages.ts';
 import { eachPair } from '../../mvcc/pair-bytes.ts';
@@ -12,10 +13,10 @@ import type { KeyValue } from '../../mvcc/request.ts';
 import type * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
 import type * as mvccpb from '../proto/gen/mvccpb/kv_pb.ts';
 
-/** Bytes of a 64-bit number as a varint; negative ones take ten. */
+/** The varint size of a 64-bit integer. Negative values take ten bytes. */
 function varintBytes(value: bigint): number {
   const exact = Number(value);
-  // Bit operations on whole numbers of 31 bits, which almost all are, cost next to nothing.
+  // Fast path: almost all values fit in 31 bits, where bitwise operators are cheap.
   if (exact >= 0 && exact < 2 ** 31) {
     return exact < 2 ** 7 ? 1 : exact < 2 ** 14 ? 2 : exact < 2 ** 21 ? 3 : exact < 2 ** 28 ? 4 : 5;
   }
@@ -32,17 +33,17 @@ function lengthBytes(length: number): number {
   return length < 128 ? 1 : length < 16_384 ? 2 : length < 2_097_152 ? 3 : length < 2 ** 28 ? 4 : 5;
 }
 
-/** A number with its tag of one byte, unless it is zero. */
+/** The size of a numeric field with a one-byte tag. Zero values are omitted. */
 const numberField = (value: bigint): number => (value === 0n ? 0 : 1 + varintBytes(value));
 const boolField = (value: boolean): number => (value ? 2 : 0);
 const bytesField = ({ length }: Uint8Array): number =>
   length === 0 ? 0 : 1 + lengthBytes(length) + length;
-/** A message with its tag and length, even if it is empty. */
+/** The size of a message field with its tag and length, which are written even if it is empty. */
 const messageField = (size: number): number => 1 + lengthBytes(size) + size;
 
 /**
- * Small messages of one moment lie side by side: a buffer for each costs more than what is written
- * into it. The shared ones are small, since one message that waits for its client keeps all of it.
+ * Small messages share a buffer, because allocating one each costs more than encoding. Shared
+ * buffers are small, because a single unsent message retains the whole buffer.
  */
 const sharedBytes = 16_384;
 const sharedMessageBytesMax = 1_024;
@@ -64,18 +65,18 @@ class FieldWriter {
   readonly buffer: Uint8Array;
   #at: number;
 
-  /** @param from where in the buffer it begins to write */
+  /** @param from the offset at which writing starts */
   constructor(buffer: Uint8Array, from = 0) {
     this.buffer = buffer;
     this.#at = from;
   }
 
-  /** For a message of that size, with room for gRPC's prefix before it. */
+  /** Creates a writer for a message of this size, reserving space for the gRPC prefix. */
   static ofSize(size: number): FieldWriter {
     return new FieldWriter(roomFor(prefixBytes + size), prefixBytes);
   }
 
-  /** What was written, without the room before it. */
+  /** The written bytes, without the reserved prefix. */
   get message(): Uint8Array {
     return this.buffer.subarray(prefixBytes, this.#at);
   }
@@ -110,13 +111,13 @@ class FieldWriter {
     this.#at += value.length;
   }
 
-  /** Fields that are bytes already. */
+  /** Writes pre-encoded fields. */
   raw(bytes: Uint8Array): void {
     this.buffer.set(bytes, this.#at);
     this.#at += bytes.length;
   }
 
-  /** Begins a message of that size. */
+  /** Writes the tag and length of a nested message. */
   open(tag: number, size: number): void {
     this.buffer[this.#at++] = tag;
     this.#varint(size);
@@ -132,11 +133,11 @@ class FieldWriter {
   }
 }
 
-/** Tag of a field of a number (kind 0), and of one with a length (kind 2). */
+/** Tags for varint fields (wire type 0) and length-delimited fields (wire type 2). */
 const varint = (field: number): number => field << 3;
 const delimited = (field: number): number => (field << 3) | 2;
 
-/** Who answers, in bytes: a member says the same two large numbers in every answer. */
+/** Caches the encoded cluster and member ids, which are the same in every response. */
 let lastMember: { clusterId: bigint; memberId: bigint; bytes: Uint8Array } = {
   clusterId: 0n,
   memberId: 0n,
@@ -144,7 +145,7 @@ let lastMember: { clusterId: bigint; memberId: bigint; bytes: Uint8Array } = {
 };
 
 function memberBytes({ clusterId, memberId }: pb.ResponseHeader): Uint8Array {
-  // Headers inside a transaction name nobody, and must not push the member out.
+  // Headers inside a transaction have no ids, and must not evict the cached ones.
   if (clusterId === 0n && memberId === 0n) return noBytes;
   if (lastMember.clusterId !== clusterId || lastMember.memberId !== memberId) {
     const writer = FieldWriter.ofSize(numberField(clusterId) + numberField(memberId));
@@ -206,30 +207,30 @@ function keyValuesField(kvs: readonly mvccpb.KeyValue[]): number {
   return size;
 }
 
-/** Pairs that are bytes already, with room before and behind them: see `mvcc/key-pages.ts`. */
+/** Pre-encoded pairs, with space reserved before and after them: see `mvcc/key-pages.ts`. */
 const pairsOf = new WeakMap<object, Uint8Array>();
 
-/** Says that the pairs of an answer are at hand as bytes; they are then sent in that buffer. */
+/** Attaches pre-encoded pairs to a response, which is then sent from that buffer. */
 export function keepPairs(response: pb.RangeResponse, bytes: Uint8Array): void {
   pairsOf.set(response, bytes);
 }
 
-/** Those pairs, one by one, where they are at hand as bytes. */
+/** Iterates over a response's pre-encoded pairs, if it has any. */
 export function pairsIn(response: object): Iterable<KeyValue> | undefined {
   const bytes = pairsOf.get(response);
   return bytes && eachPair(bytes, roomBytes, bytes.length - roomBytes);
 }
 
-/** What ranges over many keys hold in an answer; 0 for all others. */
+/** The bytes that a response holds for large ranges, or 0 if it has none. */
 export function largeBytesOf(response: object): number {
-  if (!('responses' in response)) {
+  if (!has(response, 'responses')) {
     return pairsOf.get(response)?.length ?? 0;
   }
   const { responses } = response as pb.TxnResponse;
   return responses.reduce((sum, { response: { value } }) => sum + largeBytesOf(value ?? {}), 0);
 }
 
-/** Writes what surrounds the pairs where room was left for it. */
+/** Writes the other fields into the space reserved around the pairs. */
 function surround({ header, more, count }: pb.RangeResponse, bytes: Uint8Array): Uint8Array {
   const from = roomBytes - headerField(header);
   writeHeader(new FieldWriter(bytes, from), header);
@@ -239,13 +240,13 @@ function surround({ header, more, count }: pb.RangeResponse, bytes: Uint8Array):
   return bytes.subarray(from, behind.at);
 }
 
-/** RangeResponse. */
+/** Encodes a RangeResponse. */
 export function encodeRangeResponse(response: pb.RangeResponse): Uint8Array {
   const pairs = pairsOf.get(response);
   if (pairs !== undefined) return surround(response, pairs);
   const { header, kvs, more, count } = response;
   let size = headerField(header) + boolField(more) + numberField(count);
-  // Worked out once for each, since there may be thousands.
+  // Compute each size only once, since there may be thousands.
   const sizes = new Uint32Array(kvs.length);
   for (let at = 0; at < kvs.length; at++) {
     const each = keyValueSize(kvs[at]!);
@@ -260,7 +261,7 @@ export function encodeRangeResponse(response: pb.RangeResponse): Uint8Array {
   return writer.message;
 }
 
-/** PutResponse. */
+/** Encodes a PutResponse. */
 export function encodePutResponse({ header, prevKv }: pb.PutResponse): Uint8Array {
   const writer = FieldWriter.ofSize(headerField(header) + keyValueField(prevKv));
   writeHeader(writer, header);
@@ -268,7 +269,7 @@ export function encodePutResponse({ header, prevKv }: pb.PutResponse): Uint8Arra
   return writer.message;
 }
 
-/** DeleteRangeResponse. */
+/** Encodes a DeleteRangeResponse. */
 export function encodeDeleteRangeResponse(response: pb.DeleteRangeResponse): Uint8Array {
   const { header, deleted, prevKvs } = response;
   const size = headerField(header) + numberField(deleted) + keyValuesField(prevKvs);
@@ -279,7 +280,7 @@ export function encodeDeleteRangeResponse(response: pb.DeleteRangeResponse): Uin
   return writer.message;
 }
 
-/** The field of a ResponseOp for each kind of answer. */
+/** The ResponseOp field number for each response type. */
 const operationFields = {
   responseRange: 1,
   responsePut: 2,
@@ -302,7 +303,7 @@ function encodeOperationResponse({ response }: pb.ResponseOp): Uint8Array {
   }
 }
 
-/** TxnResponse. The answers in it are bytes first, for some of them are that already. */
+/** Encodes a TxnResponse. Nested responses are encoded first, since some are pre-encoded. */
 export function encodeTxnResponse({ header, succeeded, responses }: pb.TxnResponse): Uint8Array {
   const inner = responses.map(encodeOperationResponse);
   let size = headerField(header) + boolField(succeeded);
@@ -330,7 +331,7 @@ function eventSize({ type, kv, prevKv }: mvccpb.Event): number {
   return boolField(type !== 0) + keyValueField(kv) + keyValueField(prevKv);
 }
 
-/** The events of a WatchResponse, as they stand in it: many watches may be told the same. */
+/** Encodes the events of a WatchResponse separately, so that many watchers can share them. */
 export function encodeEvents(events: readonly mvccpb.Event[]): Uint8Array {
   if (events.length === 0) return noBytes;
   let size = 0;
@@ -338,7 +339,7 @@ export function encodeEvents(events: readonly mvccpb.Event[]): Uint8Array {
   const writer = new FieldWriter(new Uint8Array(size));
   for (const event of events) {
     writer.open(delimited(11), eventSize(event));
-    // The only type beside zero is a deletion, which is one.
+    // The only non-zero event type is DELETE, which is 1.
     writer.bool(varint(1), event.type !== 0);
     if (event.kv !== undefined) writeKeyValue(writer, 2, event.kv);
     if (event.prevKv !== undefined) writeKeyValue(writer, 3, event.prevKv);
@@ -346,7 +347,7 @@ export function encodeEvents(events: readonly mvccpb.Event[]): Uint8Array {
   return writer.buffer;
 }
 
-/** A WatchResponse whose events may be at hand as bytes: see {@link encodeEvents}. */
+/** A WatchResponse whose events may be pre-encoded: see {@link encodeEvents}. */
 export interface EncodableWatchResponse extends pb.WatchResponse {
   readonly encodedEvents?: Uint8Array;
 }
@@ -354,7 +355,7 @@ export interface EncodableWatchResponse extends pb.WatchResponse {
 const text = new TextEncoder();
 const noBytes = new Uint8Array(0);
 
-/** The header of the last answer of a watch, as bytes: all watches of a turn have the same. */
+/** Caches the last encoded header, which all watch responses of one turn share. */
 let lastHeader: { header: pb.ResponseHeader | undefined; bytes: Uint8Array } = {
   header: undefined,
   bytes: noBytes,
@@ -369,7 +370,7 @@ function headerBytes(header: pb.ResponseHeader | undefined): Uint8Array {
   return lastHeader.bytes;
 }
 
-/** WatchResponse. Headers are taken to be what they were when the same object was last seen. */
+/** Encodes a WatchResponse. Headers are cached by identity, so they must not be mutated. */
 export function encodeWatchResponse(response: EncodableWatchResponse): Uint8Array {
   const { watchId, created, canceled, compactRevision, fragment } = response;
   const header = headerBytes(response.header);

@@ -21,12 +21,12 @@ const sortOrders: readonly SortOrder[] = ['none', 'ascend', 'descend'];
 const sortTargets: readonly SortTarget[] = ['key', 'version', 'create', 'mod', 'value'];
 const compareResults: readonly CompareResult[] = ['equal', 'greater', 'less', 'not-equal'];
 
-/** How deep transactions may lie in transactions. */
+/** The maximum nesting depth of transactions. */
 const depthMax = 64;
 
-/** An exact number for 64 bits: clamped to ±(2^53 − 1). */
+/** Converts a 64-bit integer to a number, clamped to ±(2^53 − 1). */
 export function exact(value: bigint): number {
-  // Most are left out, and to convert one is a call into V8's runtime.
+  // Most fields are unset, and converting a bigint calls into V8's runtime.
   if (value === 0n) return 0;
   return Math.min(Math.max(Number(value), Number.MIN_SAFE_INTEGER), Number.MAX_SAFE_INTEGER);
 }
@@ -41,7 +41,7 @@ export function rangeRequest(request: pb.RangeRequest): RangeRequest {
     type: 'range',
     key: request.key,
     rangeEnd: request.rangeEnd,
-    // Less than one is no limit.
+    // A limit below 1 means no limit.
     limit: Math.max(0, exact(request.limit)),
     revision: exact(request.revision),
     sortOrder,
@@ -65,7 +65,7 @@ export function deleteRangeRequest(request: pb.DeleteRangeRequest): DeleteRangeR
   return { type: 'delete-range', key, rangeEnd, prevKv };
 }
 
-/** Whether all that a transaction reads may be answered locally: etcd's rule for one without writes. */
+/** Whether a transaction may be served locally, by etcd's rule for read-only transactions. */
 export function isSerializable(request: pb.TxnRequest): boolean {
   return request.success.every(isSerializableRange) && request.failure.every(isSerializableRange);
 }
@@ -107,8 +107,8 @@ function operationOf({ request }: pb.RequestOp, depth: number): TxnOperation {
 }
 
 /**
- * An operation without content. Etcd says "key not found" to it, but only when its turn comes in
- * checking the transaction; so does this, when its key is looked at.
+ * A placeholder for an empty operation. etcd rejects one with "key not found", but only when
+ * validation reaches it. This one fails the same way when its key is checked.
  */
 const emptyOperation: DeleteRangeRequest = {
   type: 'delete-range',
@@ -127,7 +127,7 @@ function compareOf({ key, rangeEnd, result, target, targetUnion }: pb.Compare): 
   return { key, rangeEnd, result: found, operand: operandOf(target, targetUnion) };
 }
 
-/** What is compared with: zero, or nothing, where the request does not say. */
+/** The operand of a comparison. Defaults to zero or empty if the request omits it. */
 function operandOf(
   target: pb.Compare_CompareTarget | number,
   union: pb.Compare['targetUnion'],

@@ -20,7 +20,7 @@ import * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
 import * as mvccpb from '../proto/gen/mvccpb/kv_pb.ts';
 import { keepPairs } from './encode.ts';
 
-/** Makes headers; the revision may be given, and is the member's current one otherwise. */
+/** Creates a response header. The revision defaults to the member's current one. */
 export function headerOf(facts: HeaderFacts, revision = facts.revision): pb.ResponseHeader {
   return {
     $typeName: 'etcdserverpb.ResponseHeader',
@@ -31,7 +31,7 @@ export function headerOf(facts: HeaderFacts, revision = facts.revision): pb.Resp
   };
 }
 
-/** The header of answers that say nothing of keys: its revision is 0. */
+/** The header of responses that do not involve keys. Its revision is 0. */
 export function clusterHeader(facts: HeaderFacts): pb.ResponseHeader {
   return create(pb.ResponseHeaderSchema, {
     clusterId: facts.clusterId,
@@ -51,7 +51,8 @@ function innerHeader(revision: number): pb.ResponseHeader {
 }
 
 export function keyValueOf(kv: KeyValue): mvccpb.KeyValue {
-  // A literal, since making it by the schema costs more than all the rest of the answer.
+  // An object literal, because creating it from the schema costs more than the rest of the
+  // response.
   return {
     $typeName: 'mvccpb.KeyValue',
     key: kv.key,
@@ -83,7 +84,7 @@ export function rangeResponse(
     const message: pb.RangeResponse = {
       $typeName: 'etcdserverpb.RangeResponse',
       header,
-      // Who sends it as bytes does not look.
+      // Decoded lazily: sending the pre-encoded bytes does not read this.
       get kvs() {
         return response.kvs.map(keyValueOf);
       },
@@ -148,7 +149,7 @@ function operationResponse(inner: TxnOperationResponse): pb.ResponseOp {
   return { $typeName: 'etcdserverpb.ResponseOp', response };
 }
 
-/** As etcd tells that there is no quota, which here is an infinite one. */
+/** The quota as etcd reports it. "No quota" is Infinity internally. */
 export function toldQuota(quotaBytes: number): number {
   return Number.isFinite(quotaBytes) ? quotaBytes : -1;
 }

@@ -40,7 +40,7 @@ const facts = fc.record({
   revision: number,
 });
 
-test('answers that share header and events are read by the library as what they say', () => {
+test('responses that share a header and events decode correctly', () => {
   const step = fc.record({ response, facts, again: fc.boolean() });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 6 }), (steps) => {
@@ -48,7 +48,7 @@ test('answers that share header and events are read by the library as what they 
       const answers = new WatchAnswers({ header: () => present! });
       let before: WatchResponse | undefined;
       for (const each of steps) {
-        // What was told to one is told to another, of the same header or a later one.
+        // Send the same events to another watcher, with the same header or a later one.
         const told: WatchResponse =
           each.again && before !== undefined
             ? { ...before, watchId: each.response.watchId }

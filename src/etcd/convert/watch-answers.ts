@@ -12,7 +12,7 @@ import { eventOf, headerOf } from './responses.ts';
 
 const none: readonly KeyEvent[] = [];
 
-/** An answer; objects are made of its events only if somebody looks. */
+/** A watch response whose event objects are created lazily. */
 class WatchAnswer implements EncodableWatchResponse {
   readonly $typeName = 'etcdserverpb.WatchResponse';
   readonly header: pb.ResponseHeader;
@@ -43,7 +43,7 @@ class WatchAnswer implements EncodableWatchResponse {
   }
 }
 
-/** Makes answers, and remembers what the last one shares with the next. */
+/** Builds watch responses, caching what consecutive ones share. */
 export class WatchAnswers {
   readonly #kv: Pick<Kv, 'header'>;
   #header: pb.ResponseHeader | undefined;
@@ -56,7 +56,7 @@ export class WatchAnswers {
     this.#kv = kv;
   }
 
-  /** The message of one response. */
+  /** Converts one response to its protobuf message. */
   of(response: WatchResponse): pb.WatchResponse {
     return new WatchAnswer(response, this.#headerOf(response), this.#eventsOf(response));
   }
@@ -72,7 +72,7 @@ export class WatchAnswers {
     ) {
       this.#revision = revision;
       this.#term = facts.raftTerm;
-      // The revision says how far the watch has come, which may be nowhere yet.
+      // The revision is the watch's progress, which may still be 0.
       this.#header = { ...headerOf(facts), revision: BigInt(revision) };
     }
     return this.#header;

@@ -15,8 +15,8 @@ const memberEvents = new Set([
 ]);
 
 /**
- * A test for what a stream asks for: kinds separated by commas, each `*`, `member-join` and its
- * like, `user`, `query`, or `user:NAME` and `query:NAME`. Undefined if a kind is not known.
+ * Parses a stream's event filter: a comma-separated list of `*`, `member-join` and the other member
+ * events, `user`, `query`, `user:NAME` or `query:NAME`. Returns undefined if a kind is unknown.
  */
 export function eventFilter(kinds: string): ((event: AgentEvent) => boolean) | undefined {
   const wanted = new Set<string>();
@@ -37,16 +37,16 @@ export function eventFilter(kinds: string): ((event: AgentEvent) => boolean) | u
   };
 }
 
-/** What `members-filtered` asks for; each an expression that must match as a whole. */
+/** The filter of `members-filtered`. Each regular expression must match the entire value. */
 export interface MemberFilter {
   readonly tags: ReadonlyMap<string, string>;
-  /** Empty: any. */
+  /** Empty matches any status. */
   readonly status: string;
-  /** Empty: any. */
+  /** Empty matches any name. */
   readonly name: string;
 }
 
-/** The members that pass. Throws `invalid-config` for what is no regular expression. */
+/** Returns the matching members. Throws `invalid-config` for an invalid regular expression. */
 export function filterMembers(
   members: readonly Member[],
   filter: MemberFilter,

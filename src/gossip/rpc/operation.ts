@@ -11,18 +11,18 @@ type KeyRequest = Extract<
   { command: 'install-key' | 'use-key' | 'remove-key' | 'list-keys' }
 >;
 
-/** A request that is not answered at once. */
+/** A request that completes asynchronously. */
 export type LongRequest =
   | KeyRequest
   | Extract<RpcRequest, { command: 'join' | 'force-leave' | 'leave' }>;
 
-/** What to answer: an error, empty if there is none, and a body where clients expect one. */
+/** A reply: an error message (empty on success), and a body if the client expects one. */
 export interface LongReply {
   readonly error: string;
   readonly body?: RpcBody;
 }
 
-/** Carries out `request`; never rejects. Errors too come with a body where clients expect one. */
+/** Executes `request` and never rejects. Errors also include a body if the client expects one. */
 export async function operate(agent: RpcAgent, request: LongRequest): Promise<LongReply> {
   switch (request.command) {
     case 'join':
@@ -78,7 +78,7 @@ function keyOperation(
   return { kind: kinds[request.command], key: decodeBase64(request.key) };
 }
 
-/** The bytes of a key. Throws `invalid-config` unless they are 16, 24 or 32 in base64. */
+/** Decodes a base64 key. Throws `invalid-config` unless it has 16, 24 or 32 bytes. */
 export function decodeBase64(text: string): Uint8Array {
   let binary: string;
   try {
@@ -100,7 +100,7 @@ function failureOf(outcome: KeysOutcome): string {
   return '';
 }
 
-/** What an error says, for the other end of a wire. */
+/** Returns the error message to send to the client. */
 export function messageOf(error: unknown): string {
   return isError(error) ? error.message : String(error);
 }

@@ -8,7 +8,7 @@ import type { Coordinate } from '../../swim/coordinate.ts';
 import { parseIp } from '../../swim/wire/ip.ts';
 import { MsgpackWriter } from '../../swim/wire/msgpack-writer.ts';
 
-/** What a client gets: the answer to its request, or a record of a stream that it opened. */
+/** The body of a response, or of a record in a stream that the client opened. */
 export type RpcBody =
   | { readonly type: 'members'; readonly members: readonly Member[] }
   | { readonly type: 'joined'; readonly count: number }
@@ -42,7 +42,7 @@ export type RpcBody =
 /** The result of a keyring operation. */
 export type KeysOutcome = Extract<Outcome, { type: 'keys' }>;
 
-/** Figures by section and name, all in words, as `serf info` prints them. */
+/** Statistics by section and name, as the strings that `serf info` prints. */
 export type Stats = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
 /** A header, followed by a body if there is one. */

@@ -8,10 +8,10 @@
 import { type MsgpackReader, textOf } from '../../swim/wire/msgpack-reader.ts';
 import { WireError } from '../../swim/wire/wire-error.ts';
 
-/** The longest text or payload that is taken from a client, in bytes. */
+/** The maximum size of a string or payload from a client, in bytes. */
 const rawBytesMax = 64 * 1024;
 
-/** The most items of one list or map in a request. */
+/** The maximum number of items in a list or map of a request. */
 const itemsMax = 4_096;
 
 /** A request, by command. */
@@ -58,12 +58,15 @@ export type RpcRequest =
   | { readonly command: 'get-coordinate'; readonly node: string }
   | { readonly command: 'leave' };
 
-/** A request with its number, or the name of a command that is not known. */
+/** A request with its sequence number, or the name of an unknown command. */
 export type ReadRequest =
   | { readonly seq: number; readonly request: RpcRequest }
   | { readonly seq: number; readonly unknown: string };
 
-/** Reads header and body. Throws `NeedMoreBytes` if not all is there, another `WireError` if wrong. */
+/**
+ * Reads a header and body. Throws `NeedMoreBytes` if they are incomplete, or another `WireError` if
+ * they are malformed.
+ */
 export function readRequest(reader: MsgpackReader): ReadRequest {
   const header = readFields(reader, { Command: text, Seq: whole });
   const seq = header.Seq ?? 0;
@@ -163,7 +166,7 @@ function readKey(reader: MsgpackReader): string {
 
 type Readers = Readonly<Record<string, (reader: MsgpackReader) => unknown>>;
 
-/** Reads a map: the fields asked for by their readers, all others passed over. */
+/** Reads a map, decoding the fields that have a reader and skipping the rest. */
 function readFields<R extends Readers>(
   reader: MsgpackReader,
   readers: R,
@@ -182,7 +185,7 @@ function text(reader: MsgpackReader): string {
   return textOf(bytes(reader));
 }
 
-/** A copy: the buffer that is read from goes on to be used. */
+/** Returns a copy, because the input buffer is reused. */
 function bytes(reader: MsgpackReader): Uint8Array {
   const raw = reader.raw();
   if (raw.length > rawBytesMax) throw new WireError('string-too-long');

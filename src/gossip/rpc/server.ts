@@ -12,38 +12,38 @@ import type { Address, Listener, Stream, Streams } from '../../ports/streams.ts'
 import type { RpcAgent } from './agent.ts';
 import { RpcSession } from './session.ts';
 
-/** Clients at once. */
+/** The maximum number of concurrent clients. */
 const connectionsMax = 64;
 
-/** How long a client may take to take its last answers when the server closes. */
+/** How long a client has to read its last responses when the server closes. */
 const lingerMs = 1_000;
 
-/** What may wait for a slow client, in bytes. */
+/** The maximum number of bytes buffered for a slow client. */
 const bufferedBytesMax = 8 * 1024 * 1024;
 
-/** What the server needs. */
+/** The options and dependencies of the RPC server. */
 export interface RpcServerOptions {
   readonly agent: RpcAgent;
   readonly address: Address;
-  /** Clients must show this key; none: everybody is served. */
+  /** The key that clients must present. If absent, no authentication is required. */
   readonly authKey?: string | undefined;
   readonly streams: Streams;
   readonly crypto: Crypto;
   readonly patterns: Patterns;
   readonly clock: Clock;
-  /** The listener failed for good. */
+  /** Called when the listener fails permanently. */
   readonly failed: (error: QuorateError) => void;
 }
 
 /** A running server. */
 export interface RpcServer {
-  /** Where it listens, with the port that it was given. */
+  /** The listening address, with the port that was actually bound. */
   readonly address: Address;
-  /** Closes all connections, after what was written has left, and frees the port. */
+  /** Flushes and closes all connections, and frees the port. */
   close(): Promise<void>;
 }
 
-/** Starts to serve. Rejects with the codes of {@link Streams.listen}. */
+/** Starts the server. Rejects with the codes of {@link Streams.listen}. */
 export function serveRpc(options: RpcServerOptions): Promise<RpcServer> {
   const { crypto, authKey } = options;
   const open = new Set<Stream>();
@@ -98,7 +98,7 @@ export function serveRpc(options: RpcServerOptions): Promise<RpcServer> {
   });
 }
 
-/** Compared by digest, so that not even the key's length shows in the time taken. */
+/** Keys are compared by digest, so that timing does not reveal even their length. */
 function digest(crypto: Crypto, key: string): Uint8Array {
   return crypto.sha256(new TextEncoder().encode(key));
 }

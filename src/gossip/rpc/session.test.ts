@@ -1,4 +1,4 @@
-/** The conversation with a client of Serf's agent RPC, against an agent that only writes down. */
+/** Serf's agent RPC protocol, tested against a fake agent that records its calls. */
 import { describe, expect, test } from 'vitest';
 import { re2Patterns } from '../../platform/re2-patterns.ts';
 import type { Member } from '../../swim/api.ts';
@@ -154,7 +154,7 @@ class Client {
     this.#listener(event);
   }
 
-  /** Sends a request in pieces of one byte, and returns what has been answered since. */
+  /** Sends a request one byte at a time, and returns the replies received since the last call. */
   async ask(command: string, seq: number, body?: Record<string, Field>): Promise<unknown[]> {
     const bytes = encode({ Command: command, Seq: seq }, ...(body === undefined ? [] : [body]));
     for (const byte of bytes) this.session.receive(Uint8Array.of(byte));
@@ -170,8 +170,8 @@ class Client {
 
 const fine = (seq: number) => ({ Error: '', Seq: seq });
 
-describe('before anything else', () => {
-  test('comes a handshake, once, in version 1', async () => {
+describe('a new connection', () => {
+  test('requires exactly one handshake, with version 1', async () => {
     const hasty = new Client();
     expect(await hasty.ask('members', 1)).toEqual([{ Error: 'Handshake required', Seq: 1 }]);
     expect(hasty.closed).toBe(true);
@@ -185,7 +185,7 @@ describe('before anything else', () => {
     ]);
   });
 
-  test('comes the key, where the agent has one', async () => {
+  test('requires the auth key if the agent has one', async () => {
     const client = await new Client('secret').shake();
     expect(await client.ask('members', 2)).toEqual([{ Error: 'Authentication required', Seq: 2 }]);
     expect(await client.ask('auth', 3, { AuthKey: 'guess' })).toEqual([
@@ -238,7 +238,7 @@ describe('requests', () => {
     ]);
   });
 
-  test('members, filtered by whole expressions', async () => {
+  test('members are filtered by anchored regular expressions', async () => {
     const client = await new Client().shake();
     const reply = await client.ask('members-filtered', 2, { Status: 'a.*', Name: '', Tags: {} });
     expect(reply).toMatchObject([fine(2), { Members: [{ Name: 'a', Status: 'alive' }] }]);
@@ -255,7 +255,7 @@ describe('requests', () => {
     ).toHaveLength(1);
   });
 
-  test('what is not known ends the connection', async () => {
+  test('an unknown command closes the connection', async () => {
     const client = await new Client().shake();
     expect(await client.ask('constructor', 2)).toEqual([{ Error: 'Unsupported command', Seq: 2 }]);
     expect(client.closed).toBe(true);
@@ -269,7 +269,7 @@ describe('requests', () => {
 });
 
 describe('streams', () => {
-  test('bear the number of their request, until stopped', async () => {
+  test('carry the sequence number of their request until stopped', async () => {
     const client = await new Client().shake();
     expect(await client.ask('stream', 2, { Type: 'member-join,user:deploy,query' })).toEqual([
       fine(2),
@@ -305,7 +305,7 @@ describe('streams', () => {
     expect(client.replies).toEqual([]);
   });
 
-  test('a query ends with a record that says so', async () => {
+  test('a query ends with a done record', async () => {
     const client = await new Client().shake();
     client.answers = [
       { type: 'ack', from: 'b' },
@@ -322,7 +322,7 @@ describe('streams', () => {
     ]);
   });
 
-  test('one monitor a client', async () => {
+  test('a client can have only one monitor', async () => {
     const client = await new Client().shake();
     expect(await client.ask('monitor', 2, { LogLevel: 'debug' })).toEqual([
       fine(2),
@@ -337,7 +337,7 @@ describe('streams', () => {
     ]);
   });
 
-  test('all kinds of events have a filter, and nothing else has', () => {
+  test('filters accept every event kind and reject unknown kinds', () => {
     const kinds = ['', '*', 'user', 'query', 'user:x', 'query:x', 'member-reap, member-update'];
     for (const kind of kinds) expect(eventFilter(kind)).toBeDefined();
     for (const kind of ['x', 'member-join:x', 'user,']) expect(eventFilter(kind)).toBeUndefined();

@@ -5,7 +5,9 @@
  * Stream records carry the sequence number of the request that opened the stream. Error messages
  * match Serf's.
  */
+
 import { QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Patterns } from '../../ports/patterns.ts';
 import type { LogLevel, QueryKey } from '../../swim/api.ts';
@@ -18,11 +20,11 @@ import { messageOf, operate } from './operation.ts';
 import { encodeReply, type RpcBody } from './reply.ts';
 import { type ReadRequest, type RpcRequest, readRequest } from './request.ts';
 
-/** What a session needs. */
+/** The dependencies of a session. */
 export interface SessionOptions {
   readonly agent: RpcAgent;
   readonly patterns: Patterns;
-  /** Whether a key is right; undefined if none is needed. */
+  /** Validates an auth key. Undefined if no authentication is required. */
   readonly checkAuthKey: ((key: string) => boolean) | undefined;
   readonly send: (bytes: Uint8Array) => void;
   /** Flush, then close the connection. */
@@ -32,13 +34,13 @@ export interface SessionOptions {
 /** The largest request, header included, in bytes. */
 const requestBytesMax = 1024 * 1024;
 
-/** Streams and queries that one client may have open. */
+/** The maximum number of open streams and queries per client. */
 const streamsMax = 64;
 
-/** Queries of others that one client may still answer. */
+/** The maximum number of incoming queries awaiting one client's response. */
 const pendingQueriesMax = 1_024;
 
-/** A client's part of the agent. */
+/** The state of one RPC client connection. */
 export class RpcSession {
   readonly #options: SessionOptions;
   readonly #agent: RpcAgent;
@@ -47,7 +49,7 @@ export class RpcSession {
   #shaken = false;
   #authorized: boolean;
   #closed = false;
-  /** What ends each stream and query, by the number of the request that opened it. */
+  /** Cancels each open stream or query, by the sequence number of its request. */
   readonly #streams = new Map<number, Cancel>();
   #monitoring: number | undefined;
   readonly #pendingQueries = new Map<number, QueryKey>();
@@ -59,7 +61,7 @@ export class RpcSession {
     this.#authorized = options.checkAuthKey === undefined;
   }
 
-  /** Takes in bytes of the client. */
+  /** Processes bytes received from the client. */
   receive(bytes: Uint8Array): void {
     if (this.#closed) return;
     const buffer = new Uint8Array(this.#buffer.length + bytes.length);
@@ -89,7 +91,7 @@ export class RpcSession {
     this.#buffer = buffer.slice(offset);
   }
 
-  /** The connection is gone: ends all streams. */
+  /** Ends all streams after the connection has closed. */
   closed(): void {
     this.#closed = true;
     this.#buffer = new Uint8Array(0);
@@ -109,7 +111,7 @@ export class RpcSession {
 
   #serve(read: ReadRequest): void {
     const { seq } = read;
-    const command = 'request' in read ? read.request.command : read.unknown;
+    const command = has(read, 'request') ? read.request.command : read.unknown;
     if (!this.#shaken && command !== 'handshake') {
       this.#reply(seq, 'Handshake required');
       this.#hangUp();
@@ -119,9 +121,9 @@ export class RpcSession {
       this.#reply(seq, 'Authentication required');
       return;
     }
-    if ('unknown' in read) {
+    if (has(read, 'unknown')) {
       this.#reply(seq, 'Unsupported command');
-      // Whether a body follows is not known, so the rest of the stream has no meaning.
+      // We cannot tell whether a body follows, so the rest of the stream cannot be parsed.
       this.#hangUp();
       return;
     }
@@ -206,7 +208,7 @@ export class RpcSession {
     this.#reply(seq);
   }
 
-  /** Carries out what is over at once. */
+  /** Runs a synchronous command and sends its reply. */
   #try(seq: number, action: () => void): void {
     try {
       action();
@@ -259,7 +261,7 @@ export class RpcSession {
     const id = ++this.#lastQueryId;
     this.#pendingQueries.set(id, event.key);
     if (this.#pendingQueries.size > pendingQueriesMax) {
-      // The oldest is the likeliest to be past its deadline.
+      // Evict the oldest query, which is the most likely to have expired.
       const oldest = this.#pendingQueries.keys().next().value;
       if (oldest !== undefined) this.#pendingQueries.delete(oldest);
     }

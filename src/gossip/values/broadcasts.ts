@@ -9,7 +9,7 @@
 import { type Entry, type EntryKey, encodeEntry } from './entry.ts';
 import { deltaOverheadBytes } from './message.ts';
 
-/** How many entries one delta may carry, so that its count takes one byte. */
+/** The maximum number of entries per delta, so that the count fits in one byte. */
 const entriesPerDeltaMax = 127;
 
 interface Broadcast {
@@ -18,26 +18,26 @@ interface Broadcast {
   sends: number;
 }
 
-/** The queue of fresh entries. */
+/** The queue of recent entries to gossip. */
 export class Broadcasts {
   readonly #queue = new Map<string, Broadcast>();
 
-  /** How many entries are still being spread. */
+  /** The number of entries still being gossiped. */
   get size(): number {
     return this.#queue.size;
   }
 
-  /** Spreads `entry` in place of an older one under its key. */
+  /** Queues `entry`, replacing any older entry with the same key. */
   add(entry: Entry): void {
     const id = idOf(entry);
-    // Deleted first, so that the newest stands last, where the scan below finds it among equals.
+    // Delete first, so that the entry moves to the end, where the scan below finds it on a tie.
     this.#queue.delete(id);
     this.#queue.set(id, { entry, bytes: encodeEntry(entry).length, sends: 0 });
   }
 
   /**
-   * The entries for one message to one member: those that fit into `bytesMax`, or a single larger
-   * one, which then needs a stream. Counts them as sent and drops those sent `sendsMax` times.
+   * Returns the entries for one message: as many as fit in `bytesMax`, or a single larger one,
+   * which needs a stream. Counts them as sent, and drops those sent `sendsMax` times.
    */
   take(bytesMax: number, sendsMax: number): Entry[] {
     const waiting = [...this.#queue].sort(([, a], [, b]) => a.sends - b.sends);

@@ -25,7 +25,7 @@ const shareable = fc.letrec((tie) => ({
   ),
 })).value;
 
-test('every shareable value comes back as it was', () => {
+test('every shareable value round-trips', () => {
   fc.assert(
     fc.property(shareable, (value) => {
       expect(decodeValue(encodeValue(value))).toStrictEqual(value);
@@ -41,7 +41,7 @@ test('a key named __proto__ stays a key', () => {
   expect(back.polluted).toBeUndefined();
 });
 
-test('what would come back as something else is refused', () => {
+test('values that would not round-trip are rejected', () => {
   const refused = [() => 1, Symbol('s'), new (class Account {})(), /x/, new Error('no')];
   for (const value of refused) {
     expect(() => encodeValue(value)).toThrow(
@@ -53,7 +53,7 @@ test('what would come back as something else is refused', () => {
   expect(() => encodeValue(cycle)).toThrow('nested deeper');
 });
 
-test('any bytes are decoded or refused, whatever they announce', () => {
+test('arbitrary bytes are decoded or rejected, whatever lengths they declare', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
       try {

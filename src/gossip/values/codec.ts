@@ -13,10 +13,10 @@ import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { isDate, isMap, isPlainObject, isSet } from '../../base/type-checks.ts';
 
-/** How deep values may be nested. */
+/** The maximum nesting depth of a value. */
 export const depthMax = 64;
 
-/** What can be shared. */
+/** A value that can be shared. */
 export type Shareable =
   | undefined
   | null
@@ -50,14 +50,14 @@ const kinds = {
   object: 15,
 } as const;
 
-/** Turns `value` into bytes. Throws `malformed-message` for what cannot be shared. */
+/** Encodes `value`. Throws `malformed-message` if it cannot be shared. */
 export function encodeValue(value: unknown): Uint8Array {
   const writer = new ByteWriter();
   write(writer, value, 0);
   return writer.finish();
 }
 
-/** The value that `bytes` stand for. Throws `malformed-message` for any other bytes. */
+/** Decodes a value. Throws `malformed-message` if `bytes` is not a valid encoding. */
 export function decodeValue(bytes: Uint8Array): unknown {
   const reader = new ByteReader(bytes);
   const value = read(reader, 0);
@@ -161,7 +161,7 @@ function read(reader: ByteReader, depth: number): unknown {
     case kinds.text:
       return reader.text();
     case kinds.bytes:
-      // A copy: the view would keep the whole packet alive.
+      // Copy, because a view would retain the whole packet.
       return reader.bytes().slice();
     case kinds.date:
       return new Date(reader.float());
@@ -178,7 +178,7 @@ function read(reader: ByteReader, depth: number): unknown {
   }
 }
 
-/** How many items follow; each takes at least `itemBytesMin`, so a larger count is a forgery. */
+/** Reads an item count, and rejects it if the input is too short at `itemBytesMin` per item. */
 function readCount(reader: ByteReader, itemBytesMin: number): number {
   const count = reader.number();
   if (count * itemBytesMin > reader.remaining) {
@@ -219,7 +219,7 @@ function readObject(reader: ByteReader, depth: number): object {
   return object;
 }
 
-/** The magnitude of `value`, big-endian; nothing for 0. */
+/** Returns the magnitude of `value` in big-endian bytes, empty for 0. */
 function bigintBytes(value: bigint): Uint8Array {
   const magnitude = value < 0n ? -value : value;
   if (magnitude === 0n) return new Uint8Array(0);

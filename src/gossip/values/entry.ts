@@ -19,7 +19,7 @@ export const keyBytesMax = 256;
 /** The longest name of a collection or of a writer, in bytes of UTF-8. */
 export const nameBytesMax = 128;
 
-/** Names one value: a collection, and a key within it. */
+/** Identifies a value by its collection and its key. */
 export interface EntryKey {
   /** `v:NAME` for a single value, `m:NAME` for a map. */
   readonly collection: string;
@@ -29,11 +29,13 @@ export interface EntryKey {
 /** One shared value. */
 export interface Entry extends EntryKey {
   readonly stamp: Stamp;
-  /** The value as the writer encoded it, or undefined for a tombstone: it was deleted. */
+  /** The encoded value, or undefined for a tombstone. */
   readonly value: Uint8Array | undefined;
 }
 
-/** Negative if `b` wins over `a`, positive if `a` wins, 0 only if they say the same. */
+/**
+ * Returns a negative number if `b` wins, a positive one if `a` wins, and 0 only if they are equal.
+ */
 export function compareEntries(a: Entry, b: Entry): number {
   const byStamp = compareStamps(a.stamp, b.stamp);
   if (byStamp !== 0) return byStamp;
@@ -43,7 +45,9 @@ export function compareEntries(a: Entry, b: Entry): number {
   return compareBytes(a.value, b.value);
 }
 
-/** The entry's form on the wire; also what is hashed and counted against the size limit. */
+/**
+ * Encodes an entry for the wire. These bytes are also hashed and counted against the size limit.
+ */
 export function encodeEntry(entry: Entry): Uint8Array {
   const writer = new ByteWriter();
   writeKey(writer, entry);
@@ -59,7 +63,7 @@ export function readEntry(reader: ByteReader): Entry {
   const flag = reader.byte();
   if (flag > 1)
     throw new QuorateError('malformed-message', `unknown flag ${flag} in a shared value entry`);
-  // A copy: a view would keep the whole packet alive for as long as the value lives.
+  // Copy, because a view would retain the whole packet for the value's lifetime.
   return { collection, key, stamp, value: flag === 0 ? undefined : reader.bytes().slice() };
 }
 
@@ -95,13 +99,13 @@ function readText(reader: ByteReader, bytesMax: number, what: string): string {
   return text;
 }
 
-/** A hash of 64 bits in two halves; mixes well, and is no defence against a forger. */
+/** A 64-bit hash in two halves. It is well distributed but not cryptographic. */
 export interface Hash {
   readonly high: number;
   readonly low: number;
 }
 
-/** FNV-1a with two different bases, each finished as MurmurHash3 does. */
+/** FNV-1a with two offset bases, each followed by MurmurHash3's finalizer. */
 export function hashBytes(bytes: Uint8Array): Hash {
   let high = 0x811c9dc5;
   let low = 0x9747b28c;

@@ -31,11 +31,11 @@ import { bucketCount } from './store.ts';
 /** A key with the version that the sender holds. */
 export interface VersionedKey extends EntryKey {
   readonly stamp: Stamp;
-  /** Half of the entry's hash: tells apart entries of equal stamps. */
+  /** Half of the entry's hash, to distinguish entries with equal stamps. */
   readonly hash: number;
 }
 
-/** A message and who says it. */
+/** A message with its sender's name. */
 export interface Signed {
   readonly from: string;
   readonly message: ValuesMessage;
@@ -60,15 +60,15 @@ export type ValuesMessage =
       readonly wanted: readonly EntryKey[];
     };
 
-/** The form spoken; a member drops other forms unread. */
+/** The wire format version. Messages in other versions are dropped unread. */
 const formVersion = 1;
 
 const typeCodes = { delta: 0, summary: 1, same: 2, buckets: 3, keys: 4, exchange: 5 } as const;
 
-/** The bytes of a `delta` of fewer than 128 entries beside the entries and the sender's name. */
+/** The size of a `delta` of fewer than 128 entries, excluding the entries and the sender's name. */
 export const deltaOverheadBytes = 4;
 
-/** Turns a message into bytes. */
+/** Encodes a message. */
 export function encodeMessage({ from, message }: Signed): Uint8Array {
   const writer = new ByteWriter().byte(formVersion).byte(typeCodes[message.type]).text(from);
   switch (message.type) {
@@ -104,7 +104,7 @@ export function encodeMessage({ from, message }: Signed): Uint8Array {
   return writer.finish();
 }
 
-/** Reads a message. Throws `malformed-message` for anything else than a whole one. */
+/** Decodes a message. Throws `malformed-message` unless `bytes` is exactly one valid message. */
 export function decodeMessage(bytes: Uint8Array): Signed {
   const reader = new ByteReader(bytes);
   const form = reader.byte();

@@ -1,6 +1,6 @@
 /**
- * The promise of shared values: the same winner everywhere, whatever the order of arrival, however
- * often messages are doubled, and whichever are lost.
+ * Shared values converge on the same winner everywhere, despite reordered, duplicated and lost
+ * messages.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -14,7 +14,7 @@ import { ValuesStore } from './store.ts';
 const limits = { entriesMax: 1_000, bytesMax: 1_000_000, tombstoneMs: 60_000 };
 const key = { collection: 'm:test', key: 'k' };
 
-/** A handful of replicas and the messages under way between them; time is set by hand. */
+/** A few replicas and their in-flight messages, with a manual clock. */
 class World {
   readonly random: SeededRandom;
   readonly replicas = new Map<string, ValuesReplica>();
@@ -22,7 +22,7 @@ class World {
   readonly compared: string[] = [];
   readonly lossPercent: number;
   #underWay: Outgoing[] = [];
-  /** Members that currently cannot talk to each other have different numbers here. */
+  /** Each member's partition. Only members with the same number can communicate. */
   readonly side = new Map<string, number>();
 
   constructor(names: readonly string[], seed: number, lossPercent = 0, overrides = {}) {
@@ -67,7 +67,7 @@ class World {
     }
   }
 
-  /** Delivers all that is under way, and its answers, in random order. */
+  /** Delivers all in-flight messages and their replies, in random order. */
   deliver(): void {
     while (this.#underWay.length > 0) {
       const [message] = this.#underWay.splice(this.random.below(this.#underWay.length), 1);
@@ -85,7 +85,7 @@ class World {
     this.deliver();
   }
 
-  /** Whether all stores say the same about everything. */
+  /** Whether all stores have the same contents. */
   agree(): boolean {
     const views = [...this.replicas.values()].map((replica) =>
       replica.store.bucketHashes(1_000_000).join(),
@@ -103,7 +103,7 @@ const entries = fc.array(
       counter: fc.nat({ max: 2 }),
       writer: fc.constantFrom('a', 'b'),
     }),
-    // Equal stamps with different contents are in on purpose: a writer may have lost its clock.
+    // Equal stamps with different contents are deliberate: a writer may have lost its clock.
     value: fc.option(fc.uint8Array({ maxLength: 2 }), { nil: undefined }),
   }),
   { maxLength: 40 },
@@ -150,7 +150,7 @@ describe('merging', () => {
     );
   });
 
-  test('messages come back as they were', () => {
+  test('messages round-trip', () => {
     fc.assert(
       fc.property(entries, (list) => {
         const signed = {
@@ -164,7 +164,7 @@ describe('merging', () => {
 });
 
 describe('a cluster', () => {
-  test('ends with one winner after loss, doubling, reordering, skewed clocks and partitions', () => {
+  test('converges despite loss, duplication, reordering, clock skew and partitions', () => {
     const names = ['a', 'b', 'c', 'd', 'e'];
     const step = fc.record({
       at: fc.constantFrom(...names),
@@ -174,7 +174,7 @@ describe('a cluster', () => {
     });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.nat(), (steps, seed) => {
-        // Tombstones must outlive the skew between clocks: a day against minutes, in earnest.
+        // Tombstones must outlive clock skew. In production that is a day versus minutes.
         const world = new World(names, seed, 30, { tombstoneMs: 3_600_000 });
         for (const { at, key: name, value, do: what } of steps) {
           if (what === 'write') {
@@ -198,7 +198,7 @@ describe('a cluster', () => {
     );
   });
 
-  test('a write reaches 50 members by rumour alone within a few rounds', () => {
+  test('a write reaches 50 members by gossip alone within a few rounds', () => {
     const names = Array.from({ length: 50 }, (_, index) => `member-${index}`);
     const world = new World(names, 1);
     world.get('member-0').write(key, encodeValue('news'));
@@ -207,7 +207,7 @@ describe('a cluster', () => {
       world.gossipRound();
     }
     expect(rounds).toBeLessThan(10);
-    // Each member stops by itself.
+    // Each member stops gossiping on its own.
     while (world.get('member-7').spreading > 0 && rounds++ < 100) world.gossipRound();
     expect(world.get('member-7').spreading).toBe(0);
   });
@@ -222,7 +222,7 @@ describe('a cluster', () => {
     expect([world.read('fast'), world.read('slow')]).toEqual([2, 2]);
   });
 
-  test('stamps further ahead than the drift allowed are refused and counted', () => {
+  test('stamps beyond the allowed drift are rejected and counted', () => {
     const world = new World(['sane', 'mad'], 1);
     world.wallMs.set('mad', 4_000_000_000);
     world.get('mad').write(key, encodeValue('from the future'));
@@ -231,7 +231,7 @@ describe('a cluster', () => {
     expect(world.get('sane').counts.fromTheFuture).toBeGreaterThan(0);
   });
 
-  test('a value larger than a packet travels too', () => {
+  test('a value larger than a packet is replicated too', () => {
     const world = new World(['a', 'b'], 1);
     const large = 'x'.repeat(5_000);
     world.get('a').write(key, encodeValue(large));
@@ -241,7 +241,7 @@ describe('a cluster', () => {
     expect(world.read('b', { ...key, key: 'small' })).toBe('s');
   });
 
-  test('a joiner pulls everything in one comparison, and learns that it has', () => {
+  test('a joining member pulls everything in one comparison and is notified when done', () => {
     const world = new World(['old', 'new'], 3);
     for (let index = 0; index < 500; index++) {
       world.get('old').write({ ...key, key: `key-${index}` }, encodeValue(index));
@@ -250,7 +250,7 @@ describe('a cluster', () => {
     world.deliver();
     expect(world.get('new').store.entryCount).toBe(500);
     expect(world.compared).toContain('new');
-    // A store caught up in bulk is no news to be spread again.
+    // Entries received in a bulk catch-up are not gossiped again.
     expect(world.get('new').spreading).toBe(0);
     expect(world.agree()).toBe(true);
   });
@@ -269,7 +269,7 @@ describe('tombstones', () => {
     expect(world.read('c')).toBeUndefined();
     for (const name of world.replicas.keys()) world.wallMs.set(name, 1_070_000);
     expect(world.get('a').reap()).toBe(1);
-    // One member has reaped and another has not: they agree all the same, and nothing comes back.
+    // One member has reaped and another has not. They still agree, and no key is resurrected.
     for (let round = 0; round < 10; round++) world.compareRound();
     expect(world.get('a').store.entryCount).toBe(0);
     for (const replica of world.replicas.values()) replica.reap();
@@ -280,7 +280,7 @@ describe('tombstones', () => {
 });
 
 describe('bounds', () => {
-  test('own writes stop at the limit, others may fill a quarter more, and deleting makes room', () => {
+  test('local writes stop at the limit, remote ones at 125%, and deletes free space', () => {
     const world = new World(['a', 'b', 'c'], 7, 0, { entriesMax: 100 });
     const fill = (name: string): void => {
       for (let index = 0; index < 100; index++) {
@@ -300,7 +300,7 @@ describe('bounds', () => {
     expect(world.get('a').store.get({ ...key, key: 'a-0' })?.value).toBeUndefined();
   });
 
-  test('any bytes are taken in or counted as malformed, and change nothing', () => {
+  test('arbitrary bytes are processed or counted as malformed, and change nothing', () => {
     const world = new World(['a', 'b'], 9);
     world.get('a').write(key, encodeValue('kept'));
     fc.assert(

@@ -24,10 +24,10 @@ import {
 import { compareStamps, HybridClock } from './stamp.ts';
 import { bucketCount, type StoreLimits, ValuesStore } from './store.ts';
 
-/** Entries learnt together in larger numbers than this are no news, but a member catching up. */
+/** Receiving more entries than this at once counts as catching up, so they are not re-gossiped. */
 const newsMax = 64;
 
-/** What a {@link ValuesReplica} needs. */
+/** The options and dependencies of a {@link ValuesReplica}. */
 export interface ReplicaOptions extends StoreLimits {
   /** This member's name, unique in the cluster. */
   readonly name: string;
@@ -38,15 +38,15 @@ export interface ReplicaOptions extends StoreLimits {
   readonly driftMaxMs: number;
   /** The largest message that goes into a packet; larger ones need a stream. */
   readonly packetBytesMax: number;
-  /** To how many members fresh entries go at each interval. */
+  /** How many members receive recent entries at each interval. */
   readonly fanout: number;
-  /** The factor of how often an entry is sent. */
+  /** The multiplier for how many times an entry is sent. */
   readonly retransmitMult: number;
-  /** The living members that share values, without this one. */
+  /** Returns the other live members that share values. */
   readonly peers: () => readonly string[];
-  /** Told of every change, own or learnt, after it is in the store. */
+  /** Called for every local or remote change, after it is stored. */
   readonly onChange: (entry: Entry, previous: Entry | undefined) => void;
-  /** Told that this member now has all that `peer` had. */
+  /** Called once this member has everything that `peer` had. */
   readonly onCompared: (peer: string) => void;
 }
 
@@ -56,17 +56,17 @@ export interface Outgoing {
   readonly bytes: Uint8Array;
 }
 
-/** Counts of what went wrong, for metrics and warnings. */
+/** Error counters for metrics and warnings. */
 export interface ReplicaCounts {
-  /** Messages that could not be read. */
+  /** Messages that could not be decoded. */
   malformed: number;
-  /** Entries refused because their stamp is too far ahead. */
+  /** Entries rejected because their stamp is too far ahead. */
   fromTheFuture: number;
-  /** Entries refused because the store is full. */
+  /** Entries rejected because the store is full. */
   overLimit: number;
 }
 
-/** Shares values; see the module's comment. */
+/** One member's replica of the shared values. */
 export class ValuesReplica {
   readonly store: ValuesStore;
   readonly counts: ReplicaCounts = { malformed: 0, fromTheFuture: 0, overLimit: 0 };
@@ -84,18 +84,18 @@ export class ValuesReplica {
       wallMs: options.wallMs,
       driftMaxMs: options.driftMaxMs,
     });
-    // Begins at random, so that an answer to a previous life of this member is not taken for ours.
+    // Start at a random round, so that a response to a previous run is not mistaken for ours.
     this.#round = options.random.uint32();
   }
 
-  /** How many fresh entries are still being spread. */
+  /** The number of entries still being gossiped. */
   get spreading(): number {
     return this.#broadcasts.size;
   }
 
   /**
-   * Writes a value, or deletes it if `value` is undefined, and begins to spread it.
-   * Throws `gossip-values-full`; nothing has changed then.
+   * Writes a value, or deletes it if `value` is undefined, and starts gossiping it. Throws
+   * `gossip-values-full` without changing anything.
    */
   write(key: EntryKey, value: Uint8Array | undefined): void {
     const previous = this.store.get(key);
@@ -110,7 +110,7 @@ export class ValuesReplica {
     this.#options.onChange(entry, previous);
   }
 
-  /** Takes in a message; returns the answers. A malformed message is counted and dropped. */
+  /** Processes a message and returns the replies. A malformed message is counted and dropped. */
   receive(bytes: Uint8Array): Outgoing[] {
     let signed: Signed;
     try {
@@ -123,7 +123,7 @@ export class ValuesReplica {
     return this.#answer(signed);
   }
 
-  /** Fresh entries for a few members; call it at every gossip interval. */
+  /** Returns messages with recent entries for a few members. Call it at every gossip interval. */
   gossip(): Outgoing[] {
     if (this.#broadcasts.size === 0) return [];
     const peers = this.#options.peers();
@@ -138,7 +138,7 @@ export class ValuesReplica {
     return outgoing;
   }
 
-  /** Begins to compare stores with `peer`, or else with any one; call it now and then. */
+  /** Starts anti-entropy with `peer`, or with a random member. Call it periodically. */
   compare(peer?: string): Outgoing[] {
     const chosen = peer ?? this.#sample(this.#options.peers(), 1)[0];
     if (chosen === undefined) return [];
@@ -147,7 +147,7 @@ export class ValuesReplica {
     return [this.#to(chosen, { type: 'summary', round: this.#round, hash })];
   }
 
-  /** Forgets old tombstones; call it now and then. Returns how many. */
+  /** Removes expired tombstones and returns their number. Call it periodically. */
   reap(): number {
     return this.store.reap(this.#clock.nowMs());
   }
@@ -183,7 +183,7 @@ export class ValuesReplica {
     }
   }
 
-  /** Answers `buckets`: which keys, in which versions, are here in the buckets that differ. */
+  /** Replies to `buckets` with the local keys and versions in the buckets that differ. */
   #listKeys(from: string, round: number, theirs: Uint32Array): Outgoing[] {
     const nowMs = this.#clock.nowMs();
     const ours = this.store.bucketHashes(nowMs);
@@ -200,7 +200,7 @@ export class ValuesReplica {
     return [this.#to(from, { type: 'keys', round, buckets, keys })];
   }
 
-  /** Answers `keys`: what is newer here, and which keys are newer there. */
+  /** Replies to `keys` with the entries that are newer here and the keys that are newer there. */
   #exchange(from: string, message: Extract<ValuesMessage, { type: 'keys' }>): Outgoing[] {
     const theirs = new Map<string, VersionedKey>();
     for (const key of message.keys) theirs.set(`${key.collection}\u0000${key.key}`, key);
@@ -211,7 +211,7 @@ export class ValuesReplica {
       const their = theirs.get(id);
       theirs.delete(id);
       const order = their === undefined ? 1 : compareStamps(entry.stamp, their.stamp);
-      // Equal stamps on different entries are rare: both send, and both choose the same winner.
+      // Different entries rarely have equal stamps. Both sides then send, and pick the same winner.
       const torn = order === 0 && their?.hash !== this.store.hashOf(entry);
       if (order > 0 || torn) entries.push(entry);
       if (order < 0 || torn) wanted.push({ collection: entry.collection, key: entry.key });
@@ -257,7 +257,7 @@ export class ValuesReplica {
   }
 }
 
-/** One number, of 53 bits, for the hashes of all buckets. */
+/** Combines all bucket hashes into one 53-bit number. */
 function hashOf(buckets: Uint32Array): number {
   const bytes = new Uint8Array(buckets.length * 4);
   const view = new DataView(bytes.buffer);

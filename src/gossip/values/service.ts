@@ -10,7 +10,7 @@ import { type Outgoing, type ReplicaCounts, ValuesReplica } from './replica.ts';
 import { SharedValues } from './shared.ts';
 import type { StoreLimits } from './store.ts';
 
-/** What a {@link ValuesService} needs. */
+/** The options and dependencies of a {@link ValuesService}. */
 export interface ServiceOptions extends StoreLimits {
   readonly name: string;
   readonly clock: Clock;
@@ -22,23 +22,23 @@ export interface ServiceOptions extends StoreLimits {
   readonly retransmitMult: number;
   readonly gossipIntervalMs: number;
   readonly compareIntervalMs: number;
-  /** The living members that share values, without this one. */
+  /** Returns the other live members that share values. */
   readonly peers: () => readonly string[];
   readonly send: (outgoing: Outgoing) => void;
-  /** A value or map was opened for the first time: the others must learn that we take part. */
+  /** Called when the first value or map is opened, to advertise that this member shares values. */
   readonly awake: () => void;
   readonly warn: (message: string, facts: Readonly<Record<string, unknown>>) => void;
 }
 
-/** How long a pull waits for one member before it asks another. */
+/** How long a pull waits for one member before it tries another. */
 const pullTimeoutMs = 1_000;
 
 const reapIntervalMs = 60_000;
 
-/** At most about this many members compare themselves with one that has just come. */
+/** Roughly the maximum number of members that start anti-entropy with a new member. */
 const greetersMax = 3;
 
-/** Runs the sharing of values. */
+/** Drives the replication of shared values. */
 export class ValuesService {
   readonly #options: ServiceOptions;
   #shared: SharedValues | undefined;
@@ -47,7 +47,7 @@ export class ValuesService {
   #compareTimer: Cancel | undefined;
   #reapTimer: Cancel | undefined;
   #closed = false;
-  /** Those who wait for a comparison with a member to end. */
+  /** Callbacks waiting for a comparison with a member to finish. */
   readonly #pulls = new Set<(peer: string) => void>();
   #warned: ReplicaCounts = { malformed: 0, fromTheFuture: 0, overLimit: 0 };
 
@@ -55,7 +55,7 @@ export class ValuesService {
     this.#options = options;
   }
 
-  /** Values and maps by name; the first call wakes the service. Throws `gossip-stopped`. */
+  /** Values and maps by name. The first access starts the service. Throws `gossip-stopped`. */
   get shared(): SharedValues {
     if (this.#closed) throw new QuorateError('gossip-stopped', 'the agent is closed');
     if (this.#shared === undefined) {
@@ -65,7 +65,7 @@ export class ValuesService {
     return this.#shared;
   }
 
-  /** Takes in a message of another member. */
+  /** Processes a message from another member. */
   receive(bytes: Uint8Array): void {
     if (this.#closed || this.#replica === undefined) return;
     this.#send(this.#replica.receive(bytes));
@@ -73,7 +73,7 @@ export class ValuesService {
     this.#warn(this.#replica.counts);
   }
 
-  /** A member that shares values has come: it may have something, or nothing yet. */
+  /** Called when a member that shares values joins. It may or may not have entries yet. */
   peerJoined(name: string): void {
     if (this.#closed || this.#replica === undefined) return;
     const peers = this.#options.peers().length;
@@ -94,7 +94,7 @@ export class ValuesService {
     }
   }
 
-  /** Stops; iterations over changes end. */
+  /** Stops the service and ends all change iterators. */
   close(): void {
     this.#closed = true;
     this.#gossipTimer?.();
@@ -123,7 +123,7 @@ export class ValuesService {
     return replica;
   }
 
-  /** Lets fresh entries out at every interval for as long as there are any. */
+  /** Gossips recent entries at every interval until none remain. */
   #spread(): void {
     const replica = this.#replica;
     if (this.#closed || this.#gossipTimer !== undefined || !replica?.spreading) return;
@@ -136,7 +136,7 @@ export class ValuesService {
 
   #scheduleCompare(replica: ValuesReplica): void {
     const { clock, random, compareIntervalMs } = this.#options;
-    // Spread about the interval, so that members that began together do not act together.
+    // Add jitter, so that members started together do not run in lockstep.
     this.#compareTimer = clock.after(compareIntervalMs * (0.5 + random.fraction()), () => {
       this.#send(replica.compare());
       this.#scheduleCompare(replica);
@@ -180,7 +180,7 @@ export class ValuesService {
     for (const outgoing of messages) this.#options.send(outgoing);
   }
 
-  /** Says once for each doubling that something is refused, so that a log is not flooded. */
+  /** Warns about rejections only when their count doubles, to avoid flooding the log. */
   #warn(counts: ReplicaCounts): void {
     const meanings = {
       malformed: 'could not decode shared value messages',

@@ -63,7 +63,7 @@ export interface SharedMap<T> {
   changes(options?: ChangesOptions): AsyncIterableIterator<ValueChange<T>>;
 }
 
-/** How many changes may wait for one reader before it fails with `gossip-slow-consumer`. */
+/** The number of unread changes at which an iterator fails with `gossip-slow-consumer`. */
 const changesMax = 10_000;
 
 const textEncoder = new TextEncoder();
@@ -75,7 +75,7 @@ export class SharedValues {
   readonly #readers = new Map<string, Set<(entry: Entry) => void>>();
   readonly #open = new Set<() => void>();
 
-  /** @param replica is asked for when first needed. */
+  /** @param replica Returns the replica. Not called until it is needed. */
   constructor(replica: () => ValuesReplica, valueBytesMax: number) {
     this.#replica = replica;
     this.#valueBytesMax = valueBytesMax;
@@ -117,7 +117,7 @@ export class SharedValues {
     };
   }
 
-  /** Passes a change on to those who read changes; the replica's `onChange`. */
+  /** Delivers a change to the change iterators. This is the replica's `onChange`. */
   publish(entry: Entry): void {
     for (const read of this.#readers.get(entry.collection) ?? []) read(entry);
   }
@@ -186,9 +186,8 @@ export class SharedValues {
 }
 
 /**
- * The value as the application knows it. Decoded at each reading, so that nobody can change what is
- * shared by changing what he was given. Bytes that are no value (of a newer form, or forged) count
- * as absent.
+ * Decodes an entry's value. It is decoded on every read, so that callers cannot mutate shared state
+ * through the result. Undecodable bytes (from a newer format, or forged) count as absent.
  */
 function decoded<T>(entry: Entry | undefined): T | undefined {
   if (entry?.value === undefined) return undefined;
@@ -202,7 +201,7 @@ function decoded<T>(entry: Entry | undefined): T | undefined {
 
 function checkedName(name: string): string {
   const bytes = textEncoder.encode(name).length;
-  // Two bytes of the limit are the prefix that tells values from maps.
+  // Two bytes of the limit go to the prefix that distinguishes values from maps.
   if (bytes < 1 || bytes > nameBytesMax - 2 || /[\0\p{Surrogate}]/u.test(name)) {
     const limit = nameBytesMax - 2;
     throw new QuorateError('invalid-config', `a name needs 1 … ${limit} bytes without NUL`);
@@ -215,7 +214,7 @@ function checkedKey(key: string): string {
   if (bytes < 1 || bytes > keyBytesMax) {
     throw new QuorateError('invalid-config', `a key needs 1 … ${keyBytesMax} bytes`);
   }
-  // UTF-8 has no lone surrogates: what comes back must be the key that was written.
+  // UTF-8 cannot encode lone surrogates, so such a key would not round-trip.
   if (/\p{Surrogate}/u.test(key)) {
     throw new QuorateError('invalid-config', 'a key must not have a lone surrogate');
   }

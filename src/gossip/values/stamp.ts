@@ -22,7 +22,7 @@ export const counterMax = 2 ** 32 - 1;
 export interface Stamp {
   /** Milliseconds since 1970 on the writer's clock, or later; in 0 … 2^48 − 1. */
   readonly wallMs: number;
-  /** Tells apart what was written within one `wallMs`; in 0 … 2^32 − 1. */
+  /** Orders writes within one `wallMs`; in 0 … 2^32 − 1. */
   readonly counter: number;
   /** The writer's name; makes the order total between members. */
   readonly writer: string;
@@ -32,11 +32,11 @@ export interface Stamp {
 export function compareStamps(a: Stamp, b: Stamp): number {
   if (a.wallMs !== b.wallMs) return a.wallMs - b.wallMs;
   if (a.counter !== b.counter) return a.counter - b.counter;
-  // By UTF-16 units: the same on every machine, unlike an order by locale.
+  // Compare by UTF-16 code units, which unlike locale order is the same on every machine.
   return a.writer < b.writer ? -1 : a.writer > b.writer ? 1 : 0;
 }
 
-/** What a {@link HybridClock} needs. */
+/** Options of a {@link HybridClock}. */
 export interface HybridClockOptions {
   /** The name put into this clock's stamps. */
   readonly writer: string;
@@ -46,12 +46,12 @@ export interface HybridClockOptions {
   readonly driftMaxMs: number;
 }
 
-/** A hybrid logical clock: gives out stamps, and takes in those of others. */
+/** A hybrid logical clock, which issues stamps and observes those of other members. */
 export class HybridClock {
   readonly #writer: string;
   readonly #wallMs: () => number;
   readonly #driftMaxMs: number;
-  /** The greatest time given out or taken in; it never decreases. */
+  /** The greatest time issued or observed. It never decreases. */
   #lastWallMs = 0;
   #lastCounter = 0;
 
@@ -61,12 +61,12 @@ export class HybridClock {
     this.#driftMaxMs = options.driftMaxMs;
   }
 
-  /** The wall clock's reading, as a whole number within a stamp's range. */
+  /** Returns the wall time as an integer within a stamp's range. */
   nowMs(): number {
     return Math.min(wallMsMax, Math.max(0, Math.floor(this.#wallMs())));
   }
 
-  /** A stamp greater than every one that this clock has given out or taken in. */
+  /** Returns a stamp greater than any that this clock has issued or observed. */
   next(): Stamp {
     const nowMs = this.nowMs();
     if (nowMs > this.#lastWallMs) {
@@ -83,9 +83,9 @@ export class HybridClock {
   }
 
   /**
-   * Takes in a stamp of another member.
+   * Observes another member's stamp.
    *
-   * @returns false, with nothing changed, if it is further ahead than the drift that is allowed.
+   * @returns false, with nothing changed, if it is further ahead than the allowed drift.
    */
   witness(stamp: Stamp): boolean {
     if (stamp.wallMs > this.nowMs() + this.#driftMaxMs) return false;

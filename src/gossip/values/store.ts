@@ -17,23 +17,23 @@
 import { QuorateError } from '../../base/errors.ts';
 import { compareEntries, type Entry, type EntryKey, encodeEntry, hashBytes } from './entry.ts';
 
-/** Into how many buckets keys are spread for comparison. */
+/** The number of buckets that keys are hashed into for comparison. */
 export const bucketCount = 256;
 
-/** How much of the limits what others wrote may fill. */
+/** Remote writes may fill the store up to this multiple of the limits. */
 const foreignShare = 1.25;
 
 /** The limits of a {@link ValuesStore}. */
 export interface StoreLimits {
-  /** How many keys, tombstones included. */
+  /** The maximum number of keys, including tombstones. */
   readonly entriesMax: number;
-  /** How many bytes all entries may have on the wire. */
+  /** The maximum total encoded size of all entries. */
   readonly bytesMax: number;
   /** How long a tombstone is kept, in milliseconds. */
   readonly tombstoneMs: number;
 }
 
-/** What merging an entry did: only after `applied` is the store another one. */
+/** The result of merging an entry. Only `applied` changes the store. */
 export type MergeResult = 'applied' | 'known' | 'expired' | 'full';
 
 interface Stored {
@@ -44,7 +44,7 @@ interface Stored {
   readonly bucket: number;
 }
 
-/** Holds the winners; see the module's comment. */
+/** Holds the winning entry for each key. */
 export class ValuesStore {
   readonly #limits: StoreLimits;
   readonly #collections = new Map<string, Map<string, Stored>>();
@@ -72,7 +72,9 @@ export class ValuesStore {
     return this.#collections.get(key.collection)?.get(key.key)?.entry;
   }
 
-  /** The entry's hash, for telling apart entries of equal stamps; 0 where there is none. */
+  /**
+   * Returns the entry's hash, which distinguishes entries with equal stamps, or 0 if it is absent.
+   */
   hashOf(key: EntryKey): number {
     return this.#collections.get(key.collection)?.get(key.key)?.low ?? 0;
   }
@@ -92,8 +94,8 @@ export class ValuesStore {
   }
 
   /**
-   * Puts an entry of this member.
-   * Throws `gossip-values-full` if a limit would be exceeded; nothing has changed then.
+   * Stores a local write. Throws `gossip-values-full`, without changing anything, if a limit would
+   * be exceeded.
    */
   put(entry: Entry): void {
     const stored = store(entry);
@@ -109,7 +111,7 @@ export class ValuesStore {
     this.#replace(stored);
   }
 
-  /** Takes in an entry of another member if it wins over what is here. */
+  /** Stores a remote entry if it wins over the local one. */
   merge(entry: Entry, nowMs: number): MergeResult {
     const current = this.get(entry);
     if (current !== undefined && compareEntries(entry, current) <= 0) return 'known';
@@ -120,7 +122,7 @@ export class ValuesStore {
     return 'applied';
   }
 
-  /** Forgets tombstones that are old enough. Returns how many. */
+  /** Removes expired tombstones and returns their number. */
   reap(nowMs: number): number {
     let reaped = 0;
     for (const collection of this.#collections.values()) {
@@ -136,7 +138,8 @@ export class ValuesStore {
   /** The hashes of all buckets at `nowMs`, two halves each. */
   bucketHashes(nowMs: number): Uint32Array {
     const hashes = this.#hashes.slice();
-    // Tombstones that are due and not yet reaped are few: sweeps are frequent beside their age.
+    // Exclude expired tombstones. Few await reaping, since sweeps are frequent relative to their
+    // age.
     for (const collection of this.#collections.values()) {
       for (const stored of collection.values()) {
         if (this.#isExpired(stored.entry, nowMs)) toggle(hashes, stored);
@@ -153,7 +156,7 @@ export class ValuesStore {
     const current = this.#collections.get(stored.entry.collection)?.get(stored.entry.key);
     const entries = this.#entryCount + (current === undefined ? 1 : 0);
     const bytes = this.#byteCount + stored.bytes - (current?.bytes ?? 0);
-    // What makes the store no larger always fits, so that a full store can still be emptied.
+    // Always allow a write that does not grow the store, so that a full store can be emptied.
     if (current !== undefined && stored.bytes <= current.bytes) return true;
     return entries <= this.#limits.entriesMax * share && bytes <= this.#limits.bytesMax * share;
   }
@@ -192,7 +195,7 @@ function store(entry: Entry): Stored {
   return { entry, bytes: encoded.length, high, low, bucket };
 }
 
-/** Adds an entry to its bucket's hash, or takes it out: exclusive-or undoes itself. */
+/** Adds an entry to its bucket's hash or removes it: XOR is its own inverse. */
 function toggle(hashes: Uint32Array, stored: Stored): void {
   const at = stored.bucket * 2;
   hashes[at] = hashes[at]! ^ stored.high;

@@ -20,7 +20,7 @@ function written(buckets: Readonly<Record<string, readonly Entry[]>>): Uint8Arra
   return joinBytes([...writeFile(step.value)].filter((page) => page !== undefined));
 }
 
-/** Counts what is asked for, so that no damage makes it large. */
+/** Counts the bytes read, to check that corruption cannot cause excessive reads. */
 class Bytes implements ByteSource {
   readonly sizeBytes: number;
   readonly #bytes: Uint8Array;
@@ -43,7 +43,7 @@ function entriesOf(bytes: Uint8Array, bucket: string): Entry[] {
   return Array.from(reader.bucket(bucket), ({ key, value }) => ({ key, value }));
 }
 
-/** What became of reading: entries, or the code of the error. Everything else fails the test. */
+/** Returns the number of entries, or the error code. Any other exception fails the test. */
 function attempt(bytes: Uint8Array): number | string {
   const source = new Bytes(bytes);
   try {
@@ -59,7 +59,7 @@ function attempt(bytes: Uint8Array): number | string {
   }
 }
 
-/** As text, which is compared sooner than many small arrays. */
+/** Formats entries as one string, which is faster to compare than many small arrays. */
 function shown(entries: readonly Entry[]): string {
   const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
   return entries.map(({ key, value }) => `${hex(key)}=${hex(value)}`).join();
@@ -73,7 +73,7 @@ function numbered(count: number, valueBytes: number): Entry[] {
 }
 
 describe('a bbolt file', () => {
-  it('is read as it was written', () => {
+  it('round-trips through the writer and the reader', () => {
     const entry = fc.record({
       key: fc.uint8Array({ minLength: 1, maxLength: 600 }),
       value: fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.constant(new Uint8Array(9000).fill(7))),
@@ -98,7 +98,7 @@ describe('a bbolt file', () => {
     expect(shown(entriesOf(written({ key }), 'key'))).toBe(shown(key));
   });
 
-  it('may have small buckets within a page', () => {
+  it('may have inline buckets', () => {
     const meta = { pageBytes: 4096, root: 3, freelist: 2, pages: 4, transaction: 0 };
     const entries = numbered(5, 10);
     const value = joinBytes([bucketHeader(0), leafPage(0, entries.map(plain))]);
@@ -109,7 +109,7 @@ describe('a bbolt file', () => {
       leafPage(2, []),
       leafPage(3, [{ key, value, isBucket: true }]),
     ]);
-    // The page within is padded to a whole one here, so that the outer one overflows.
+    // The inline page is padded to a full page here, so the outer page overflows.
     expect(() => entriesOf(file, 'key')).toThrow('too long');
     const short = value.slice(0, 16 + 16 + 5 * 16 + 5 * 18);
     const fitting = joinBytes([
@@ -119,7 +119,7 @@ describe('a bbolt file', () => {
     expect(shown(entriesOf(fitting, 'key'))).toBe(shown(entries));
   });
 
-  it('is read from the newest meta page that is whole', () => {
+  it('is read from the newest valid meta page', () => {
     const key = numbered(10, 10);
     for (const page of [0, 1]) {
       const file = written({ key });
@@ -133,10 +133,10 @@ describe('a bbolt file', () => {
   });
 });
 
-describe('a damaged bbolt file', () => {
+describe('a corrupt bbolt file', () => {
   const file = written({ key: numbered(40, 30), lease: numbered(3, 5) });
 
-  it('is read or refused, whichever byte is another', () => {
+  it('is readable or rejected with snapshot-damaged after a single byte changes', () => {
     const refused = new Set<string | number>();
     for (let at = 0; at < file.length; at += at % 4096 < 900 ? 1 : 41) {
       const changed = file.slice();
@@ -149,13 +149,13 @@ describe('a damaged bbolt file', () => {
     }
   });
 
-  it('is refused when it is cut off anywhere', () => {
+  it('is rejected when truncated at any length', () => {
     for (let length = 0; length < file.length; length += 97) {
       expect(attempt(file.slice(0, length))).toBe('snapshot-damaged');
     }
   });
 
-  it('is read or refused, whatever its pages hold', () => {
+  it('is readable or rejected with snapshot-damaged after random changes to its pages', () => {
     fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.integer({ min: 8192, max: file.length - 1 }), fc.nat(255)), {
@@ -172,7 +172,7 @@ describe('a damaged bbolt file', () => {
     );
   });
 
-  it('is refused when its pages form a circle', () => {
+  it('is rejected when its pages form a cycle', () => {
     const meta = { pageBytes: 4096, root: 3, freelist: 2, pages: 4, transaction: 1 };
     const key = new TextEncoder().encode('key');
     const circle = joinBytes([
@@ -189,7 +189,7 @@ function plain({ key, value }: Entry): Entry & { readonly isBucket: boolean } {
   return { key, value, isBucket: false };
 }
 
-/** Fewer entries may be left where a count has changed. */
+/** Accepts any number of entries, since a corrupt count can hide some. */
 function normal(result: number | string): number | string {
   return typeof result === 'number' ? 43 : result;
 }

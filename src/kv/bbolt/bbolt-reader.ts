@@ -22,26 +22,26 @@ import {
   readMeta,
 } from './page.ts';
 
-/** A file that is read anywhere. */
+/** A random-access file. */
 export interface ByteSource {
   readonly sizeBytes: number;
-  /** Exactly so many bytes, which lie within the file. */
+  /** Returns exactly `bytes` bytes. The range must be within the file. */
   read(position: number, bytes: number): Uint8Array;
 }
 
-/** No page with all that overflows from it is larger: etcd's values have a few MiB at most. */
+/** The limit for a page including its overflow. etcd's values are a few MiB at most. */
 const wholePageBytesMax = 64 * 2 ** 20;
-/** As deep as no tree is: a branch has two children at least. */
+/** No valid tree is this deep, since each branch has at least two children. */
 const depthMax = 48;
 const pageBytesMin = 512;
 const pageBytesMax = 64 * 1024;
 
-/** A database as its newest valid meta page has it. */
+/** Reads a database as of its newest valid meta page. */
 export class BboltReader {
   readonly #source: ByteSource;
   readonly #meta: Meta;
 
-  /** @throws QuorateError `snapshot-damaged` where it is no bbolt file, or is cut off */
+  /** @throws QuorateError `snapshot-damaged` if the file is not in bbolt format, or is truncated */
   constructor(source: ByteSource) {
     this.#source = source;
     this.#meta = findMeta(source);
@@ -58,8 +58,8 @@ export class BboltReader {
   }
 
   /**
-   * The entries of a bucket in order; none where there is no such bucket.
-   * @throws QuorateError `snapshot-damaged`, also on the way
+   * Yields a bucket's entries in key order; none if the bucket does not exist.
+   * @throws QuorateError `snapshot-damaged`, possibly during iteration
    */
   *bucket(name: string): Generator<Element, void> {
     const wanted = new TextEncoder().encode(name);
@@ -75,7 +75,7 @@ export class BboltReader {
     else yield* this.#walk(root, visited);
   }
 
-  /** The entries below a page; all their keys are larger than the one before. */
+  /** Yields the entries of a subtree, checking that the keys are strictly ascending. */
   *#walk(root: number, visited: Uint8Array): Generator<Element, void> {
     let before: Uint8Array | undefined;
     for (const element of this.#below(root, visited, 0)) {
@@ -97,7 +97,7 @@ export class BboltReader {
     } else throw damaged(`page ${id} has an unexpected type`);
   }
 
-  /** A page with what overflows from it, which has not been visited before. */
+  /** Reads a page with its overflow pages. Throws if it was already visited. */
   #page(id: number, visited: Uint8Array): Page {
     const { pageBytes, pages } = this.#meta;
     if (!(id >= 2 && id < pages)) throw damaged(`page ${id} does not exist`);
@@ -131,7 +131,7 @@ function pageOf(bytes: Uint8Array): Page {
   return { bytes, view, flags: view.getUint16(8, true), count };
 }
 
-/** A small bucket lies in its parent, as a leaf. */
+/** Reads a small bucket, which is stored as a leaf page inside its parent. */
 function* inlineEntries(bytes: Uint8Array): Generator<Element, void> {
   const page = pageOf(bytes);
   if (page.flags !== pageFlags.leaf) throw damaged('an inline bucket is not a leaf page');
@@ -168,7 +168,7 @@ function* branchChildren({ view, count }: Page): Generator<number, void> {
   }
 }
 
-/** The newer of the two meta pages, if both are whole. The second lies where a page ends. */
+/** Finds the newest valid meta page. The second is one page in, so each page size is tried. */
 function findMeta(source: ByteSource): Meta {
   const found: Meta[] = [];
   const at = (position: number): void => {

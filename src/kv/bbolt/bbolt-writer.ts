@@ -2,7 +2,7 @@
  * A streaming bbolt writer. Early pages depend on later ones, so it makes two passes: one for the
  * layout and one to write. The first retains only each leaf's first key, for the branch pages.
  *
- *     0, 1  meta · 2  freelist · 3  the buckets · then for each bucket its leaves, then its branches
+ *     0, 1  meta · 2  freelist · 3  the buckets · then each bucket's leaves and branches
  *
  * Small buckets are stored inline, as long as the bucket list fits in one page.
  */
@@ -23,7 +23,7 @@ import {
   pagesFor,
 } from './page.ts';
 
-/** What goes into a bucket: in the order of the keys, and the same each time that it is walked. */
+/** A bucket's contents. `entries()` must yield the same entries, in key order, on every call. */
 export interface BucketSource {
   readonly name: string;
   entries(): Iterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>;
@@ -31,10 +31,10 @@ export interface BucketSource {
 
 interface BucketLayout {
   readonly source: BucketSource;
-  /** Whether it has no pages of its own. */
+  /** Whether the bucket is stored inside its parent's page. */
   readonly isInline: boolean;
   readonly firstPage: number;
-  /** Levels of branches from the lowest; the last has one page, the root, unless a leaf is that. */
+  /** Branch levels, lowest first. The last holds only the root. Empty if the root is a leaf. */
   readonly levels: readonly (readonly Branch[])[];
   readonly root: number;
 }
@@ -44,7 +44,7 @@ interface Branch {
   readonly children: readonly Child[];
 }
 
-/** Where everything lies. */
+/** The page layout of a file. */
 export interface FileLayout {
   readonly buckets: readonly BucketLayout[];
   readonly pages: number;
@@ -52,13 +52,13 @@ export interface FileLayout {
 
 const ROOT_PAGE = 3;
 const FIRST_FREE_PAGE = 4;
-/** Entries after which a walk pauses. */
+/** The number of entries between yields. */
 const ENTRIES_A_STEP = 1000;
 const roomBytes = pageBytes - pageHeaderBytes;
-/** A bucket with more, its page's header included, has a page of its own; bbolt's number. */
+/** A larger bucket, including its page header, is not inlined. The limit is bbolt's. */
 const inlineBytesMax = pageBytes / 4;
 
-/** The first walk; it pauses now and then, so that its caller can. */
+/** The first pass: computes the layout. Yields periodically so that the caller can pause. */
 export function* layOut(sources: readonly BucketSource[]): Generator<undefined, FileLayout> {
   const sorted = [...sources].sort((a, b) => (a.name < b.name ? -1 : 1));
   let next = FIRST_FREE_PAGE;
@@ -98,7 +98,7 @@ export function* layOut(sources: readonly BucketSource[]): Generator<undefined, 
   return { buckets, pages: next };
 }
 
-/** The second walk: the file's bytes in order; undefined where it pauses. */
+/** The second pass: yields the file's bytes in order, and undefined where the caller may pause. */
 export function* writeFile({ buckets, pages }: FileLayout): Generator<Uint8Array | undefined> {
   const meta = { pageBytes, root: ROOT_PAGE, freelist: 2, pages };
   yield metaPage(0, { ...meta, transaction: 0 });
@@ -134,7 +134,7 @@ export function* writeFile({ buckets, pages }: FileLayout): Generator<Uint8Array
   }
 }
 
-/** The page of a bucket without one: no longer than what is on it. */
+/** The leaf page of an inline bucket, without padding. */
 function inlinePage(source: BucketSource): Uint8Array {
   const [leaf] = [...leaves(source)].filter((each) => each !== undefined);
   assert(leaf !== undefined, 'a bucket must have at least one leaf');
@@ -146,7 +146,7 @@ interface Leaf {
   readonly bytes: number;
 }
 
-/** A bucket's entries, a page full each; at least one leaf. Undefined where a walk may pause. */
+/** Splits a bucket into one or more leaves. Yields undefined where the caller may pause. */
 function* leaves(source: BucketSource): Generator<Leaf | undefined> {
   let elements: Element[] = [];
   let bytes = 0;

@@ -4,7 +4,7 @@
  *
  * | Bucket | Key | Value |
  * |---|---|---|
- * | key | revision: main and sub, 8 bytes each, `_` between, `t` after a deletion | mvccpb.KeyValue |
+ * | key | revision: 8-byte main, `_`, 8-byte sub, then `t` if a deletion | mvccpb.KeyValue |
  * | lease | id, 8 bytes | leasepb.Lease |
  * | meta | consistent_index, term, storageVersion, scheduledCompactRev, finishedCompactRev | |
  * | auth, authUsers, authRoles | authEnabled, authRevision; names | authpb.User, authpb.Role |
@@ -25,11 +25,11 @@ import { encodeFields, type ProtoValue } from './proto-fields.ts';
 
 type Entry = { readonly key: Uint8Array; readonly value: Uint8Array };
 
-/** What goes into the database beside what the model's snapshot holds. */
+/** The data to export in addition to the model's snapshot. */
 export interface DatabaseFacts {
   readonly appliedIndex: number;
   readonly term: number;
-  /** Whether something that was compacted has yet to be removed. */
+  /** Whether compacted revisions are still being removed. */
   readonly compacting: boolean;
   readonly alarms: readonly Alarm[];
   readonly rules: AuthStore;
@@ -38,7 +38,7 @@ export interface DatabaseFacts {
 const nothing = new Uint8Array();
 
 export function etcdBuckets(snapshot: ModelSnapshot, facts: DatabaseFacts): BucketSource[] {
-  // What changes later is read now: the walk over keys and leases sees the snapshot.
+  // Copy mutable state now. Keys and leases are read from the snapshot, which does not change.
   const fixed = (name: string, entries: readonly Entry[]): BucketSource => ({
     name,
     entries: () => entries,
@@ -162,7 +162,7 @@ function bigEndian(value: number): Uint8Array {
   return leaseBytes(BigInt(value));
 }
 
-/** By their keys, byte by byte. */
+/** Sorts entries bytewise by key. */
 function sorted(entries: readonly Entry[]): Entry[] {
   return [...entries].sort((a, b) => {
     const shared = Math.min(a.key.length, b.key.length);

@@ -13,13 +13,13 @@ import type { LayeredStore } from '../../storage/layered-store.ts';
 import type { BboltReader } from './bbolt-reader.ts';
 import { decodeFields, type ProtoValue } from './proto-fields.ts';
 
-/** How the state is changed on its way. */
+/** Changes to apply during the import. */
 export interface ImportOptions {
-  /** By how much the revision shall be higher than in the snapshot. */
+  /** The amount to add to the snapshot's revision. */
   readonly bumpRevision: number;
-  /** Whether nothing before the bumped revision shall be readable. */
+  /** Whether to mark all history before the bumped revision as compacted. */
   readonly markCompacted: boolean;
-  /** Turns access control off; users and roles stay. */
+  /** Disables authentication, but keeps users and roles. */
   readonly withoutAuth: boolean;
 }
 
@@ -34,12 +34,13 @@ export interface ImportReport {
   readonly authEnabled: boolean;
 }
 
-/** Records after which the import pauses for the store. */
+/** The number of records between yields. */
 const RECORDS_A_STEP = 500;
 
 /**
- * Fills an empty store; pauses now and then, so that its caller can let the store write.
- * @throws QuorateError `snapshot-damaged`; `invalid-auth-management` where nobody could log in
+ * Fills an empty store. Yields periodically so that the caller can flush it.
+ * @throws QuorateError `snapshot-damaged`; `invalid-auth-management` if authentication is enabled
+ * and a password hash is unsupported
  */
 export function* importDatabase(
   database: BboltReader,
@@ -112,7 +113,7 @@ function importRecord(target: StateImport, at: Uint8Array, value: Uint8Array): v
   });
 }
 
-/** What is to be compacted counts as compacted: the rest of the work is done by the new members. */
+/** A scheduled compaction counts as finished; the new members remove the remaining records. */
 function compactRevisionOf(database: BboltReader): number {
   let compactRevision = -1;
   for (const { key, value } of database.bucket('meta')) {
@@ -164,7 +165,7 @@ function readRules(
   return { enabled: enabled && !withoutAuth, revision, users, roles };
 }
 
-/** Of etcd's, and not to be checked here. */
+/** Whether this is a crypt-style hash with an unsupported algorithm or cost. */
 function isForeign(passwordHash: Uint8Array): boolean {
   const cost = bcryptCost(passwordHash);
   return passwordHash[0] === 0x24 && (cost === undefined || cost > bcryptCostMax);
@@ -203,7 +204,7 @@ function readPermission(value: Uint8Array): AuthPermission {
   return { type, key: bytesOf(fields.get(2)).slice(), rangeEnd: bytesOf(fields.get(3)).slice() };
 }
 
-/** A name is part of a key of the store. */
+/** Limits the length, because a name becomes part of a storage key. */
 function checkName(name: string): void {
   const { length } = new TextEncoder().encode(name);
   if (length === 0 || length > 1024) throw damaged('invalid user or role name');

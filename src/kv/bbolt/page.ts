@@ -13,11 +13,11 @@
  * `pos` is relative to its element. A large page extends over `overflow` more pages.
  */
 
-/** What is written here; what is read may have any power of two. */
+/** The page size for writing. Files that are read may use other powers of two. */
 export const pageBytes = 4096;
 export const pageHeaderBytes = 16;
 export const elementBytes = 16;
-/** A bucket's value in its parent: root page u64 · sequence u64 · for page 0 the page itself. */
+/** A bucket's value in its parent: root page u64 · sequence u64 · inline page if root is 0. */
 export const bucketHeaderBytes = 16;
 
 export const pageFlags = { branch: 1, leaf: 2, meta: 4, freelist: 16 } as const;
@@ -25,7 +25,7 @@ export const bucketLeafFlag = 1;
 
 export const metaMagic = 0xed0cdaed;
 export const metaVersion = 2;
-/** Of the fields before the checksum. */
+/** The size of the fields that the checksum covers. */
 const metaSummedBytes = 56;
 export const metaBytes = metaSummedBytes + 8;
 
@@ -45,17 +45,17 @@ export interface Meta {
   readonly pageBytes: number;
   readonly root: number;
   readonly freelist: number;
-  /** How many pages there are. */
+  /** The total number of pages in the file. */
   readonly pages: number;
   readonly transaction: number;
 }
 
-/** How many pages something of this size takes, header included. */
+/** The number of pages needed for `bytes` of content plus the header. */
 export function pagesFor(bytes: number): number {
   return Math.max(1, Math.ceil((pageHeaderBytes + bytes) / pageBytes));
 }
 
-/** A leaf, as many pages long as it takes. */
+/** Encodes a leaf page, with overflow pages as needed. */
 export function leafPage(id: number, elements: readonly Element[]): Uint8Array {
   const bytes = elements.reduce(
     (sum, { key, value }) => sum + elementBytes + key.length + value.length,
@@ -91,7 +91,6 @@ export function branchPage(id: number, children: readonly Child[]): Uint8Array {
   return page;
 }
 
-/** A list of no free pages. */
 export function emptyFreelistPage(id: number): Uint8Array {
   return blankPage(id, pageFlags.freelist, { count: 0, bytes: 0 }).page;
 }
@@ -110,7 +109,7 @@ export function metaPage(id: number, meta: Meta): Uint8Array {
   return page;
 }
 
-/** @param bytes of the page, header included; undefined where it is no valid meta page */
+/** Parses a meta page, including its header. Undefined if it is invalid. */
 export function readMeta(bytes: Uint8Array): Meta | undefined {
   if (bytes.length < pageHeaderBytes + metaBytes) return undefined;
   const fields = bytes.subarray(pageHeaderBytes, pageHeaderBytes + metaBytes);
@@ -129,7 +128,7 @@ export function readMeta(bytes: Uint8Array): Meta | undefined {
   };
 }
 
-/** What a parent says of a bucket. */
+/** Encodes the header that a parent page stores for a bucket. */
 export function bucketHeader(root: number): Uint8Array {
   const header = new Uint8Array(bucketHeaderBytes);
   new DataView(header.buffer).setBigUint64(0, BigInt(root), true);
@@ -151,7 +150,7 @@ function blankPage(
   return { page, view };
 }
 
-/** Fowler, Noll and Vo's hash, variant 1a, of 64 bits. */
+/** The 64-bit FNV-1a hash. */
 export function fnv1a64(bytes: Uint8Array): bigint {
   let hash = 0xcbf29ce484222325n;
   for (const byte of bytes) hash = ((hash ^ BigInt(byte)) * 0x100000001b3n) & 0xffffffffffffffffn;

@@ -2,7 +2,7 @@
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import { QuorateError } from '../../base/errors.ts';
 
-/** A field's number and value; numbers are signed 64 bits. */
+/** A field's value. Integers are signed 64-bit. */
 export type ProtoValue = bigint | Uint8Array;
 
 export function encodeFields(fields: readonly (readonly [number, ProtoValue])[]): Uint8Array {
@@ -15,7 +15,10 @@ export function encodeFields(fields: readonly (readonly [number, ProtoValue])[])
   return writer.finish();
 }
 
-/** A message's fields in order; other wire types are skipped. @throws QuorateError `malformed-message` */
+/**
+ * A message's fields in order; other wire types are skipped.
+ * @throws QuorateError `malformed-message`
+ */
 export function* decodeFields(bytes: Uint8Array): Generator<readonly [number, ProtoValue]> {
   const reader = new BinaryReader(bytes);
   try {

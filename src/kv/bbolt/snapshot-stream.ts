@@ -15,7 +15,7 @@ import { pageBytes } from './page.ts';
 
 const chunkBytes = 32 * 1024;
 
-/** @param snapshot is closed at the end, or when the walk is given up */
+/** @param snapshot is closed when the stream ends or is abandoned */
 export async function streamSnapshot(
   snapshot: ModelSnapshot,
   facts: DatabaseFacts,

@@ -1,7 +1,7 @@
 /**
- * Cluster time: the latest time in the log plus the monotonic time since this member applied it. Wall
- * clocks play no part. An election counts, because the next leader was counting too; time during which
- * the leader's process was not running does not, unless the log shows it.
+ * Cluster time: the latest time in the log plus the monotonic time since this member applied it.
+ * An election counts, because the next leader was counting too. Wall clocks play a part only after
+ * the whole cluster was stopped: see `downtime.ts`.
  */
 import type { Clock } from '../../ports/clock.ts';
 
@@ -13,7 +13,9 @@ export class ClusterClock {
     this.#clock = clock;
   }
 
-  /** Before the first entry it is the wall clock, which dates the items that a migration converts. */
+  /**
+   * Before the first entry it is the wall clock, which dates the items that a migration converts.
+   */
   get nowMs(): number {
     const nowMs = this.#clock.monotonicMs() + this.#offsetMs;
     return Math.floor(Number.isFinite(nowMs) ? nowMs : Math.max(0, this.#clock.wallMs()));

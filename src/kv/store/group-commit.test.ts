@@ -24,7 +24,7 @@ function leader() {
   return { clock, group, send, client, holds, rounds: () => new Set(rounds).size };
 }
 
-it('brings busy clients into step', async () => {
+it('lets busy clients share replication rounds', async () => {
   const t = leader();
   for (const at of [0, 1, 2]) void t.client(busyCallsMin, at * 0.375, 0.25 + at * 0.125);
   await t.clock.advance(1_000);
@@ -42,7 +42,7 @@ it.each([
   expect(t.holds).toEqual(Array(50 * clients).fill(0));
 });
 
-it('waits only briefly for a client that stopped, and not at all later', async () => {
+it('holds a batch briefly for a client that just stopped, and not for one that stopped earlier', async () => {
   for (const [pauseMs, holdMs] of [
     [holdMsMax, holdMsMax],
     [holdMsMax + 1, 0],

@@ -1,9 +1,11 @@
 /**
- * Lets the batches of busy clients share one round of replication, which costs more than the calls in it.
+ * Lets the batches of busy clients share one round of replication, which costs more than the calls
+ * in it.
  *
- * A client has one batch in flight, and a busy one sends the next as soon as it has the response. Left
- * alone, such clients stay out of step and each pays for its own round. So the leader briefly holds a
- * batch while others are expected. Light traffic is never held, and holding pauses if it does not pay.
+ * A busy client has one batch in flight, and sends the next as soon as it has the response.
+ * Left alone, such clients stay out of step and each pays for its own round. So the leader briefly
+ * holds a batch while others are expected. Light traffic is never held, and holding pauses if it
+ * does not pay.
  */
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -38,6 +40,10 @@ export class GroupCommit {
     return this.#isBusy;
   }
 
+  get isHolding(): boolean {
+    return this.#held.length > 0;
+  }
+
   /** If it returns a promise, wait for that before proposing the batch. Then call `finished`. */
   admit(): Promise<void> | undefined {
     const isStale = this.#clock.monotonicMs() - this.#respondedMs > holdMsMax;
@@ -55,7 +61,7 @@ export class GroupCommit {
     return new Promise((resolve) => this.#held.push(resolve));
   }
 
-  /** @param calls of the batch; 0 if it failed */
+  /** @param calls the number of calls in the batch; 0 if it failed */
   finished(calls: number): void {
     this.#inFlight--;
     this.#isBusy = calls >= busyCallsMin;

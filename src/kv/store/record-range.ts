@@ -1,6 +1,7 @@
 /**
- * Shows records to etcd's Range call, so that `etcdctl get quorate/…` lists counters, rate limits and
- * queue items. Records have no history: they always appear as they are now, at the current revision.
+ * Shows records to etcd's Range call, so that `etcdctl get quorate/…` lists counters, rate limits
+ * and queue items. Records have no history: they always appear as they are now, at the current
+ * revision.
  */
 import { compareBytes } from '../../base/compare-bytes.ts';
 import { latin1 } from '../../base/latin1.ts';
@@ -14,7 +15,7 @@ import { scanRows } from '../../primitives/records/record-table.ts';
 import type { KvMachine } from '../machine.ts';
 
 const firstByte = 'q'.charCodeAt(0);
-const rowsPerTurn = 2_000;
+const rowsPerTurn = 500;
 /** Counting a whole backlog for every page would make paging quadratic. */
 const countedBeyondLimit = 10_000;
 const nothing = new Uint8Array(0);

@@ -1,17 +1,22 @@
 /** Runs the store service on a member, and forwards to the leader what needs the leader's clock. */
+
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { isolateShallow } from '../../base/prototypes.ts';
 import type { Member } from '../../member/member.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
+import type { AppliedBatch } from '../../primitives/native/batch-runner.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
-import { encodeResponse, messageKinds } from '../../primitives/native/protocol.ts';
-import type { AppliedBatch, StoreCommand } from '../../primitives/native/store-machine.ts';
+import { encodeResponse, isLongPoll, messageKinds } from '../../primitives/native/protocol.ts';
+import type { StoreCommand } from '../../primitives/native/store-machine.ts';
 import type { CallOptions } from '../api.ts';
 import type { Housekeeping } from '../housekeeping.ts';
 import type { KvMachine } from '../machine.ts';
 import { leaderQuestions, type Proposer } from '../proposer.ts';
+import type { ClockAnchor } from './clock-anchor.ts';
+import { Downtime } from './downtime.ts';
 import { GroupCommit } from './group-commit.ts';
 import { StoreService } from './store-service.ts';
 
@@ -23,6 +28,7 @@ export interface StoreRouterInit {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly requestBytesMax: number;
+  readonly anchor: ClockAnchor;
 }
 
 /** Work that is finishing may write this far beyond the quota. */
@@ -32,8 +38,12 @@ export class StoreRouter {
   readonly #init: StoreRouterInit;
   readonly #service: StoreService;
   readonly #groupCommit: GroupCommit;
+  readonly #downtime: Downtime;
   readonly #stopListening: () => void;
-  /** Fires when the leader changes. A paused leader would hold forwarded requests until they time out. */
+  /**
+   * Fires when the leader changes. A paused leader would hold forwarded requests until they time
+   * out.
+   */
   #leaderChanged = new CancelController();
   /** The term in which this member leads and has applied all earlier entries, with their times. */
   #readyTerm = 0;
@@ -42,6 +52,7 @@ export class StoreRouter {
     const { member, machine, proposer, clock, logger, requestBytesMax } = init;
     this.#init = init;
     this.#groupCommit = new GroupCommit(clock);
+    this.#downtime = this.#newDowntime();
     this.#service = new StoreService({
       machine,
       clock,
@@ -49,7 +60,8 @@ export class StoreRouter {
       requestBytesMax,
       tickMs: { min: 5, max: 5_000 },
       isLeader: () => proposer.leadership.isLeader,
-      isSupported: () => member.engine.knows('store-commands'),
+      advanced: () => this.#downtime.start(),
+      supports: (feature) => member.engine.knows(feature),
       space: () => this.#space(),
       readIndex: (options) => proposer.readIndex(options),
       propose: (command, options) =>
@@ -60,13 +72,18 @@ export class StoreRouter {
     proposer.onLeaderCall(leaderQuestions.store, (payload) => {
       const reader = new ByteReader(payload.subarray(1));
       const caller = reader.flag() ? { user: reader.text(), revision: reader.number() } : undefined;
-      return this.#lead(reader.raw(reader.remaining), { caller });
+      return this.#lead(reader.raw(reader.remaining), isolateShallow({ caller }));
     });
+    proposer.onLeaderCall(leaderQuestions.clock, (payload) =>
+      this.#downtime.answer(payload.subarray(1)),
+    );
+    member.addCleanup(() => this.#downtime.close());
     this.#stopListening = proposer.group.onLeadership(() => {
       const changed = this.#leaderChanged;
       this.#leaderChanged = new CancelController();
       changed.fire(undefined);
       this.#service.leadershipChanged();
+      this.#downtime.leaderChanged();
     });
   }
 
@@ -79,27 +96,64 @@ export class StoreRouter {
   close(): void {
     this.#stopListening();
     this.#service.close();
+    void this.#downtime.close();
   }
 
   async #lead(request: Uint8Array, options: CallOptions): Promise<Uint8Array> {
+    const catchingUp = this.#catchUp(options);
+    if (catchingUp !== undefined) await catchingUp;
+    if (!this.#downtime.isCurrent) await this.#downtime.counted();
+    return this.#service.handle(request, options);
+  }
+
+  /** Undefined if this leader has applied all earlier entries. @throws QuorateError `no-leader` */
+  #catchUp(options: CallOptions): Promise<void> | undefined {
     const { proposer } = this.#init;
     const { isLeader, term } = proposer.leadership;
     if (!isLeader || proposer.closed) throw notLeader();
-    if (this.#readyTerm !== term) {
-      await proposer.readIndex(options);
+    if (this.#readyTerm === term) return undefined;
+    return proposer.readIndex(options).then(() => {
       this.#readyTerm = term;
-    }
-    return this.#service.handle(request, options);
+    });
+  }
+
+  #newDowntime(): Downtime {
+    const { member, machine, proposer, anchor, clock, logger } = this.#init;
+    return new Downtime({
+      anchor,
+      clock,
+      logger,
+      self: member.id,
+      waitMs: 2 * proposer.electionTimeoutMs,
+      voters: () => member.members().flatMap(({ id, role }) => (role === 'voter' ? [id] : [])),
+      isLeader: () => proposer.leadership.isLeader,
+      isEnabled: () =>
+        !member.isClosing &&
+        // Just after a start, the anchor may be the only proof that the feature is active.
+        (member.engine.knows('store-downtime') || anchor.nowMs !== undefined) &&
+        machine.isWhole &&
+        machine.store.format !== undefined,
+      nowMs: () => this.#service.nowMs,
+      catchUp: async () => this.#catchUp(isolateShallow({})),
+      resume: (nowMs) => this.#service.resume(nowMs),
+      callLeader: (report) =>
+        proposer.callLeader(
+          Uint8Array.of(leaderQuestions.clock, ...report),
+          isolateShallow({ signal: this.#leaderChanged }),
+        ),
+    });
   }
 
   async #proposeInGroup(
     command: StoreCommand,
     options: CallOptions,
   ): Promise<AppliedBatch | undefined> {
+    // A pipelined batch must not overtake the held ones that it releases.
+    const followsHeld = this.#groupCommit.isHolding;
     const held = this.#groupCommit.admit();
     let applied: AppliedBatch | undefined;
     try {
-      if (held !== undefined) await held;
+      if (held !== undefined || followsHeld) await held;
       applied = await this.#propose(command, options);
       return applied;
     } finally {
@@ -134,7 +188,7 @@ export class StoreRouter {
       return await proposer.callLeader(payload.raw(request).finish(), {
         signal,
         timeoutMs,
-        isLongPoll: request[0] === messageKinds.poll,
+        isLongPoll: isLongPoll(request),
       });
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;

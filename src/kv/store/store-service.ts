@@ -1,13 +1,18 @@
 /**
- * Serves the store's native requests from a state machine. It stamps commands with cluster time and,
- * on the leader, logs a tick when a timer is due. Members and `memoryStore` share it.
+ * Serves the store's native requests from a state machine. It stamps commands with cluster time
+ * and, on the leader, logs a tick when a timer is due. Members and `memoryStore` share it.
  */
+
 import { QuorateError } from '../../base/errors.ts';
+import { type Feature, knownFeatures } from '../../base/features.ts';
+import { has, isolateShallow, withoutAdditions } from '../../base/prototypes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
+import type { AppliedBatch } from '../../primitives/native/batch-runner.ts';
 import { spaceLevels } from '../../primitives/native/machine-view.ts';
 import {
+  callShape,
   decodeMessage,
   encodeResponse,
   messageKinds,
@@ -16,11 +21,12 @@ import {
   tooLarge,
 } from '../../primitives/native/protocol.ts';
 import { ruleFor } from '../../primitives/native/rule-table.ts';
-import type { AppliedBatch, StoreCommand } from '../../primitives/native/store-machine.ts';
+import type { StoreCommand } from '../../primitives/native/store-machine.ts';
 import type { CallOptions } from '../api.ts';
 import type { KvMachine } from '../machine.ts';
 import { ClusterClock } from './cluster-clock.ts';
-import { LongPolls } from './long-polls.ts';
+import { LongPolls, type Poll } from './long-polls.ts';
+import { addAgain, WaitSessions } from './wait-sessions.ts';
 
 /** The replication below the service. */
 export interface StoreHost {
@@ -28,11 +34,13 @@ export interface StoreHost {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly requestBytesMax: number;
-  /** The least time between two ticks, and the most while a timer is near. */
+  /** The minimum interval between ticks, and the maximum while a timer is due soon. */
   readonly tickMs: { readonly min: number; readonly max: number };
   isLeader(): boolean;
-  /** Whether every member can apply store commands. */
-  isSupported(): boolean;
+  /** Called after each entry of a finalized store. */
+  advanced?(): void;
+  /** Whether every member supports a feature. */
+  supports(feature: Feature): boolean;
   /** One of `spaceLevels`. */
   space(): number;
   propose(command: StoreCommand, options: CallOptions): Promise<AppliedBatch | undefined>;
@@ -41,7 +49,7 @@ export interface StoreHost {
 }
 
 const noBatch = new Uint8Array(0);
-/** The most time between ticks if all timers are distant, such as the retention of finished items. */
+/** The maximum interval between ticks if all timers are distant, such as retention timers. */
 const distantTickMs = 60_000;
 const retryMs = 250;
 /** The members of a new cluster agree on their features a moment after the first election. */
@@ -51,6 +59,8 @@ export class StoreService {
   readonly #host: StoreHost;
   readonly #time: ClusterClock;
   readonly #polls: LongPolls;
+  readonly #sessions: WaitSessions;
+  readonly #waitMsMax: number;
   readonly #stopListening: () => void;
   #loggedMs: number | undefined;
   #tick: { readonly atMs: number; readonly cancel: Cancel } | 'running' | undefined;
@@ -61,6 +71,8 @@ export class StoreService {
     this.#host = host;
     this.#time = new ClusterClock(clock);
     this.#polls = new LongPolls(clock);
+    this.#waitMsMax = Math.min(host.tickMs.max, timerDelayMsMax);
+    this.#sessions = new WaitSessions(clock, this.#waitMsMax);
     machine.store.onBug = (err) =>
       logger.error({ err }, 'a store operation failed unexpectedly; please report this bug');
     machine.store.onApplied = (notified) => {
@@ -80,6 +92,8 @@ export class StoreService {
         return this.#query(request, options);
       case messageKinds.poll:
         return this.#poll(request, options);
+      case messageKinds.waits:
+        return this.#wait(request, options);
       case messageKinds.status:
         return this.#status('activate', options);
       case messageKinds.finalize:
@@ -89,15 +103,26 @@ export class StoreService {
     }
   }
 
+  get nowMs(): number {
+    return this.#time.nowMs;
+  }
+
+  /** Moves cluster time forward by the downtime of the whole cluster. */
+  async resume(nowMs: number): Promise<void> {
+    const space = this.#host.space();
+    const command = { type: 'store', action: 'resume', nowMs, space, batch: noBatch } as const;
+    await this.#host.propose(command, isolateShallow({}));
+  }
+
   leadershipChanged(): void {
-    this.#polls.endAll();
+    this.#endWaits();
     this.#advance();
   }
 
   close(): void {
     this.#closed = true;
     this.#stopListening();
-    this.#polls.endAll();
+    this.#endWaits();
     if (typeof this.#tick === 'object') this.#tick.cancel();
   }
 
@@ -126,47 +151,76 @@ export class StoreService {
 
   async #poll(request: Uint8Array, { caller, signal }: CallOptions): Promise<Uint8Array> {
     const { calls, waitMs = 0 } = decodeMessage(request, queriesShape).header;
-    const rule = calls.length === 1 ? ruleFor(calls[0]!, true) : undefined;
-    if (rule?.channel === undefined) {
+    const poll = this.#pollOf(calls.length === 1 ? calls[0] : undefined, caller, () => true);
+    const response = await this.#polls.wait(poll, Math.min(waitMs, this.#waitMsMax), signal);
+    return response ?? encodeResponse({ nowMs: this.#time.nowMs, results: [[null, 0, 0]] });
+  }
+
+  #wait(request: Uint8Array, { caller, signal }: CallOptions): Promise<Uint8Array> {
+    const { machine } = this.#host;
+    this.#checkReadable();
+    machine.rules.checkUser(caller);
+    return this.#sessions.handle(request, {
+      // A change of the access rules starts a new session, which checks every wait again.
+      identity: caller === undefined ? '' : `${caller.revision}/${caller.user}`,
+      signal,
+      openSource: () => ({
+        start: (call, sink) => this.#polls.add(this.#pollOf(call, caller, sink.hasRoom), sink),
+        position: () => {
+          this.#polls.wake();
+          return this.#time.nowMs;
+        },
+      }),
+    });
+  }
+
+  #pollOf(call: unknown, caller: CallOptions['caller'], hasRoom: () => boolean): Poll {
+    const rule = callShape(call) ? withoutAdditions(() => ruleFor(call, true)) : undefined;
+    if (!callShape(call) || rule?.channel === undefined || !has(rule, 'channel')) {
       throw new QuorateError('malformed-message', 'a long poll needs one query that can wait');
     }
     const { store } = this.#host.machine;
-    if (store.format === undefined) return encodeResponse({ nowMs: 0, finalized: false });
-    const response = await this.#polls.wait({
-      channel: rule.channel(calls[0]![1]),
-      wakesOne: rule.wakesOne === true,
-      waitMs: Math.min(waitMs, this.#host.tickMs.max, timerDelayMsMax),
-      signal,
+    return {
+      channel: rule.channel(call[1]),
+      wakesOne: has(rule, 'wakesOne') && rule.wakesOne === true,
       check: () => {
+        if (!hasRoom()) return addAgain;
         this.#checkReadable();
+        if (store.format === undefined) return encodeResponse({ nowMs: 0, finalized: false });
         const { nowMs } = this.#time;
-        const { results, blobs } = store.query(calls, caller, nowMs);
-        const isEmpty = !('code' in results[0]!) && results[0]![0] === null;
+        const { results, blobs } = store.query([call], caller, nowMs);
+        const isEmpty = Array.isArray(results[0]) && results[0]![0] === null;
         return isEmpty ? undefined : encodeResponse({ nowMs, results }, blobs);
       },
-    });
-    return response ?? encodeResponse({ nowMs: this.#time.nowMs, results: [[null, 0, 0]] });
+    };
+  }
+
+  #endWaits(): void {
+    this.#polls.endRequests();
+    this.#sessions.endAll();
   }
 
   async #status(action: 'activate' | 'finalize', options: CallOptions): Promise<Uint8Array> {
     const host = this.#host;
     const { store, rules } = host.machine;
+    const isSupported = (): boolean => host.supports('store-commands');
     await host.readIndex(options);
     this.#checkReadable();
     rules.checkUser(options.caller);
     if (store.format === undefined && (action === 'finalize' || store.isUnused)) {
-      for (let left = featureWait.times; left > 0 && !host.isSupported(); left--) {
+      for (let left = featureWait.times; left > 0 && !isSupported(); left--) {
         await new Promise<void>((resolve) => void host.clock.after(featureWait.eachMs, resolve));
         this.#checkReadable();
       }
-      if (host.isSupported()) await this.#propose(action, options);
+      if (isSupported()) await this.#propose(action, options);
       this.#checkReadable();
     }
     const { format } = store;
     const status: Status = {
-      mode: format !== undefined ? 'native' : host.isSupported() ? 'finalizable' : 'upgrading',
+      mode: format !== undefined ? 'native' : isSupported() ? 'finalizable' : 'upgrading',
       nowMs: this.#time.nowMs,
       requestBytesMax: host.requestBytesMax,
+      features: knownFeatures.filter((feature) => host.supports(feature)),
       migrating: format?.migrating !== undefined,
       alarm:
         host.machine.model.alarms[0]?.alarm ??
@@ -200,13 +254,16 @@ export class StoreService {
     const isLeader = this.#host.isLeader();
     if (format.nowMs !== this.#loggedMs) this.#time.observe(format.nowMs, isLeader);
     this.#loggedMs = format.nowMs;
+    if (has(this.#host, 'advanced')) this.#host.advanced?.();
     if (!isLeader || this.#tick === 'running') return;
     const dueMs = format.migrating === undefined ? machine.store.nextTimerMs : 0;
     if (dueMs === undefined) return;
     // Regular ticks bound the time that a restart of the whole cluster can lose.
     const leftMs = dueMs - format.nowMs;
     const regularMs = Math.max(tickMs.max, Math.min(Math.floor(leftMs / 100), distantTickMs));
-    const atMs = format.nowMs + Math.min(Math.max(leftMs, tickMs.min), regularMs);
+    // The last entry left overdue work, so the next step follows at once.
+    const pauseMs = leftMs < 0 ? 0 : Math.max(leftMs, tickMs.min);
+    const atMs = format.nowMs + Math.min(pauseMs, regularMs);
     const delayMs = atMs - this.#time.nowMs;
     if (this.#tick !== undefined && this.#tick.atMs <= atMs) return;
     this.#tick?.cancel();
@@ -222,7 +279,7 @@ export class StoreService {
   async #logTick(): Promise<void> {
     this.#tick = 'running';
     try {
-      await this.#propose('tick', {});
+      await this.#propose('tick', isolateShallow({}));
     } catch (err) {
       this.#host.logger.debug({ err }, 'could not log cluster time; retrying');
       await new Promise<void>((resolve) => void this.#host.clock.after(retryMs, resolve));

@@ -4,11 +4,13 @@ import { QuorateError } from '../../base/errors.ts';
 
 const dayMs = 86_400_000;
 const explicitOffset = /(Z|[+-]\d\d:?\d\d)$/i;
+const wildcardHour = /^([*?]|0?0-23)(\/\d+)?$/;
 
 /**
- * A local time is due at the first instant at which the zone's clock has reached it. So skipped times
- * are due right after the gap, and repeated times are due once. Croner's own handling depends on the
- * form of the pattern, so it only matches local times here.
+ * A local time is due at the first instant at which the zone's clock has reached it. So skipped
+ * times are due right after the gap, and repeated times are due once. As in cron, a pattern with a
+ * wildcard hour instead follows the clock: it is due whenever the clock shows a matching time.
+ * Croner's own handling depends on the form of the pattern, so it only matches local times here.
  */
 export class Timetable {
   /** The pattern with nicknames expanded, or the date. */
@@ -17,6 +19,7 @@ export class Timetable {
   readonly #cron: Cron;
   readonly #zone: Intl.DateTimeFormat | undefined;
   readonly #dateMs: number | undefined;
+  readonly #followsClock: boolean;
 
   /** @throws QuorateError `invalid-config` */
   constructor(pattern: string | Date, timeZone: string) {
@@ -25,12 +28,15 @@ export class Timetable {
       const text = pattern instanceof Date ? pattern.toISOString() : pattern;
       this.#cron = new Cron(text, { utcOffset: 0, paused: true });
       this.pattern = this.#cron.getPattern() ?? text;
-      // An empty name stands for the system's zone.
+      // An empty name means the system's time zone.
       const format = { timeZone: timeZone || undefined, timeZoneName: 'longOffset' } as const;
       this.#zone = timeZone === 'UTC' ? undefined : new Intl.DateTimeFormat('en-US', format);
       const dateMs = this.#cron.getOnce()?.getTime();
       this.#dateMs =
         dateMs === undefined || explicitOffset.test(text) ? dateMs : this.#instantOf(dateMs);
+      const fields = this.pattern.trim().split(/\s+/);
+      const hour = fields[fields.length > 5 ? 2 : 1] ?? '';
+      this.#followsClock = wildcardHour.test(hour) || /^@hourly$/i.test(fields[0]!);
       this.next(0);
     } catch (cause) {
       const reason = cause instanceof Error ? cause.message : String(cause);
@@ -45,13 +51,34 @@ export class Timetable {
   /** The first time later than `afterMs`, if there is one. */
   next(afterMs: number): number | undefined {
     if (this.#dateMs !== undefined) return this.#dateMs > afterMs ? this.#dateMs : undefined;
-    const local = this.#cron.nextRun(new Date(this.#reachedAt(Math.floor(afterMs))));
-    return local === null ? undefined : this.#instantOf(local.getTime());
+    if (this.#followsClock) return this.#nextShown(Math.floor(afterMs));
+    const localMs = this.#nextLocal(this.#reachedAt(Math.floor(afterMs)));
+    return localMs === undefined ? undefined : this.#instantOf(localMs);
   }
 
   /** The last time up to `untilMs`, given that `firstMs` is such a time. */
   latest(firstMs: number, untilMs: number): number {
     return bisect(firstMs - 1, Math.floor(untilMs), (ms) => (this.next(ms) ?? Infinity) > untilMs);
+  }
+
+  #nextLocal(afterLocalMs: number): number | undefined {
+    return this.#cron.nextRun(new Date(afterLocalMs))?.getTime();
+  }
+
+  /** The first instant after `afterMs` at which the zone's clock shows a matching time. */
+  #nextShown(afterMs: number): number | undefined {
+    for (let fromMs = afterMs; ; ) {
+      const offset = this.#offsetAt(fromMs + 1);
+      const localMs = this.#nextLocal(fromMs + offset);
+      const dueMs = (localMs ?? Infinity) - offset;
+      const horizonMs = Math.min(dueMs, fromMs + dayMs);
+      if (this.#offsetAt(horizonMs) !== offset)
+        fromMs = bisect(fromMs + 1, horizonMs, (at) => this.#offsetAt(at) !== offset) - 1;
+      else if (localMs === undefined) return undefined;
+      else if (dueMs === horizonMs) return dueMs;
+      // Nothing matches before then, and no change of the clock is as long as half a day.
+      else fromMs = Math.max(fromMs + dayMs / 2, dueMs - dayMs / 2);
+    }
   }
 
   /** The highest local time that the zone's clock has shown up to an instant. */
@@ -89,7 +116,7 @@ export function nextTimeOf(pattern: string, timeZone: string, after: string): st
   }
 }
 
-/** The first integer in (`from`, `to`] from which on `holds` is true. */
+/** The smallest integer in (`from`, `to`] for which the monotonic predicate `holds` is true. */
 function bisect(from: number, to: number, holds: (value: number) => boolean): number {
   let low = from;
   let high = to;

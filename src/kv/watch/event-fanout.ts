@@ -15,7 +15,7 @@ export class EventFanout<Told extends { readonly watch: Watch }> {
     this.#index = index;
   }
 
-  /** Looks at some events; answers whether there are more. */
+  /** Processes up to `eventsMax` events. Returns whether there may be more. */
   step(eventsMax = Number.POSITIVE_INFINITY): boolean {
     for (let looked = 0; looked < eventsMax; looked++) {
       const { done, value: event } = this.#events.next();

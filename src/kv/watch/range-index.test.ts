@@ -6,8 +6,8 @@ import { RangeIndex } from './range-index.ts';
 const bytes = fc.uint8Array({ maxLength: 2 }).map((of) => of.map((byte) => byte % 4));
 const range = fc.record({ key: bytes, rangeEnd: bytes, removed: fc.boolean() });
 
-describe('who is interested in a key', () => {
-  it('is found as by looking at each', () => {
+describe('RangeIndex', () => {
+  it('finds the same watchers as a linear scan', () => {
     fc.assert(
       fc.property(
         fc.array(range, { maxLength: 700, minLength: 200 }),
@@ -40,7 +40,7 @@ describe('who is interested in a key', () => {
     );
   });
 
-  it('is found among a few ranges that last without looking at each', () => {
+  it('stops scanning linearly after repeated lookups in a small, stable set of ranges', () => {
     const index = new RangeIndex<number>();
     const seen = new Set<number>();
     for (let at = 0; at < 100; at++) {

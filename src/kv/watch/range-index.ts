@@ -1,10 +1,10 @@
 /**
- * Finds the watches that are interested in a key: a table for single keys, and an implicit interval tree
- * for ranges, that is a sorted array in which each place also knows how far the ranges of its half
- * reach. Recent additions are kept separately, so that ten thousand of them do not sort the array ten
- * thousand times.
+ * Finds the watches on a key. Single keys use a map. Ranges use an implicit interval tree: a sorted
+ * array in which each node also stores the greatest range end in its subtree. New ranges are
+ * buffered separately, so that the array is not sorted again for every addition.
  */
 import { compareBytes } from '../../base/compare-bytes.ts';
+import { crc32c } from '../../base/crc32c.ts';
 import { latin1 } from '../../base/latin1.ts';
 import type { KeyInterval } from '../../mvcc/key-intervals.ts';
 
@@ -13,29 +13,31 @@ interface Range<T> {
   readonly members: Set<T>;
 }
 
-/** Ranges that are looked at one by one before they are sorted in. */
+/** The maximum number of new ranges that are scanned linearly before they are merged in. */
 const RECENT_MAX = 256;
-/** What sorting costs for each range: once looking at the recent ones has cost that, they are sorted in. */
+/** The cost of sorting, in comparisons per range. Sort once linear scans have cost as much. */
 const LOOKS_A_RANGE = 8;
-/** So many that nobody wants any more are left where they are, and so is a third of all ranges. */
+/** Unused ranges are purged once they exceed both this number and a third of all ranges. */
 const EMPTIED_MAX = 256;
+/** Two such keys stay below the 16,383 characters that V8 hashes. */
+const PLAIN_KEY_BYTES_MAX = 8_000;
 
 export class RangeIndex<T> {
   readonly #single = new Map<string, Set<T>>();
   readonly #ranges = new Map<string, Range<T>>();
   #sorted: Range<T>[] = [];
-  /** For each place: the furthest end in the subtree that it is the root of. */
+  /** For each node, the greatest range end in its subtree; undefined if unbounded. */
   #reach: (Uint8Array | undefined)[] = [];
   #recent: Range<T>[] = [];
-  /** Ranges in `sorted` that nobody is interested in any more. */
+  /** The number of ranges without watchers that have not been purged yet. */
   #emptied = 0;
-  /** How often a recent range was looked at since the last sorting. */
+  /** The number of comparisons against recent ranges since the last sort. */
   #recentLooks = 0;
 
-  /** @param single the one key `interval.from` */
+  /** @param single whether only the key `interval.from` is watched */
   add(interval: KeyInterval, single: boolean, member: T): void {
     if (single) {
-      const key = latin1(interval.from);
+      const key = mapKey(interval.from);
       const members = this.#single.get(key);
       if (members === undefined) this.#single.set(key, new Set([member]));
       else members.add(member);
@@ -55,7 +57,7 @@ export class RangeIndex<T> {
 
   remove(interval: KeyInterval, single: boolean, member: T): void {
     if (single) {
-      const key = latin1(interval.from);
+      const key = mapKey(interval.from);
       const members = this.#single.get(key);
       members?.delete(member);
       if (members?.size === 0) this.#single.delete(key);
@@ -71,11 +73,11 @@ export class RangeIndex<T> {
     if (this.#emptied > Math.max(EMPTIED_MAX, this.#sorted.length / 3)) this.#sort();
   }
 
-  /** Calls `found` for everyone who is interested in the key. */
+  /** Calls `found` for each watcher of the key. */
   each(key: Uint8Array, found: (member: T) => void): void {
     this.#recentLooks += this.#recent.length;
     if (this.#recentLooks > LOOKS_A_RANGE * this.#ranges.size) this.#sort();
-    const members = this.#single.size === 0 ? undefined : this.#single.get(latin1(key));
+    const members = this.#single.size === 0 ? undefined : this.#single.get(mapKey(key));
     if (members !== undefined) for (const member of members) found(member);
     for (const range of this.#recent) {
       if (contains(range.interval, key)) for (const member of range.members) found(member);
@@ -83,7 +85,7 @@ export class RangeIndex<T> {
     this.#search({ low: 0, high: this.#sorted.length }, key, found);
   }
 
-  /** How many are interested in the key. */
+  /** The number of watchers of the key. */
   count(key: Uint8Array): number {
     let count = 0;
     this.each(key, () => {
@@ -111,7 +113,7 @@ export class RangeIndex<T> {
   #sort(): void {
     const wanted = ({ members }: Range<T>): boolean => members.size > 0;
     const recent = this.#recent.filter(wanted).sort(byBeginning);
-    // Two runs in order, which to sort is to merge.
+    // Both runs are already sorted, so this sort is a linear merge.
     this.#sorted = [...this.#sorted.filter(wanted), ...recent].sort(byBeginning);
     this.#recent = [];
     this.#emptied = 0;
@@ -120,7 +122,7 @@ export class RangeIndex<T> {
     this.#measure(0, this.#sorted.length);
   }
 
-  /** Whether there is any range, and the furthest end. */
+  /** Fills in `#reach` for a subtree and returns its greatest end; undefined if it is empty. */
   #measure(low: number, high: number): { readonly end: Uint8Array | undefined } | undefined {
     if (low >= high) return undefined;
     const middle = (low + high) >>> 1;
@@ -143,5 +145,14 @@ function contains({ from, to }: KeyInterval, key: Uint8Array): boolean {
 }
 
 function nameOf({ from, to }: KeyInterval): string {
-  return `${from.length} ${latin1(from)}${to === undefined ? '' : ` ${latin1(to)}`}`;
+  return `${from.length} ${mapKey(from)}${to === undefined ? '' : ` ${mapKey(to)}`}`;
+}
+
+/**
+ * V8 hashes very long strings by their length alone, so a lookup compares the key with all others
+ * of that length. A leading checksum ends each comparison early, also if the keys share a prefix.
+ */
+function mapKey(key: Uint8Array): string {
+  if (key.length <= PLAIN_KEY_BYTES_MAX) return latin1(key);
+  return (crc32c(key, 0, key.length) >>> 0).toString(16).padStart(8, '0') + latin1(key);
 }

@@ -8,7 +8,7 @@ import { StateRestore, streamState } from '../../storage/state-stream.ts';
 import type { WatchResponse, WatchSink } from '../api.ts';
 import { WatchHub } from './watch-hub.ts';
 
-/** A clock whose turns are taken one at a time. */
+/** A clock that the test steps one event-loop turn at a time. */
 class TurnClock implements Clock {
   #due: (() => void)[] = [];
 
@@ -21,7 +21,7 @@ class TurnClock implements Clock {
   }
 
   after(delayMs: number, callback: () => void): () => void {
-    // Periodic progress is not what this is about.
+    // Ignore the timer for periodic progress.
     if (delayMs === 0) this.#due.push(callback);
     return () => {};
   }
@@ -30,7 +30,7 @@ class TurnClock implements Clock {
     this.#due.push(callback);
   }
 
-  /** Does what is due; false if there was nothing. */
+  /** Runs the due callbacks. Returns false if there were none. */
   turn(): boolean {
     const due = this.#due.splice(0);
     for (const callback of due) callback();
@@ -71,7 +71,7 @@ const watching = (key: string, startRevision = 0) => ({
   fragment: false,
 });
 
-test('a thousand that missed much are told a part of them in each turn', () => {
+test('limits the events sent per turn while a thousand watches catch up', () => {
   const model = fresh({});
   for (let at = 0; at < 40; at++) model.apply(put('a', String(at)));
   const clock = new TurnClock();
@@ -84,7 +84,7 @@ test('a thousand that missed much are told a part of them in each turn', () => {
       if (created) return true;
       inTurn += events.length;
       for (const { kv } of events) {
-        // Each hears of every revision, in order, once.
+        // Each watch gets every revision exactly once, in order.
         if (kv.modRevision !== (heard.get(watchId) ?? 1) + 1) astray.push(kv.modRevision);
         heard.set(watchId, kv.modRevision);
       }
@@ -101,12 +101,12 @@ test('a thousand that missed much are told a part of them in each turn', () => {
   }
   expect(astray).toEqual([]);
   expect([...heard.values()]).toEqual(Array.from({ length: 1000 }, () => model.revision));
-  // A revision goes to all who share a walk, so it may go beyond the limit by as many.
+  // A revision goes to all watches that share a scan, so it can exceed the limit by that many.
   expect(most).toBeLessThanOrEqual(1512);
   expect(hub.behindCount).toBe(0);
 });
 
-test('nothing is kept for a client that does not read, and it hears everything once it does', () => {
+test('queues nothing for a paused client, and delivers all events after it resumes', () => {
   const model = fresh({});
   const clock = new TurnClock();
   const hub = hubOf(model, clock);
@@ -130,7 +130,7 @@ test('nothing is kept for a client that does not read, and it hears everything o
     hub.applied(model.revision, events);
   }
   while (clock.turn());
-  // The one that told the stream to wait.
+  // Only the response that paused the stream.
   expect(responses).toHaveLength(1);
   open = true;
   stream.resume();
@@ -147,7 +147,7 @@ test('nothing is kept for a client that does not read, and it hears everything o
   }
 });
 
-test('no history is told while another state is put in the place of this one', () => {
+test('delivers no history while a snapshot is being installed', () => {
   const model = fresh({});
   model.apply(put('a', 'x'));
   const clock = new TurnClock();
@@ -173,7 +173,7 @@ test('no history is told while another state is put in the place of this one', (
   expect(heard).toEqual([2]);
 });
 
-test('a stream that requires a leader is let go where there has been none for long, also a new one', () => {
+test('ends existing and new requireLeader streams while there is no leader', () => {
   const hub = hubOf(fresh(), new TurnClock());
   const ended: string[] = [];
   const open = (name: string, requireLeader: boolean): void => {
@@ -189,7 +189,7 @@ test('a stream that requires a leader is let go where there has been none for lo
   expect(ended).toEqual(['early', 'late']);
 });
 
-test('a revision with very many events is looked at bit by bit, and everybody hears all in order', () => {
+test('fans out a very large revision over several turns, and delivers all events in order', () => {
   for (const compacts of [false, true]) {
     const model = fresh({});
     const clock = new TurnClock();
@@ -226,7 +226,7 @@ test('a revision with very many events is looked at bit by bit, and everybody he
     apply(put('k77', 'again'));
     clock.turn();
     expect(heard.get(0n)).toEqual([]);
-    // It comes while half is looked at, and begins where the others stand.
+    // A watch created during the fan-out starts at the same revision as the others.
     stream.create(all);
     stream.create(watching('other'));
     if (compacts) apply({ type: 'compact', revision: model.revision });
@@ -244,7 +244,7 @@ test('a revision with very many events is looked at bit by bit, and everybody he
   }
 });
 
-test('what is looked at bit by bit is given up where another state takes the place of this one', () => {
+test('abandons a fan-out when a snapshot is installed, and catches up from history', () => {
   const { model, store } = new ModelWorld();
   const clock = new TurnClock();
   let whole = true;

@@ -1,10 +1,11 @@
 /**
- * All watches of one member. Those that are up to date get each change as soon as it is applied. The
- * others are *behind*: they read the store's history, a slice at a time, until they have caught up.
+ * All watches of one member. Those that are up to date get each change as soon as it is applied.
+ * The others are *behind*: they read the store's history, a slice at a time, until they have caught
+ * up.
  *
- * Every watch gets each event that it asked for exactly once, in the order of revisions, and none before
- * its start. All events of a revision come together, and progress never names a revision before all
- * events up to it were sent.
+ * Every watch gets each matching event exactly once, in revision order, and none before its start.
+ * All events of a revision arrive together, and a progress notification never reports a revision
+ * before all events up to it were sent.
  */
 import { QuorateError } from '../../base/errors.ts';
 import type { HistoryPart, HistoryRequest } from '../../mvcc/history.ts';
@@ -22,9 +23,9 @@ import { Stream, type StreamHost } from './watch-stream.ts';
 export interface WatchSource {
   readonly revision: number;
   readonly compactRevision: number;
-  /** False while another state is put in this one's place: there is no history to be read then. */
+  /** False while a snapshot is being installed, when history cannot be read. */
   readonly isWhole: boolean;
-  /** What happened, not below the compaction, in order; no revision is split. */
+  /** Reads uncompacted events in order. Never splits a revision. */
   history(request: HistoryRequest): HistoryPart;
   check(caller: Caller | undefined, range: { key: Uint8Array; rangeEnd: Uint8Array }): void;
 }
@@ -34,16 +35,16 @@ interface Told {
   readonly watch: Watch;
 }
 
-/** Streams of one member. */
+/** The maximum number of streams per member. */
 const streamsMax = 100_000;
 /**
- * What is read from history in one turn, so that catching up does not stall the event loop; an event
- * counts as often as it is told, for a thousand may have missed the same.
+ * Limits on history reads per turn, so that catching up does not stall the event loop. An event
+ * counts once per recipient, since a thousand watches may have missed the same one.
  */
 const HISTORY_A_TURN = { eventsMax: 1000, recordsMax: 10_000, bytesMax: 2 ** 22 };
-/** Of a revision with more events only so many are looked at in one turn. */
+/** Larger revisions are fanned out over several turns, this many events at a time. */
 const GATHERED_A_TURN = 2000;
-/** Watches that share one walk through history. */
+/** The maximum number of watches that share one scan of history. */
 const WATCHES_A_WALK = 512;
 
 export class WatchHub implements StreamHost {
@@ -52,9 +53,9 @@ export class WatchHub implements StreamHost {
   readonly #streams = new Set<Stream>();
   readonly #index = new RangeIndex<Told>();
   readonly #told = new Map<Watch, Told>();
-  /** The last revision whose events were told; the source may be ahead within a turn. */
+  /** The last revision that was delivered. The source may be ahead within a turn. */
   #revision: number;
-  /** A revision with very many events, of which nobody has been told yet, and what came after it. */
+  /** The large revision being fanned out, not yet delivered, and the revisions queued after it. */
   #fanout: EventFanout<Told> | undefined;
   #later: { readonly revision: number; readonly events: KeyEvents }[] = [];
   #catchUpDue = false;
@@ -107,7 +108,7 @@ export class WatchHub implements StreamHost {
     return stream;
   }
 
-  /** Everything of one revision, right after it was applied. */
+  /** Delivers all events of a revision that was just applied. */
   applied(revision: number, events: KeyEvents): void {
     if (this.#fanout !== undefined) this.#later.push({ revision, events });
     else if (this.#told.size === 0) this.#revision = revision;
@@ -115,32 +116,32 @@ export class WatchHub implements StreamHost {
     else this.#appliedSeveral(revision, events);
   }
 
-  /** Revisions up to this one were skipped: they have no events. */
+  /** Advances to `revision` over revisions that have no events. */
   reached(revision: number): void {
     if (this.#fanout === undefined) this.#revision = revision;
     else this.#later.push({ revision, events: [] });
   }
 
-  /** The state was replaced by a snapshot: everybody finds the way through history. */
+  /** Called after a snapshot has replaced the state. Watches catch up from history. */
   replaced(): void {
     this.#fanout = undefined;
     this.#later = [];
     const before = this.#revision;
     this.#revision = this.#source.revision;
     for (const { stream, watch } of this.#told.values()) {
-      // Who was not behind has been told all that was known here.
+      // A watch that was up to date has received everything up to the old revision.
       if (!watch.behind) watch.nextRevision = Math.max(watch.nextRevision, before + 1);
       if (watch.nextRevision <= this.#revision) stream.fallBehind(watch);
     }
     this.#scheduleCatchUp();
   }
 
-  /** The rules of access have changed. */
+  /** Checks every watch again after the access rules have changed. */
   rulesChanged(): void {
     for (const stream of [...this.#streams]) stream.recheck();
   }
 
-  /** There has been no leader for long: those who asked for one are let go. */
+  /** Called after a long time without a leader. Ends the streams that require one. */
   leaderless(): void {
     this.#leaderless = true;
     for (const stream of [...this.#streams]) if (stream.requireLeader) stream.end(noLeader());
@@ -158,7 +159,7 @@ export class WatchHub implements StreamHost {
     for (const stream of [...this.#streams]) stream.end(error);
   }
 
-  // What streams ask.
+  // The StreamHost interface.
 
   check(caller: Caller | undefined, range: { key: Uint8Array; rangeEnd: Uint8Array }): void {
     this.#source.check(caller, range);
@@ -168,7 +169,7 @@ export class WatchHub implements StreamHost {
     const told = { stream, watch };
     this.#told.set(watch, told);
     this.#index.add(watch.interval, watch.single, told);
-    // Some of what it wants may have been looked at.
+    // The fan-out may already have passed some of this watch's events.
     if (this.#fanout !== undefined) stream.fallBehind(watch);
   }
 
@@ -191,7 +192,7 @@ export class WatchHub implements StreamHost {
     this.figures.eventsSent += events;
   }
 
-  /** By far the most: all that are told of it share what they are told. */
+  /** The fast path for a revision with one event. All recipients share the same event array. */
   #appliedOne(revision: number, event: KeyEvent): void {
     const interested: Told[] = [];
     this.#index.each(event.kv.key, (told) => {
@@ -222,14 +223,14 @@ export class WatchHub implements StreamHost {
     }
   }
 
-  /** What is applied meanwhile waits, so that all hear of it in order. */
+  /** Runs one fan-out step per turn. Later revisions are queued, to preserve the order. */
   #continueFanout(): void {
     this.#clock.after(0, () => {
       const fanout = this.#fanout;
       if (fanout === undefined || this.#closed) return;
-      // They went with the state that they were read from; it is given up once the other is there.
+      // The events belong to the old state. `replaced()` drops the fan-out after the installation.
       if (!this.#source.isWhole) return;
-      // Its events may be removed from now on: who wanted them is told so.
+      // Compaction may now remove these events, so watches that need them are canceled.
       if (this.#source.compactRevision > fanout.revision) return this.replaced();
       if (fanout.step(GATHERED_A_TURN)) return this.#continueFanout();
       this.#fanout = undefined;
@@ -260,15 +261,15 @@ export class WatchHub implements StreamHost {
     this.#clock.endOfTurn(() => {
       this.#catchUpDue = false;
       if (!this.#closed && this.#catchUp()) {
-        // Other work comes between two slices.
+        // Yield to other work between slices.
         this.#clock.after(0, () => this.#scheduleCatchUp());
       }
     });
   }
 
-  /** One slice of history, for those who are furthest behind. Returns whether more is to be done. */
+  /** Sends one slice of history to the watches furthest behind. Returns whether to continue. */
   #catchUp(): boolean {
-    // Everybody begins again once the other state is there.
+    // Catching up restarts after the snapshot installation or the fan-out.
     if (!this.#source.isWhole || this.#fanout !== undefined) return false;
     const waiting: Told[] = [];
     for (const told of this.#told.values()) {
@@ -302,7 +303,7 @@ export class WatchHub implements StreamHost {
       });
     }
     for (const [{ stream, watch }, events] of gathered) {
-      // A client that stopped taking messages meanwhile stays where it was.
+      // A watch whose stream has paused in the meantime keeps its position.
       if (!stream.flowing || !watch.behind) continue;
       stream.tell(watch, events, part.next - 1);
       if (watch.nextRevision > this.#revision) stream.caughtUp(watch);
@@ -310,7 +311,7 @@ export class WatchHub implements StreamHost {
   }
 
   #scheduleProgress(random: Random, intervalMs: number): void {
-    // Jitter, so that not all members tell all their clients at the same moment.
+    // Jitter keeps members from all notifying their clients at the same moment.
     const delayMs = intervalMs * (1 + random.fraction() / 10);
     const cancel = this.#clock.after(delayMs, () => {
       this.#cancelProgress.splice(0);

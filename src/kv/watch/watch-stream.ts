@@ -1,7 +1,7 @@
 /**
- * A client's stream of watches. Events go straight to its sink. For a slow client nothing is queued: the
- * stream only remembers how far each watch has got, and reads the rest from history once the sink
- * accepts messages again.
+ * A client's stream of watches. Events go straight to its sink. For a slow client nothing is
+ * queued: the stream only remembers how far each watch has got, and reads the rest from history
+ * once the sink accepts messages again.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { keyInterval } from '../../mvcc/key-intervals.ts';
@@ -16,7 +16,7 @@ import type {
 } from '../api.ts';
 import { eventBytes, Watch } from './watch.ts';
 
-/** Watches of one stream. */
+/** The maximum number of watches per stream. */
 export const watchesMax = 100_000;
 const FRAGMENT_BYTES_MAX = 2 ** 21 + 2 ** 19;
 
@@ -24,11 +24,11 @@ const FRAGMENT_BYTES_MAX = 2 ** 21 + 2 ** 19;
 export interface StreamHost {
   readonly revision: number;
   readonly compactRevision: number;
-  /** Throws where this caller may not read that range. */
+  /** Throws if the caller may not read the range. */
   check(caller: Caller | undefined, range: { key: Uint8Array; rangeEnd: Uint8Array }): void;
   added(stream: Stream, watch: Watch): void;
   removed(stream: Stream, watch: Watch): void;
-  /** Watches that are behind may be told more. */
+  /** Signals that the stream's lagging watches can receive more events. */
   resumed(stream: Stream): void;
   closed(stream: Stream): void;
   sent(events: number): void;
@@ -108,16 +108,16 @@ export class Stream implements WatchStream {
     this.#host.closed(this);
   }
 
-  /** Ends the stream for a reason of the service's. */
+  /** Ends the stream from the server side, and reports the error to the sink. */
   end(error: QuorateError): void {
     if (this.#closed) return;
     this.close();
     this.#sink.ended(error);
   }
 
-  // For the hub.
+  // Called by the hub.
 
-  /** History has to be read for this watch, from its next revision on. */
+  /** Marks a watch as lagging: it must catch up from history, starting at its next revision. */
   fallBehind(watch: Watch): void {
     if (watch.behind) return;
     watch.behind = true;
@@ -131,7 +131,7 @@ export class Stream implements WatchStream {
     this.#answerProgress();
   }
 
-  /** Tells a watch of all that interests it up to and with `revision`. */
+  /** Sends a watch its remaining events up to and including `revision`. */
   tell(watch: Watch, events: readonly KeyEvent[], revision: number): void {
     watch.nextRevision = Math.max(watch.nextRevision, revision + 1);
     if (events.length === 0) return;
@@ -145,14 +145,14 @@ export class Stream implements WatchStream {
     });
   }
 
-  /** What the watch still wanted is gone. */
+  /** Cancels a watch whose next revision has been compacted. */
   cancelCompacted(watch: Watch): void {
-    // Said first: once the watch is gone, an answer to a question for progress may follow.
+    // Send the cancellation first, because removing the watch may trigger a progress response.
     this.#compacted(watch);
     this.#remove(watch);
   }
 
-  /** The rules of access have changed: who may not read any more is told no more. */
+  /** Cancels the watches whose caller has lost read permission. */
   recheck(): void {
     for (const watch of [...this.watches.values()]) {
       try {
@@ -165,7 +165,7 @@ export class Stream implements WatchStream {
     }
   }
 
-  /** Now and then: how far the watches have come that asked for it and have not heard lately. */
+  /** Sends progress to watches that requested it and had no events in the last interval. */
   periodicProgress(): void {
     for (const watch of this.watches.values()) {
       const due = watch.request.progressNotify && !watch.behind && !watch.active;
@@ -227,7 +227,7 @@ export class Stream implements WatchStream {
     this.#host.removed(this, watch);
   }
 
-  /** Spelled out, since it is what streams do all the time. */
+  /** The hot path: builds the response without object spread. */
   #sendEvents(watchId: bigint, events: readonly KeyEvent[], revision: number): void {
     if (this.#closed) return;
     const response: WatchResponse = {
@@ -262,7 +262,7 @@ const blank: Omit<WatchResponse, 'watchId'> = {
   events: noEvents,
 };
 
-/** Runs of at most so many bytes, each of at least one event. */
+/** Splits events into fragments of up to `bytesMax` bytes, each with at least one event. */
 function split(events: readonly KeyEvent[], bytesMax: number): readonly (readonly KeyEvent[])[] {
   const parts: KeyEvent[][] = [[]];
   let bytes = 0;

@@ -13,13 +13,12 @@ export class Watch {
   /** Whether it watches one key. */
   readonly single: boolean;
   /**
-   * The first revision that it has not been told of: everything below was sent, or is of no
-   * interest to it. It only grows.
+   * The first revision not yet delivered. All matching events below it were sent. It only grows.
    */
   nextRevision: number;
-  /** Where history has to be read for it; else it is told as things happen. */
+  /** Whether it is catching up from history, instead of receiving events as they are applied. */
   behind = false;
-  /** Since the last periodic progress it has heard of something. */
+  /** Whether it has received events since the last periodic progress notification. */
   active = false;
 
   private constructor(
@@ -44,25 +43,25 @@ export class Watch {
     return new Watch(id, { ...request, key }, { interval, nextRevision });
   }
 
-  /** Whether it asked for this kind of event, from its revision on. */
+  /** Whether the event passes this watch's type filters and is at or after its next revision. */
   wants({ type, kv }: KeyEvent): boolean {
     if (kv.modRevision < this.nextRevision) return false;
     return type === 'put' ? !this.request.noPut : !this.request.noDelete;
   }
 
-  /** The event as this watch is told it. */
+  /** The event as it is sent to this watch. */
   view(event: KeyEvent): KeyEvent {
     return viewOf(event, this.request.prevKv);
   }
 }
 
-/** An event with what was there before, or without: to look for that costs a read of the store. */
+/** Copies an event, with `prevKv` only if requested, because reading it costs a store lookup. */
 export function viewOf(event: KeyEvent, prevKv: boolean): KeyEvent {
   const { type, kv } = event;
   return { type, kv, prevKv: prevKv ? event.prevKv : undefined };
 }
 
-/** The bytes of an event, near enough to split messages by. */
+/** Estimates an event's encoded size, for splitting responses. */
 export function eventBytes({ kv, prevKv }: KeyEvent): number {
   const previous = prevKv === undefined ? 0 : prevKv.key.length + prevKv.value.length + 40;
   return kv.key.length + (kv.value ?? nothing).length + previous + 48;

@@ -6,8 +6,10 @@
  *     begin: JSON, how it is to be taken → JSON, its name
  *     next:  JSON, its name and how many bytes have come → more to come or not (1 byte) · bytes
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import { hexOf } from '../../base/hex.ts';
+import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Ports } from '../../ports/ports.ts';
@@ -25,25 +27,25 @@ export interface BackupAsked {
   readonly timeoutMs?: number;
 }
 
-/** What a client sends. */
+/** A request from a client. */
 export type BackupCall =
   | ({ readonly type: 'begin' } & BackupAsked)
   | { readonly type: 'next'; readonly name: string; readonly offset: number };
 
-/** The first byte of an answer behind which there are more. */
+/** The first byte of a response when more data follows. */
 export const backupMore = 1;
 
 interface Session {
   readonly walk: AsyncIterator<Uint8Array, void>;
   readonly backup: Backup;
-  /** What is being fetched, or was last. */
+  /** The fetch in flight, or the most recent one. */
   last: { readonly offset: number; readonly answer: Promise<Uint8Array> } | undefined;
   usedMs: number;
-  /** All was fetched: it is only kept for a repetition. */
+  /** Fully fetched. The session is kept only to serve a retry. */
   ended: boolean;
 }
 
-/** At a time. */
+/** The limit on concurrent sessions. */
 const sessionsMax = 4;
 const idleMsMax = 30_000;
 const answerBytesMin = 192 * 2 ** 10;
@@ -59,7 +61,10 @@ export class BackupCalls {
     this.#begin = begin;
   }
 
-  /** @throws QuorateError `malformed-message`, `over-quota`, `unknown-transfer`, and what the backup ends with */
+  /**
+   * @throws QuorateError `malformed-message`, `over-quota`, `unknown-transfer`, or an error of the
+   * backup stream
+   */
   async answer(payload: Uint8Array): Promise<Uint8Array> {
     const call = decodeCall(payload);
     if (call.type === 'begin') return this.#answerBegin(call);
@@ -143,7 +148,7 @@ export class BackupCalls {
     });
   }
 
-  /** Nobody is answered any more. */
+  /** Drops all sessions. */
   stop(): void {
     this.#cancelWatch?.();
     this.#sessions.clear();
@@ -152,11 +157,11 @@ export class BackupCalls {
 
 function decodeCall(payload: Uint8Array): BackupCall {
   try {
-    const call = JSON.parse(new TextDecoder().decode(payload)) as BackupCall;
+    const call = parseJson(new TextDecoder().decode(payload)) as BackupCall;
     if (call.type === 'begin' || (call.type === 'next' && typeof call.name === 'string'))
       return call;
   } catch {
-    // As below.
+    // Reported as malformed below.
   }
   throw new QuorateError('malformed-message', 'malformed backup request');
 }

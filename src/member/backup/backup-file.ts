@@ -2,7 +2,7 @@
 import type { Sha256 } from '../../ports/crypto.ts';
 import { type BackupInfo, type BackupSource, inspectBackup } from './backup-source.ts';
 
-/** What the platform gives. */
+/** The platform's file access and hashing. */
 export interface BackupPlace {
   write(bytes: AsyncIterable<Uint8Array>): Promise<number>;
   read(): AsyncIterable<Uint8Array>;

@@ -8,10 +8,10 @@ import type { MachineFacts } from '../../engine/group/machine.ts';
 import type { Replica } from '../../engine/group/replica.ts';
 import type { GroupId } from '../../engine/ids.ts';
 
-/** What a machine is that does not say it. */
+/** Metadata for machines that provide none. */
 export const customMachine: MachineFacts = { kind: 'custom', version: 0, parts: [] };
 
-/** A bit of a group's contents. */
+/** A chunk of a group's contents. */
 export interface WalkPart {
   readonly kind: ContentKind;
   readonly bytes: Uint8Array;
@@ -24,7 +24,7 @@ export class BackupIterator {
   readonly #chunks: Iterator<Uint8Array, void>;
   #engineLeft = true;
   #ended: QuorateError | undefined;
-  /** When it was last gone on with. */
+  /** When it was last read from. */
   usedMs = 0;
 
   /** Freezes the state as it is now. */
@@ -46,7 +46,10 @@ export class BackupIterator {
     this.#chunks = machine.snapshot();
   }
 
-  /** The next bit; undefined at the end. @throws QuorateError why it was ended before */
+  /**
+   * Returns the next chunk, or undefined at the end.
+   * @throws QuorateError the reason passed to `end()`, if it was ended early
+   */
   next(): WalkPart | undefined {
     if (this.#ended !== undefined) throw this.#ended;
     if (this.#engineLeft) {
@@ -58,7 +61,7 @@ export class BackupIterator {
     return chunk.done === true ? undefined : { kind: 'chunk', bytes: chunk.value };
   }
 
-  /** Lets go of the state. */
+  /** Releases the frozen state. */
   end(why = new QuorateError('closing', 'the backup was cancelled')): void {
     if (this.#ended !== undefined) return;
     this.#ended = why;

@@ -16,6 +16,26 @@ export interface BackupSource {
   read(): AsyncIterable<Uint8Array>;
 }
 
+/** What a restore must know before it writes. */
+interface BackupSummary {
+  readonly groups: readonly BackupGroupHead[];
+  /** Identifies the content. */
+  readonly sha256: string;
+  /** The content of `read()`, without the cost of encoding and parsing it. */
+  pieces(): AsyncIterable<RestoredPiece>;
+}
+
+/** The frames of a backup, as far as a restore uses them. */
+export type RestoredPiece =
+  | Exclude<BackupPiece, { readonly kind: 'group-end' }>
+  | { readonly kind: 'group-end' };
+
+/**
+ * The summaries of sources that are costly to read and verify their own content. A restore reads
+ * those only once, so it may find damage after it has written some data.
+ */
+export const summaries = new WeakMap<BackupSource, BackupSummary>();
+
 /** A group in a backup, with its size. */
 export interface BackupGroupInfo extends BackupGroupHead {
   readonly totals: BackupGroupTotals;
@@ -38,7 +58,10 @@ function chunksOf(source: BackupSource): AsyncIterable<Uint8Array> {
   );
 }
 
-/** The pieces of a backup. @throws QuorateError `backup-damaged`, `format-too-new` */
+/**
+ * Yields the frames of a backup.
+ * @throws QuorateError `backup-damaged`, `format-too-new`
+ */
 export async function* backupPieces(
   source: BackupSource,
   sum: Sha256,
@@ -49,8 +72,8 @@ export async function* backupPieces(
 }
 
 /**
- * Reads all of a backup, and says what it holds.
- * @throws QuorateError `backup-damaged`, `format-too-new`, and what reading it failed with
+ * Reads an entire backup and summarizes its contents.
+ * @throws QuorateError `backup-damaged`, `format-too-new`, or the source's read error
  */
 export async function inspectBackup(source: BackupSource, sum: Sha256): Promise<BackupInfo> {
   const reader = new BackupReader(sum);

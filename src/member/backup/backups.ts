@@ -46,21 +46,21 @@ export interface BackupHost {
   after(delayMs: number, callback: () => void): Cancel;
 }
 
-/** A group to be taken: waits for what the options say, and tells its name. */
+/** A group to back up. `ready` waits for the consistency and index that the options require. */
 export interface BackupTaking {
   readonly group: GroupId;
   readonly name: string;
   readonly ready: () => Promise<void>;
 }
 
-/** States that are held at a time. */
+/** The limit on frozen states held at once. */
 const walksMax = 16;
-/** Whoever does not go on for so long does not come back. */
+/** A backup that is idle for this long is considered abandoned. */
 const idleMsMax = 120_000;
 
 export class Backups {
   readonly #host: BackupHost;
-  /** The member's. */
+  /** The member's name. */
   readonly #name: string;
   readonly #ports: Pick<Ports, 'clock' | 'crypto'>;
   readonly #walks = new Set<BackupIterator>();
@@ -72,17 +72,20 @@ export class Backups {
     this.#ports = ports;
   }
 
-  /** Takes the state of a group as soon as it may be seen. */
+  /** Captures a group's state as soon as it is safe to read. */
   async walk({ group, name, ready }: BackupTaking): Promise<BackupIterator> {
     for (;;) {
       await ready();
       const { engine } = this.#host;
+      // Otherwise the machine would do all of this work when its state is captured.
+      while (engine.replica(group)?.machine.kept?.prepare?.() === true)
+        await new Promise<void>((resolve) => this.#ports.clock.endOfTurn(resolve));
       const replica = engine.replica(group);
       if (replica === undefined) {
         throw new QuorateError('group-deleted', `${name} was deleted`);
       }
       if (replica.diverged !== undefined) throw replica.diverged;
-      // A snapshot of the leader's has come in between: its state is waited for.
+      // A snapshot install began in the meantime: wait for it to finish.
       if (engine.isInstalling(group)) continue;
       if (this.#walks.size >= walksMax) {
         throw new QuorateError('over-quota', `too many backups in progress (limit: ${walksMax})`);
@@ -95,7 +98,7 @@ export class Backups {
     }
   }
 
-  /** The bits of a state, a turn for each. */
+  /** Yields a state's chunks, one per turn of the event loop. */
   async *parts(
     walk: BackupIterator,
   ): AsyncGenerator<ReturnType<BackupIterator['next']> & object, void> {
@@ -120,7 +123,7 @@ export class Backups {
     this.#cancelWatch = undefined;
   }
 
-  /** What is being taken of a group ends, or of all where none is named. */
+  /** Aborts the backups of one group, or of all groups if none is given. */
   stop(error: QuorateError, group?: GroupId): void {
     for (const walk of this.#walks) {
       if (group !== undefined && walk.group !== group) continue;
@@ -132,7 +135,7 @@ export class Backups {
     this.#cancelWatch = undefined;
   }
 
-  /** The whole, around groups that are taken one after the other. */
+  /** Streams a complete backup: the header, each group in sequence, and the trailer. */
   async *stream(backup: BackupParts): AsyncGenerator<Uint8Array, void> {
     const host = this.#host;
     const writer = new BackupWriter(this.#ports.crypto.createSha256());
@@ -178,7 +181,7 @@ export class Backups {
   }
 }
 
-/** What a stream is made of, and who hears of it. */
+/** The groups to stream, and progress callbacks. */
 export interface BackupParts {
   readonly takes: readonly (() => Promise<BackupIterator>)[];
   began(head: BackupGroup): void;

@@ -58,7 +58,10 @@ interface OpenDirectory {
   readonly found: FoundSnapshots;
 }
 
-/** The bytes of the backup. @throws as `backupDirectory` says */
+/**
+ * Streams the backup.
+ * @throws as documented on `backupDirectory`
+ */
 export async function* directoryBackup(
   ports: DirectoryPorts,
   options: DirectoryBackupOptions = {},
@@ -106,7 +109,7 @@ function wanted(
   return records.filter(({ name }) => names?.includes(name) ?? true);
 }
 
-/** The groups of the cluster, by the system group's log. */
+/** Lists the cluster's groups by replaying the system group's log. */
 async function catalogue({ session, log, found }: OpenDirectory): Promise<readonly GroupRecord[]> {
   const bytes = await session.run<Uint8Array>((then) => {
     const bytesMax = FIRST_VIEW_BYTES_MAX;
@@ -133,12 +136,12 @@ async function catalogue({ session, log, found }: OpenDirectory): Promise<readon
   return machine.state.groups;
 }
 
-/** A snapshot that the log goes on from. */
+/** Returns the snapshot only if the log continues from it without a gap. */
 function usable(log: GroupLog, facts: SnapshotFacts | undefined): SnapshotFacts | undefined {
   return facts !== undefined && facts.index >= log.firstIndex() - 1 ? facts : undefined;
 }
 
-/** The entries behind an index, read back as they are asked for. */
+/** Lazily reads the entries after an index. */
 async function* entriesFrom(
   session: DiskSession,
   log: GroupLog,
@@ -260,7 +263,7 @@ interface KeptStore {
   readonly state: GroupState;
 }
 
-/** The store of a group whose machine keeps its state in one, where the log goes on from it. */
+/** Opens an on-disk machine's store, if it has one and the log continues from it without a gap. */
 async function keptStore(
   { disk, stores }: DirectoryPorts,
   { id, name }: GroupRecord,
@@ -273,7 +276,7 @@ async function keptStore(
     const isThere = await new Promise<boolean>((resolve, reject) => {
       disk.stat(path, (facts) => {
         if (!(facts instanceof QuorateError)) return resolve(true);
-        // A name that is no path has no such store.
+        // A name that is not a valid path cannot have a store of this kind.
         if (facts.code === 'file-not-found' || facts.code === 'invalid-config') resolve(false);
         else reject(facts);
       });
@@ -302,7 +305,7 @@ function stateIn(
   try {
     decodeKeptState(id, mark.state, state);
   } catch (error) {
-    // What a deleted group of that name has left is not this group's.
+    // The store was left by a deleted group with the same name.
     if (error instanceof QuorateError && error.code === 'group-deleted') return undefined;
     throw error;
   }

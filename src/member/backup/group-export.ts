@@ -40,11 +40,11 @@ export class GroupExport implements AsyncIterable<string> {
 }
 
 /**
- * A group's lines out of a backup: one that may be read again is checked as a whole first, one on its
- * way while the lines come.
- * @param name by default that of the only group
- * @throws QuorateError `unknown-group`, `wrong-machine` where the state is not a typed machine's,
- *   `backup-damaged`, `format-too-new`
+ * Exports a group from a backup. A re-readable source is fully verified first; a one-shot stream is
+ * verified while lines are yielded.
+ * @param name the group to export; by default the backup's only group
+ * @throws QuorateError `unknown-group`, `wrong-machine` if it is not a typed machine's state,
+ * `backup-damaged`, `format-too-new`
  */
 export async function* exportFrom(
   source: BackupSource | AsyncIterable<Uint8Array>,

@@ -4,7 +4,7 @@ import type { Engine } from '../../engine/engine.ts';
 import type { MemberGroups } from '../groups/member-groups.ts';
 import { Backup, type BackupOptions, type Backups } from './backups.ts';
 
-/** @throws QuorateError `unknown-group` for a name that was asked for and is not open here */
+/** @throws QuorateError `unknown-group` if a requested group is not open on this member */
 export function backupOf(
   engine: Engine,
   options: BackupOptions & { readonly groups?: readonly string[] },

@@ -1,8 +1,9 @@
 /** Options that keep fencing tokens growing across a restore, which otherwise rewinds them. */
+
 import { wrongValue } from '../../base/known-options.ts';
+import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import type { LayeredStore } from '../../storage/layered-store.ts';
 import type { WalkPart } from './backup-iterator.ts';
-import type { BackupGroupInfo } from './backup-source.ts';
 
 /** Must be the same on all members that restore one cluster. */
 export interface RestoreBumps {
@@ -22,7 +23,7 @@ export interface RestoreBumps {
 
 /** A key-value group whose revision is to be raised. */
 export interface RevisionBump {
-  readonly group: BackupGroupInfo;
+  readonly group: BackupGroupHead;
   readonly by: number;
   readonly markCompacted: boolean;
   /** An empty store to work in. */
@@ -43,7 +44,7 @@ export function checkBump(name: string, value: number): void {
   throw wrongValue(name, value, `an integer from 0 to ${bumpMax}`);
 }
 
-/** The backup of a stopped member that never flushed its store has only the name to go by. */
-export function holdsKeys({ machine, store, name }: BackupGroupInfo): boolean {
+/** Falls back to the name, which is all there is if a stopped member never flushed its store. */
+export function holdsKeys({ machine, store, name }: BackupGroupHead): boolean {
   return (machine?.kind ?? store ?? name) === 'kv';
 }

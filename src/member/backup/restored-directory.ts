@@ -7,7 +7,10 @@
 import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
+import { stringifyJson } from '../../base/json.ts';
 import type { NamesOf } from '../../base/known-options.ts';
+import { has } from '../../base/prototypes.ts';
+import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import type { BackupPiece } from '../../engine/backup/backup-reader.ts';
 import { entryFields, pairFields } from '../../engine/backup/contents.ts';
 import { clusterIdFrom, type Founder, foundingState } from '../../engine/cluster/founding.ts';
@@ -27,10 +30,11 @@ import { checkGroupName } from '../groups/member-groups.ts';
 import type { PeerOption } from '../options.ts';
 import type { WalkPart } from './backup-iterator.ts';
 import {
-  type BackupGroupInfo,
   type BackupSource,
   backupPieces,
   inspectBackup,
+  type RestoredPiece,
+  summaries,
 } from './backup-source.ts';
 import { checkBump, holdsKeys, type RestoreBumps, type RevisionBumper } from './restore-bumps.ts';
 import { foundRestoredMember } from './restored-member.ts';
@@ -74,15 +78,18 @@ export interface RestoredMember {
   }[];
 }
 
-/** A group of the backup, and what becomes of it. */
+/** A group selected from the backup, with its record in the new cluster. */
 interface Chosen {
   readonly record: GroupRecord;
-  readonly info: BackupGroupInfo;
-  /** Its state is changed on the way, instead of being copied. */
+  readonly info: BackupGroupHead;
+  /** Whether its state is transformed during the restore instead of copied. */
   readonly isRewritten: boolean;
 }
 
-/** Makes a member of an empty directory, the ports' root. @throws as `restoreMember` says */
+/**
+ * Restores a member into the ports' root directory, which must be empty.
+ * @throws as documented on `restoreMember`
+ */
 export async function restoreMemberOn(
   ports: Pick<Ports, 'disk' | 'stores' | 'random' | 'crypto'>,
   options: RestoreMemberOptions,
@@ -93,19 +100,21 @@ export async function restoreMemberOn(
   checkBump('bumpTerm', bumpTerm);
   const { from, name, clusterToken = '' } = options;
   checkPeers(name, options.peers);
-  const info = await inspectBackup(from, ports.crypto.createSha256());
+  const summary = summaries.get(from);
+  const info = summary ?? (await inspectBackup(from, ports.crypto.createSha256()));
   const founders: readonly Founder[] = options.peers ?? [{ name, address: '127.0.0.1:0' }];
   const names = chosenNames(options, info.groups);
   const changesRevision = bumpRevision > 0 || markCompacted;
   // Members with different bumps must not form one cluster.
   const bumps = changesRevision || bumpTerm > 0 ? [bumpRevision, markCompacted, bumpTerm] : [];
-  const token = JSON.stringify([clusterToken, info.sha256, [...names], ...bumps]);
+  const token = stringifyJson([clusterToken, info.sha256, [...names], ...bumps]);
   const founding = foundingState(founders, clusterIdFrom(token, founders));
   const voters = founding.members.map(({ id }) => id);
   const chosen = [...names].map(([old, called], i): Chosen => {
     const group = info.groups.find((each) => each.name === old)!;
     const isRewritten = changesRevision && holdsKeys(group);
-    // A log that begins where groups do is held by each founder; all else must be there, or nothing.
+    // Every initial member has a log that starts at the origin. Any other group is marked as
+    // restored, so that it cannot start without its state.
     const restored = !isRewritten && isBeginning(baseOf(group)) ? {} : { restored: info.sha256 };
     return { info: group, isRewritten, record: { id: i + 1, name: called, voters, ...restored } };
   });
@@ -123,12 +132,12 @@ export async function restoreMemberOn(
       chosen,
       bumpTerm,
     });
-    const pieces = () => unchangedPieces(from, ports, info.sha256);
+    const pieces = () => summary?.pieces() ?? unchangedPieces(from, ports, info.sha256);
     try {
       for await (const piece of pieces()) {
         if (piece.kind === 'group') await filling.begin(piece.head.name);
         else if (piece.kind === 'group-end') await filling.end();
-        else if ('content' in piece) await filling.take(piece.kind, piece.content);
+        else if (has(piece, 'content')) await filling.take(piece.kind, piece.content);
       }
       for (const each of chosen.filter(({ isRewritten }) => isRewritten)) {
         assert(
@@ -164,21 +173,24 @@ async function* unchangedPieces(
 }
 
 async function* contentsOf(
-  pieces: AsyncIterable<BackupPiece>,
+  pieces: AsyncIterable<RestoredPiece>,
   group: string,
 ): AsyncGenerator<WalkPart> {
   let current: string | undefined;
   for await (const piece of pieces) {
     if (piece.kind === 'group') current = piece.head.name;
-    else if ('content' in piece && current === group)
+    else if (has(piece, 'content') && current === group)
       yield { kind: piece.kind, bytes: piece.content };
   }
 }
 
-/** Old names with the new ones. @throws QuorateError `unknown-group`, `group-exists`, `invalid-name` */
+/**
+ * Maps names in the backup to restored names.
+ * @throws QuorateError `unknown-group`, `group-exists`, `invalid-name`
+ */
 function chosenNames(
   { groups }: RestoreMemberOptions,
-  held: readonly BackupGroupInfo[],
+  held: readonly BackupGroupHead[],
 ): ReadonlyMap<string, string> {
   const wanted = groups ?? held.map(({ name }) => name);
   const names = new Map(
@@ -195,8 +207,8 @@ function chosenNames(
   return names;
 }
 
-/** Where the state stands that entries of the log may follow. */
-function baseOf(group: BackupGroupInfo, bumpTerm = 0): Position {
+/** The log position of the group's state, after which entries may follow. */
+function baseOf(group: BackupGroupHead, bumpTerm = 0): Position {
   return group.source === 'directory' ? (group.base ?? group) : restoredPosition(group, bumpTerm);
 }
 
@@ -210,7 +222,7 @@ interface FillingInit {
   readonly bumpTerm: number;
 }
 
-/** Puts one group after the other in its place: a snapshot, or entries and pairs. */
+/** Writes the groups to disk in sequence, each as a snapshot or as log entries and store pairs. */
 class Filling {
   readonly #init: FillingInit;
   #chosen: Chosen | undefined;
@@ -321,7 +333,7 @@ class Filling {
     if (open !== undefined) await new Promise<void>((resolve) => open.close(() => resolve()));
   }
 
-  /** Entries that all founders hold alike count as committed. */
+  /** All initial members restore the same entries, so they count as committed. */
   #append(entries: readonly Entry[], base?: Position): void {
     const { log } = this.#init;
     const { id } = this.#chosen!.record;

@@ -54,17 +54,20 @@ export const restoreGroupOptionNames: NamesOf<RestoreGroupOptions> = {
   bumpTerm: 'number',
 };
 
-/** What is restored, and as what. */
+/** The source and target of a group restore. */
 export interface GroupRestore {
   readonly name: string;
   readonly machine: AnyDefinition | Machine;
   readonly source: BackupSource;
-  /** Which of the backup's groups. */
+  /** The group to read from the backup. */
   readonly group: string | undefined;
   readonly bumpTerm: number | undefined;
 }
 
-/** Brings the state to where the group begins from it when it is opened. @throws as `Member.restoreGroup` says */
+/**
+ * Writes the state as the snapshot from which the group starts when it is opened.
+ * @throws as documented on `Member.restoreGroup`
+ */
 export async function placeGroup(host: RestoreHost, restore: GroupRestore): Promise<void> {
   const { name, source, bumpTerm = 0 } = restore;
   checkBump('bumpTerm', bumpTerm);
@@ -87,7 +90,7 @@ export async function placeGroup(host: RestoreHost, restore: GroupRestore): Prom
     const bumped = { ...group, term: group.term + bumpTerm };
     await place(host, { id: record.id, group: bumped, source, sha256: info.sha256 });
   } catch (error) {
-    // As far as it can be taken back; else it is told by name when somebody opens it.
+    // Best-effort rollback. If it fails, opening the group throws `restore-unfinished`.
     const record = host.engine.system.groupNamed(name);
     if (record?.restored === restored) {
       await host.propose({ type: 'remove-group', id: record.id }).catch(() => {});

@@ -8,8 +8,8 @@ import type { Ports } from '../../ports/ports.ts';
 import { DiskSession } from '../drivers/disk-session.ts';
 
 /**
- * @param fill puts what is restored into the directory, before it counts
- * @throws QuorateError `invalid-config` where `name` is no founder, or what the disk failed with
+ * @param fill writes the restored data into the directory before it becomes valid
+ * @throws QuorateError `invalid-config` if `name` is not an initial member, or a disk error
  */
 export async function foundRestoredMember(
   { disk, random }: Pick<Ports, 'disk' | 'random'>,

@@ -6,7 +6,7 @@ import { SnapshotWriter } from '../../engine/snapshots/snapshot-writer.ts';
 import type { Position } from '../../raft/entry.ts';
 import type { DiskSession } from '../drivers/disk-session.ts';
 
-/** Where a restored group's log begins: as before, but never where an empty group does. */
+/** Where a restored group's log starts: the original position, but always past an empty group's. */
 export function restoredPosition({ index, term }: Position, bumpTerm = 0): Position {
   return {
     index: Math.max(index, restoredOrigin.index),
@@ -24,7 +24,7 @@ export class SnapshotPlacing {
     session.pump();
   }
 
-  /** @throws QuorateError what the disk failed with */
+  /** @throws QuorateError a disk error */
   async write(kind: 'engine' | 'chunk', bytes: Uint8Array): Promise<void> {
     const writer = this.#writer;
     while (!writer.ready && writer.failed === undefined) await this.#session.progress();
@@ -34,12 +34,15 @@ export class SnapshotPlacing {
     this.#session.pump();
   }
 
-  /** Durable under its name when this returns. @throws QuorateError what the disk failed with */
+  /**
+   * Resolves once the snapshot is durable under its final name.
+   * @throws QuorateError a disk error
+   */
   async finish(): Promise<void> {
     await this.#session.run<null>((then) => this.#writer.finish(then as (e: unknown) => void));
   }
 
-  /** Nothing of it stays. */
+  /** Discards the partial snapshot. */
   abandon(): Promise<void> {
     return new Promise((resolve) => {
       this.#writer.abandon(resolve);

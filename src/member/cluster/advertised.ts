@@ -12,24 +12,25 @@ import {
 import type { Logger } from '../../ports/logger.ts';
 import type { OwnAddress } from '../../ports/streams.ts';
 
-/** Networks within the machine: of containers, of virtual machines, tunnels. */
+/** Host-internal interfaces: containers, virtual machines and tunnels. */
 const inner =
   /^(docker|br-|veth|virbr|cni|cali|flannel|lxc|lxd|podman|vmnet|vboxnet|tun|tap|utun|wg)/;
 
-/** What is known of the way to a member. */
+/** The inputs for choosing the address to advertise. */
 export interface Advertising {
-  /** What the application says: `host:port`. */
+  /** The configured `host:port`, if any. */
   readonly stated: string | undefined;
   readonly listening: HostPort;
   readonly ownAddresses: () => readonly OwnAddress[];
   readonly logger: Logger;
 }
 
-/** The address, `host:port`, under which a member is known to the others. */
+/** Returns the `host:port` that this member advertises to its peers. */
 export function advertisedAddress(about: Advertising): string {
   const { stated, listening, ownAddresses, logger } = about;
-  const { host, port } = stated === undefined ? listening : parseAddress(stated);
-  if (!isWildcard(host)) return stated ?? addressText({ host, port });
+  const { host, port: statedPort } = stated === undefined ? listening : parseAddress(stated);
+  const port = statedPort || listening.port;
+  if (!isWildcard(host)) return stated && statedPort !== 0 ? stated : addressText({ host, port });
   const own = reachable(ownAddresses(), host);
   const [chosen, ...others] = own;
   const address = addressText({ host: chosen?.host ?? '127.0.0.1', port });
@@ -48,7 +49,7 @@ export function advertisedAddress(about: Advertising): string {
   return address;
 }
 
-/** The likeliest first: those of the machine itself, and of IPv4, which everybody speaks. */
+/** Candidate addresses, best first: external interfaces are preferred, and IPv4 precedes IPv6. */
 function reachable(own: readonly OwnAddress[], listening: string): readonly OwnAddress[] {
   const isUsual = ({ host }: OwnAddress): boolean => !host.includes(':');
   const fit = own.filter(

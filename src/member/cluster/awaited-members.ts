@@ -3,7 +3,7 @@ import { foundingState } from '../../engine/cluster/founding.ts';
 import type { MemberOptions } from '../options.ts';
 import type { MemberInfo } from './member-info.ts';
 
-/** The members as they will be if they found the cluster together. */
+/** The members that the cluster will have if these peers bootstrap it together. */
 export function awaitedMembers({ peers = [] }: Pick<MemberOptions, 'peers'>): MemberInfo[] {
   return foundingState(peers, 0).members.map(({ id, name, address, tags }) => {
     return { id, name, address, tags, role: 'joining', awaitsPromotion: false, leader: false };

@@ -5,7 +5,7 @@ import type { MemberInfo } from './member-info.ts';
 
 const quiet = { debug() {}, info() {}, warn() {}, error() {}, child: () => quiet };
 
-test('a removal that fails is tried again, and nobody is asked twice', async () => {
+test('retries a failed removal without calling decide() again', async () => {
   let nowMs = 0;
   let look = (): void => {};
   const clock = {

@@ -51,7 +51,7 @@ interface Gone {
   next: 'report' | 'remove' | 'nothing';
 }
 
-/** Watches for members that have been gone for long. */
+/** Detects members that have been unreachable for a long time. */
 export class DeadMemberWatch {
   readonly #init: WatchInit;
   /** By name. */
@@ -102,7 +102,7 @@ export class DeadMemberWatch {
     return policy.decide?.(member, goneMs) ?? 'keep';
   }
 
-  /** Until it succeeds, for as long as this member leads and the other is gone. */
+  /** Retried until it succeeds, while this member leads and the other stays unreachable. */
   #remove(member: MemberInfo, known: Gone): void {
     const { logger, remove } = this.#init;
     const { id, name } = member;

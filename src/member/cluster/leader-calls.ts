@@ -1,8 +1,8 @@
-/** Answers calls that other members make to the application on the leader of a group. */
+/** Responds to calls that other members make to the application on a group's leader. */
 import { QuorateError } from '../../base/errors.ts';
 import type { CallResult } from '../../engine/peers/calls.ts';
 
-/** The application's answer as the engine takes it; every error gets a code. */
+/** Converts the application's response to a `CallResult`, giving every error a code. */
 export function resultOf(
   answered: Promise<Uint8Array> | undefined,
   done: (result: CallResult) => void,
@@ -13,7 +13,7 @@ export function resultOf(
       const coded =
         error instanceof QuorateError
           ? error
-          : new QuorateError('peer-failed', String(error), { cause: error });
+          : new QuorateError('peer-failed', String(error), { cause: error, maybeApplied: true });
       done({ ok: false, error: coded });
     },
   );

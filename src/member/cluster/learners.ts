@@ -12,9 +12,11 @@ type Propose = (command: SystemCommand, options: RequestOptions) => Promise<unkn
 /** Announces and promotes learners; `Member.learners`. */
 export class Learners {
   readonly #propose: Propose;
+  readonly #idOf: (member: MemberId | string) => MemberId;
 
-  /** @param propose to the system group */
-  constructor(propose: Propose) {
+  /** @param propose proposes a command to the system group */
+  constructor(propose: Propose, idOf: (member: MemberId | string) => MemberId = Number) {
+    this.#idOf = idOf;
     this.#propose = propose;
   }
 
@@ -39,7 +41,7 @@ export class Learners {
    * Promotes a learner. It votes in each group once it has caught up with that group's leader.
    * @throws QuorateError `unknown-member`, `timeout`, `aborted`
    */
-  async promote(id: MemberId, options: RequestOptions = {}): Promise<void> {
-    await this.#propose({ type: 'promote-member', id }, options);
+  async promote(member: MemberId | string, options: RequestOptions = {}): Promise<void> {
+    await this.#propose({ type: 'promote-member', id: this.#idOf(member) }, options);
   }
 }

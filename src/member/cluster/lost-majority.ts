@@ -17,10 +17,10 @@ export interface LostMajorityReport {
 }
 
 /**
- * Makes the member of a directory the only one of its cluster; it must not run.
+ * Makes a stopped member the only member of its cluster.
  *
- * @throws QuorateError `directory-locked` while it runs, `not-a-member` where the directory holds
- *   none, `log-damaged` and what else opening a log refuses, or what the disk failed with
+ * @throws QuorateError `directory-locked` if it is running, `not-a-member` if the directory has no
+ * member data, `log-damaged` and other errors of opening a log, or a disk error
  */
 export async function recoverLostMajorityOn(
   ports: Ports,

@@ -27,6 +27,7 @@ export function memberInfos(engine: Engine): MemberInfo[] {
     const votes = replicas.every(({ configuration }) => configuration.voters.includes(id));
     const hasJoined = voters.includes(id) || learners.includes(id);
     const role = votes ? 'voter' : hasJoined ? 'learner' : 'joining';
-    return { id, name, address, tags, role, awaitsPromotion, leader: replica.leader === id };
+    const leader = replica.leader === id;
+    return { id, name, address, tags: { ...tags }, role, awaitsPromotion, leader };
   });
 }

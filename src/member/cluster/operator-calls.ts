@@ -4,8 +4,11 @@
  *
  *     0 · a cluster request, as JSON → the response, as JSON
  *     1 · payload → the application's response
+ *     2 · a request about roles, as JSON → the manager's response
  */
+
 import { QuorateError } from '../../base/errors.ts';
+import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import { version } from '../../base/version.ts';
 import type { Engine } from '../../engine/engine.ts';
@@ -13,59 +16,78 @@ import { SYSTEM_GROUP } from '../../engine/ids.ts';
 import { type MemberId, NOBODY } from '../../raft/entry.ts';
 import type { GroupInfo } from '../groups/member-groups.ts';
 import type { Learners } from './learners.ts';
+import type { ManagedStatus, MemberManager } from './manager.ts';
 import type { MemberInfo } from './member-info.ts';
+import { type ProbeHost, probeMember } from './probe.ts';
 
-/** A question about the cluster itself. */
+/** A request about the cluster itself. */
 export type ClusterQuestion =
-  | { readonly type: 'status' }
+  /** With `faults`, the responding member also collects the faults of the others. */
+  | { readonly type: 'status'; readonly faults?: boolean; readonly roles?: boolean }
   | { readonly type: 'announce-learner'; readonly address: string }
   | { readonly type: 'promote'; readonly member: MemberId }
-  | { readonly type: 'remove'; readonly member: MemberId };
+  | { readonly type: 'remove'; readonly member: MemberId; readonly force?: boolean };
 
-/** How the cluster is, as the member sees it that was asked. */
+/** The cluster's status, as seen by the responding member. */
 export interface ClusterStatus {
   readonly clusterId: number;
-  /** Who was asked, and which release that runs. */
+  /** The responding member and its release. */
   readonly asked: MemberId;
   readonly version: string;
-  readonly members: readonly (MemberInfo & { readonly reachable: boolean })[];
+  readonly members: readonly (MemberInfo & {
+    readonly reachable: boolean;
+    readonly faults?: readonly string[];
+  })[];
   readonly groups: readonly GroupInfo[];
   /** Why the responding member cannot accept writes. Absent in responses of earlier releases. */
   readonly problems?: readonly string[];
+  /** Set if the responding member's configured peers belong to another cluster. */
+  readonly split?: string | undefined;
+  /** Set with `roles`, if the cluster manages its own membership and has a leader. */
+  readonly managed?: ManagedStatus | undefined;
 }
 
-/** Answers an application's own questions from outside. */
+/** Handles application-level requests from non-members. */
 export type OperatorAnswer = (payload: Uint8Array) => Promise<Uint8Array>;
 
-/** The first byte of a question. */
-export const operatorQuestions = { cluster: 0, application: 1 } as const;
+/** The first byte of a request. */
+export const operatorQuestions = { cluster: 0, application: 1, roles: 2 } as const;
 
-/** What the answers need of their member. */
-interface Asked {
+/** What the handlers need from the member. */
+interface Asked extends ProbeHost {
   readonly id: MemberId;
-  readonly engine: Engine;
   readonly learners: Learners;
+  readonly isClosing: boolean;
+  readonly manager: MemberManager | undefined;
   members(): readonly MemberInfo[];
   groups(): readonly GroupInfo[];
-  removeMember(id: MemberId): Promise<void>;
+  removeForOperator(id: MemberId, force: boolean): Promise<void>;
 }
 
+const FAULTS_MS_MAX = 500;
+
 export class OperatorCalls {
-  /** Set by whoever answers for the application. */
+  /** The handler for application-level requests, if one is registered. */
   application: OperatorAnswer | undefined;
+  /** Whether the member has a manager, or is about to get one. */
+  isManaged = false;
   readonly #member: Asked;
   readonly #mayChange: boolean;
 
-  /** @param mayChange whether members are removed and promoted from outside */
+  /** @param mayChange whether non-members may remove and promote members */
   constructor(member: Asked, mayChange: boolean) {
     this.#member = member;
     this.#mayChange = mayChange;
   }
 
-  /** @throws QuorateError `unknown-command` without a store, `malformed-message`, `access-denied`, and what a change fails with */
+  /**
+   * @throws QuorateError `unknown-command` without a store, `malformed-message`, `access-denied`,
+   * or the error of a membership change
+   */
   async answer(payload: Uint8Array): Promise<Uint8Array> {
     const rest = payload.subarray(1);
     if (payload[0] === operatorQuestions.cluster) return this.#answerCluster(decoded(rest));
+    if (payload[0] === operatorQuestions.roles) return this.#answerRoles(rest);
     if (payload[0] !== operatorQuestions.application) {
       throw new QuorateError('malformed-message', 'unknown member request kind');
     }
@@ -74,15 +96,41 @@ export class OperatorCalls {
     throw new QuorateError('unknown-command', text);
   }
 
+  #answerRoles(payload: Uint8Array): Promise<Uint8Array> {
+    const { manager } = this.#member;
+    if (manager !== undefined) return manager.answer(payload);
+    throw this.isManaged
+      ? new QuorateError('no-leader', 'this member is still starting')
+      : new QuorateError('unknown-command', 'this member was opened without `cluster`');
+  }
+
   async #answerCluster(question: ClusterQuestion): Promise<Uint8Array> {
-    if (question.type !== 'status') {
-      if (!this.#mayChange) {
-        const text = "change a server's membership through its client URL (--endpoints)";
-        throw new QuorateError('access-denied', text);
-      }
-      await this.#change(question);
+    if (question.type === 'status') {
+      // A missing leader is among the problems already.
+      const managed =
+        question.roles === true && (await this.#member.manager?.status().catch(() => undefined));
+      const status = { ...this.#status(), ...(managed && { managed }) };
+      return encodeJson(question.faults === true ? await this.#withFaults(status) : status);
     }
-    return encodeJson(this.#status());
+    if (!this.#mayChange) {
+      const text = "change a server's membership through its client URL (--endpoints)";
+      throw new QuorateError('access-denied', text);
+    }
+    const before = this.#status();
+    await this.#change(question);
+    // A member that has removed itself may have stopped by now.
+    return encodeJson(this.#member.isClosing ? before : this.#status());
+  }
+
+  async #withFaults(status: ClusterStatus): Promise<ClusterStatus> {
+    const members = status.members.map(async (member) => {
+      if (member.id === status.asked) return member;
+      return {
+        ...member,
+        faults: (await probeMember(this.#member, member.id, FAULTS_MS_MAX)) ?? [],
+      };
+    });
+    return { ...status, members: await Promise.all(members) };
   }
 
   async #change(question: Exclude<ClusterQuestion, { type: 'status' }>): Promise<void> {
@@ -93,7 +141,7 @@ export class OperatorCalls {
       case 'promote':
         return learners.promote(question.member);
       case 'remove':
-        return this.#member.removeMember(question.member);
+        return this.#member.removeForOperator(question.member, question.force === true);
       default:
         throw new QuorateError('malformed-message', 'unknown operator request');
     }
@@ -107,7 +155,8 @@ export class OperatorCalls {
       .map((info) => ({ ...info, reachable: info.id === id || linked.has(info.id) }));
     const { clusterId } = engine.system.state;
     const groups = this.#member.groups();
-    return { clusterId, asked: id, version, members, groups, problems: writeProblems(engine) };
+    const problems = [...writeProblems(engine), ...engine.faults];
+    return { clusterId, asked: id, version, members, groups, problems, split: engine.split };
   }
 }
 
@@ -118,11 +167,10 @@ function writeProblems(engine: Engine): string[] {
     ...engine.system.state.groups,
   ]) {
     const replica = engine.replica(id);
-    if (replica === undefined) continue;
+    if (replica === undefined || replica.diverged !== undefined) continue;
     const { voters } = replica.configuration;
     const connected = voters.filter((voter) => voter === engine.self || engine.peers.isUp(voter));
-    if (replica.diverged !== undefined) problems.push(`group ${name} is quarantined`);
-    else if (replica.leader === NOBODY) problems.push(`group ${name} has no leader`);
+    if (replica.leader === NOBODY) problems.push(`group ${name} has no leader`);
     else if (2 * connected.length <= voters.length) problems.push(`group ${name} has no quorum`);
   }
   return problems;
@@ -130,7 +178,7 @@ function writeProblems(engine: Engine): string[] {
 
 function decoded(bytes: Uint8Array): ClusterQuestion {
   try {
-    return JSON.parse(new TextDecoder().decode(bytes)) as ClusterQuestion;
+    return parseJson(new TextDecoder().decode(bytes)) as ClusterQuestion;
   } catch (cause) {
     throw new QuorateError('malformed-message', 'malformed operator request', { cause });
   }

@@ -14,7 +14,7 @@ function hostThat(closed: Promise<unknown>) {
   };
 }
 
-it('waits until a change brings what is waited for', async () => {
+it('resolves when a change satisfies the condition', async () => {
   const host = hostThat(new Promise(() => {}));
   let holds = false;
   const found = untilMembership(host, () => holds, { limitMs: 1 });
@@ -24,7 +24,7 @@ it('waits until a change brings what is waited for', async () => {
   expect(host.listeners.size).toBe(0);
 });
 
-it('waits for nothing of a member that has ended', async () => {
+it('rejects once the member has stopped', async () => {
   const host = hostThat(Promise.resolve());
   const found = untilMembership(host, () => false, { limitMs: 1 });
   await expect(found).rejects.toMatchObject({ code: 'closing' });

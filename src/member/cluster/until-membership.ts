@@ -3,18 +3,18 @@ import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 
-/** Whose membership is looked at. */
+/** The member whose view of the membership is watched. */
 export interface MembershipHost {
-  /** Calls `listener` after each change; returns how to stop that. */
+  /** Calls `listener` after each change. Returns a function that unsubscribes. */
   onMembership(listener: () => void): () => void;
   after(delayMs: number, callback: () => void): Cancel;
-  /** Settles when it has ended: from then on nothing changes any more. */
+  /** Settles when the member has stopped, after which nothing changes. */
   readonly closed: Promise<unknown>;
 }
 
 /**
- * Looks at `condition` now and after each change; what that throws ends the waiting, too.
- * @throws QuorateError `closing` when the host has ended meanwhile
+ * Evaluates `condition` now and after each change. Rejects if it throws.
+ * @throws QuorateError `closing` if the host stops first
  */
 export async function untilMembership(
   host: MembershipHost,

@@ -28,7 +28,7 @@ afterEach(async () => {
   fs.rmSync(root, { recursive: true });
 });
 
-/** Runs tasks at once, side by side; answers their results in the order of asking. */
+/** Runs tasks concurrently and returns their results in argument order. */
 async function run(...tasks: DiskTask[]): Promise<DiskResult[]> {
   const results: DiskResult[] = [];
   let left = tasks.length;
@@ -45,8 +45,8 @@ async function run(...tasks: DiskTask[]): Promise<DiskResult[]> {
 
 const bytes = (...all: number[]): Uint8Array => new Uint8Array(all);
 
-describe('the driver of a disk', () => {
-  it('carries out each kind of task', async () => {
+describe('disk driver', () => {
+  it('executes each kind of task', async () => {
     await run({ type: 'make-directory', path: 'a/b' });
     await run({ type: 'create', path: 'a/b/c', sizeBytes: 100 });
     const buffers = [bytes(1, 2), bytes(3)];
@@ -79,7 +79,7 @@ describe('the driver of a disk', () => {
     expect(space).toHaveProperty('freeBytes');
   });
 
-  it('lets what was begun on a file end before it is renamed or removed', async () => {
+  it('finishes pending operations on a file before renaming or removing it', async () => {
     await run({ type: 'create', path: 'x', sizeBytes: 0 });
     const content = new Uint8Array(2 ** 20).fill(7);
     const results = await run(
@@ -94,7 +94,7 @@ describe('the driver of a disk', () => {
     ]);
   });
 
-  it('answers errors by name, and opens a file that has come since', async () => {
+  it('reports errors by code, and opens a file that was created after a failed read', async () => {
     const read = { type: 'read' as const, path: 'later', position: 0, lengthBytes: 1 };
     expect(await run(read, read)).toMatchObject([
       { code: 'file-not-found' },
@@ -122,7 +122,7 @@ describe('the driver of a disk', () => {
 });
 
 describe('a log on a real disk', () => {
-  it('is founded, written, closed and found again', async () => {
+  it('is created, written, closed and reopened', async () => {
     const options = { segmentBytes: 2 ** 20, reserveBytes: 2 ** 16 };
     const open = async (): Promise<{ opened: OpenedLog; pump: () => void }> => {
       const disk = new DiskRequests();

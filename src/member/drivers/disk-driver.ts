@@ -11,35 +11,47 @@ import type { DiskOperation, DiskResult, DiskTask } from '../../engine/log/disk-
 import type { Done } from '../../ports/callbacks.ts';
 import type { Disk, DiskFile } from '../../ports/disk.ts';
 
-/** Idle files that stay open; beyond that the one unused the longest is closed. */
+/** The limit on cached open files. Beyond it, the least recently used idle file is closed. */
 const openFilesMax = 64;
 
 type Answer = (result: DiskResult) => void;
 
-/** What is known of a path that is, or shall be, open. */
+/** The state of a file that is opening, open or closing. */
 interface OpenFile {
   file: DiskFile | undefined;
   state: 'opening' | 'open' | 'closing';
-  /** Operations under way on it. */
+  /** The number of operations in flight. */
   busy: number;
-  /** What waits until it is open. */
+  /** Callbacks waiting for the file to open. */
   waiting: ((file: DiskFile | QuorateError) => void)[];
-  /** What waits until it is idle, to close it. */
+  /** Closes the file once it is idle. */
   whenIdle: (() => void) | undefined;
-  /** What waits until it is closed. */
+  /** Callbacks waiting for the file to close. */
   whenClosed: (() => void)[];
 }
 
 export class DiskDriver {
   readonly #disk: Disk;
   readonly #open = new Map<string, OpenFile>();
+  #inFlight = 0;
+  readonly #whenIdle: (() => void)[] = [];
 
   constructor(disk: Disk) {
     this.#disk = disk;
   }
 
-  /** Carries out an operation; `answer` gets its end, never before this returns. */
+  /** Executes an operation. `answer` receives the result, always asynchronously. */
   run({ task }: DiskOperation, answer: Answer): void {
+    this.#inFlight++;
+    this.#run(task, (result) => {
+      this.#inFlight--;
+      answer(result);
+      if (this.#inFlight > 0 || this.#whenIdle.length === 0) return;
+      for (const each of this.#whenIdle.splice(0)) each();
+    });
+  }
+
+  #run(task: DiskTask, answer: Answer): void {
     const disk = this.#disk;
     const done: Done = (error) => answer(error);
     switch (task.type) {
@@ -73,9 +85,11 @@ export class DiskDriver {
     }
   }
 
-  /** Closes all files, once what is under way is done. Nothing may be asked for afterwards. */
+  /** Closes all files once in-flight operations finish. No operation may be started afterwards. */
   close(done: () => void): void {
-    this.#closed([...this.#open.keys()], done);
+    // Some operations, such as `create`, open a file of their own.
+    if (this.#inFlight > 0) this.#whenIdle.push(() => this.close(done));
+    else this.#closed([...this.#open.keys()], done);
   }
 
   #remove(path: string, done: Done): void {
@@ -135,7 +149,7 @@ export class DiskDriver {
       return;
     }
     if (known !== undefined) {
-      // Moved to the end: it is the one used last.
+      // Reinsert to mark it as the most recently used.
       this.#open.delete(path);
       this.#open.set(path, known);
       return this.#use(known, known.file!, use);
@@ -193,7 +207,7 @@ export class DiskDriver {
       open.whenClosed.push(one);
       this.#close(path, open);
     }
-    // An answer never comes before the question has returned.
+    // Never call back synchronously.
     if (later && !waits) this.#disk.stat('', () => one());
     else one();
   }
@@ -209,14 +223,14 @@ export class DiskDriver {
     const close = (): void => {
       open.whenIdle = undefined;
       open.state = 'closing';
-      // What mattered was synced: an error of closing says nothing about it.
+      // Everything that matters was already synced, so a close error can be ignored.
       open.file!.close(() => {
         assert(this.#open.get(path) === open, () => `${path} was opened twice`);
         this.#open.delete(path);
         for (const waiter of open.whenClosed) waiter();
       });
     };
-    // What comes in the meantime waits: it was asked for after the closing.
+    // Operations that arrive in the meantime wait, because they were requested after the close.
     if (open.busy > 0) {
       open.whenIdle = close;
       open.state = 'closing';

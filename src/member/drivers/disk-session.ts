@@ -15,7 +15,7 @@ export class DiskSession {
     this.#driver = new DiskDriver(disk);
   }
 
-  /** Hands on what was asked for. */
+  /** Submits the queued requests to the driver. */
   pump(): void {
     for (const operation of this.requests.take()) {
       this.#driver.run(operation, (result) => {
@@ -28,7 +28,10 @@ export class DiskSession {
     }
   }
 
-  /** What is begun, once it has ended. @throws what it ends with, if that is an error */
+  /**
+   * Starts a callback-style operation and resolves with its result.
+   * @throws the result, if it is an error
+   */
   run<T>(begin: (then: (result: T | QuorateError) => void) => void): Promise<T> {
     return new Promise((resolve, reject) => {
       begin((result) => (result instanceof QuorateError ? reject(result) : resolve(result)));
@@ -36,7 +39,7 @@ export class DiskSession {
     });
   }
 
-  /** When another operation has ended: something must be under way. */
+  /** Resolves when the next operation completes. One must be queued or in flight. */
   progress(): Promise<void> {
     return new Promise((resolve) => {
       this.#waiting.push(resolve);

@@ -1,6 +1,8 @@
 /** Runs an engine on real or simulated ports: delivers events, executes effects and ends turns. */
+
 import { AssertionError } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { withoutAdditions } from '../../base/prototypes.ts';
 import type { Effect } from '../../engine/effect.ts';
 import type { Event } from '../../engine/event.ts';
 import type { Startup } from '../../engine/startup.ts';
@@ -10,7 +12,7 @@ import type { Logger } from '../../ports/logger.ts';
 import type { DiskDriver } from './disk-driver.ts';
 import type { LinkDriver } from './link-driver.ts';
 
-/** What concerns the member around the engine. */
+/** The effects that the member handles, rather than the driver. */
 export type MemberEffect = Extract<
   Effect,
   {
@@ -36,6 +38,8 @@ export interface DriverInit {
   readonly disk: DiskDriver;
   readonly links: LinkDriver;
   readonly tickMs: number;
+  /** See `Tuning.hidesAdditions`. */
+  readonly hidesAdditions?: boolean;
   readonly handle: (effect: MemberEffect) => void;
 }
 
@@ -44,7 +48,7 @@ const postponementsMax = 2;
 
 export class Driver {
   readonly #init: DriverInit;
-  /** Who takes events: the member that comes to life, and from then on its engine. */
+  /** The event handler: `Startup` at first, then the engine. */
   #taker: Pick<Startup, 'handle'>;
   #turnDue = false;
   /** How often the due turn was postponed, and how many of its earlier callbacks are still queued. */
@@ -63,24 +67,32 @@ export class Driver {
     this.#scheduleTick();
   }
 
-  /** Hands an event to the engine, and does what it asks. */
+  /** Delivers an event to the engine and executes the resulting effects. */
   dispatch(event: Event): void {
     if (this.#stopped) return;
+    const { clock, startup } = this.#init;
+    const beganMs = clock.monotonicMs();
     try {
-      for (const effect of this.#taker.handle(event)) this.#perform(effect);
+      const effects = this.#init.hidesAdditions
+        ? withoutAdditions(() => this.#taker.handle(event))
+        : this.#taker.handle(event);
+      for (const effect of effects) this.#perform(effect);
     } catch (error) {
       this.#fail(error);
       return;
     }
+    startup.engine?.longestTurn.note({ beganMs, endedMs: clock.monotonicMs() });
     if (event.type !== 'end-of-turn' && event.type !== 'reminded') this.#scheduleTurn();
   }
 
-  /** Something was told to the engine beside its events: let it act on that. */
+  /** Schedules a turn, so that the engine acts on changes made to it outside of events. */
   wake(): void {
     if (!this.#stopped) this.#scheduleTurn();
   }
 
-  /** Moves a due turn behind the callbacks queued so far, so that their requests share its writes. */
+  /**
+   * Moves a due turn after the callbacks queued so far, so that their requests share its writes.
+   */
   postponeTurn(): void {
     if (!this.#turnDue || this.#postponed === postponementsMax) return;
     this.#postponed++;
@@ -88,13 +100,13 @@ export class Driver {
     this.#init.clock.endOfTurn(this.#endTurn);
   }
 
-  /** Nothing more is handed in or carried out. */
+  /** Stops delivering events and executing effects. */
   stop(): void {
     this.#stopped = true;
     this.#cancelTick();
   }
 
-  /** Ticks that a stalled process missed are not made up for: the engine would run ahead of time. */
+  /** Ticks missed during a stall are not replayed, or the engine's timers would expire early. */
   #scheduleTick(): void {
     const { clock, tickMs } = this.#init;
     this.#cancelTick = clock.after(tickMs, () => {
@@ -158,7 +170,7 @@ export class Driver {
     }
   }
 
-  /** The engine found itself broken: it persists and sends nothing more. */
+  /** The engine threw: stop it, so that it persists and sends nothing more. */
   #fail(error: unknown): void {
     this.stop();
     const reason = reasonsByName.get(error instanceof QuorateError ? error.code : '');
@@ -177,7 +189,7 @@ export class Driver {
   }
 }
 
-/** Errors on which a machine ends that are no bug, and why. */
+/** Fatal error codes that are not bugs, with the reason to log. */
 const reasonsByName: ReadonlyMap<string, string> = new Map([
   ['machine-too-old', 'its state machine code does not match the replicated state'],
   ['machine-too-new', 'its state machine code does not match the replicated state'],
@@ -188,7 +200,7 @@ const reasonsByName: ReadonlyMap<string, string> = new Map([
   ['machine-failed', 'an application state machine failed'],
 ]);
 
-/** A wall clock's reading as commands carry it: one before 1970 is wrong in any case. */
+/** Clamps a wall-clock reading to the integer range in commands. A time before 1970 is wrong. */
 export function wholeMs(wallMs: number): number {
   return Math.min(Math.max(0, Math.floor(wallMs)), 2 ** 48 - 1);
 }

@@ -7,12 +7,12 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Address, PeerCertificate, Stream, StreamEvents } from '../../ports/streams.ts';
 
-/** Its owner passes the events on. */
+/** The link driver forwards the underlying stream's events to it. */
 export class HandedOverStream implements Stream {
   readonly #stream: Stream;
   readonly #clock: Clock;
   #events: StreamEvents | undefined;
-  /** What has come and waits for its turn; undefined once everything goes straight through. */
+  /** Events queued for delivery; undefined once they are passed straight through. */
   #waiting: ((events: StreamEvents) => void)[] | undefined;
   #paused = false;
 
@@ -84,7 +84,7 @@ export class HandedOverStream implements Stream {
   }
 
   closed(error: QuorateError | null): void {
-    // Nobody can resume what is over.
+    // A closed stream cannot be resumed, so deliver the queued events now.
     this.#paused = false;
     this.#pass((events) => events.closed(error));
     this.#catchUp();

@@ -30,7 +30,7 @@ interface RunningOptions {
   readonly driver?: LinkDriverInit['settings'];
 }
 
-/** A member's links on ports: what the engine's driver will do. */
+/** A member's links on ports, standing in for the engine's driver. */
 class Running {
   readonly peers: Peers;
   readonly driver: LinkDriver;
@@ -161,7 +161,7 @@ async function pair(options: (member: number) => RunningOptions = () => ({})) {
 const beat = { type: 'heartbeat', from: 1, to: 2, term: 1, commit: 0, round: 0 } as const;
 
 describe('links on loopback', () => {
-  test('come up, carry messages and large questions, and leave nothing open', async () => {
+  test('connect, carry messages and large requests, and leave nothing open', async () => {
     const { a, b } = await pair();
     await untilReal(() => a.peers.isUp(2) && b.peers.isUp(1));
     a.peers.send(2, 9, beat);
@@ -180,7 +180,7 @@ describe('links on loopback', () => {
     await untilReal(() => !b.peers.isUp(1) && b.driver.openConnections === 0);
   });
 
-  test('names are resolved, and a bad address is a failed dial', async () => {
+  test('resolve host names, and report a bad address as a failed dial', async () => {
     const { a, b, at, know } = await pair();
     know({ 2: { address: `localhost:${at.b.port}` } });
     await untilReal(() => a.peers.isUp(2));
@@ -190,11 +190,11 @@ describe('links on loopback', () => {
     expect(b.peers.isUp(1)).toBe(false);
   });
 
-  test('a blocked stream is told, and drains', async () => {
+  test('report a blocked stream, which then drains', async () => {
     const settings = { queueBytesMax: 60 * 2 ** 20 };
     const { a, b, at } = await pair(() => ({ settings }));
     await untilReal(() => a.peers.isUp(2));
-    // A member that reads nothing for a while: its own stream, by hand.
+    // A raw stream stands in for a member that stops reading for a while.
     const events: PeerEvent[] = [];
     const ports = nodePorts({ dataDir: '/nowhere' });
     const driver = new LinkDriver({
@@ -209,7 +209,7 @@ describe('links on loopback', () => {
     expect(events).toHaveLength(1);
     await untilReal(() => events.some(({ type }) => type === 'link-blocked'));
     expect(events[1]).toEqual({ type: 'link-blocked', link: 1, blocked: true });
-    // What begins with zeros is nobody's protocol: without a service it is closed.
+    // A stream that starts with zeros is not the peer protocol: without a service it is closed.
     await untilReal(() => events.some(({ type }) => type === 'link-closed'));
     let closed = false;
     driver.close(() => {
@@ -220,7 +220,7 @@ describe('links on loopback', () => {
     expect(b.peers.isUp(1)).toBe(true);
   });
 
-  test('a service gets what is not ours, the first bytes first', async () => {
+  test('hand other protocols to the service, including the first bytes', async () => {
     const streams: Stream[] = [];
     const heard: string[] = [];
     const service = (stream: Stream): void => {
@@ -250,7 +250,7 @@ describe('links on loopback', () => {
     expect(a.driver.openConnections).toBe(0);
   });
 
-  test('a service that pauses at once gets nothing until it resumes', async () => {
+  test('deliver nothing to a service that pauses immediately, until it resumes', async () => {
     const heard: string[] = [];
     let stream: Stream | undefined;
     const service = (given: Stream): void => {
@@ -270,12 +270,12 @@ describe('links on loopback', () => {
     expect(heard).toEqual([]);
     stream!.resume();
     await untilReal(() => heard.join() === 'hello');
-    // What is still open when the member closes is closed.
+    // Closing the member closes any stream that is still open.
     await stop(running.shift()!);
     expect(heard).toEqual(['hello', 'closed']);
   });
 
-  test('a listener that cannot listen says so by name', async () => {
+  test('report a failure to listen with an error code', async () => {
     const a = start(1);
     const address = await listen(a);
     const answers: unknown[] = [];
@@ -290,7 +290,7 @@ describe('TLS between members', () => {
     tls: { credentials: identity(name), dialedName },
   });
 
-  test('with certificates that name the hosts, and reloaded while it runs', async () => {
+  test('works with host certificates, and reloads them while running', async () => {
     const { a, b } = await pair(() => secured('server'));
     await untilReal(() => a.peers.isUp(2) && b.peers.isUp(1));
     for (const each of [a, b]) each.driver.reload(identity('renewed'));
@@ -301,8 +301,8 @@ describe('TLS between members', () => {
     await untilReal(() => a.driver.openConnections + b.driver.openConnections === 0);
   });
 
-  test('a member of another name and host is refused by name', async () => {
-    // Its certificate is of our authority, for a host that is none of ours.
+  test('rejects a member whose certificate matches neither its name nor its host', async () => {
+    // Its certificate is signed by our CA, but for another host.
     const { a, b } = await pair((member) =>
       member === 1 ? secured('server', 'member') : secured('elsewhere'),
     );
@@ -336,14 +336,14 @@ describe('TLS between members', () => {
     },
   );
 
-  test('without TLS nobody gets in where there is TLS, nor the reverse', async () => {
+  test('rejects connections between TLS and non-TLS members in both directions', async () => {
     const { a, b } = await pair((member) => (member === 1 ? secured('server') : {}));
     await untilReal(() => a.logged.some(({ code }) => code === 'tls-failed'));
     await untilReal(() => a.peers.status()[0]?.lastError !== undefined);
     expect([a.peers.isUp(2), b.peers.isUp(1)]).toEqual([false, false]);
   });
 
-  test('a certificate is taken for its alternative names, and not if it is a client’s alone', () => {
+  test('identifies a certificate by its alternative names, unless it is client-only', () => {
     const shown = {
       commonName: 'm1',
       names: ['a'],
@@ -359,7 +359,7 @@ describe('TLS between members', () => {
 });
 
 describe('links in the simulated world', () => {
-  test('three members find each other through faults, with one stream each', () => {
+  test('three members connect despite faults, with one stream per pair', () => {
     for (let seed = 1; seed <= 5; seed++) {
       const world = new World({ seed, trap: true });
       const names = ['m1', 'm2', 'm3'];

@@ -6,6 +6,7 @@
  * Events are delivered only from callbacks of the ports, never from within {@link LinkDriver.run}, so
  * the engine is never re-entered while its effects are being performed.
  */
+
 import { QuorateError } from '../../base/errors.ts';
 import { parseAddress } from '../../engine/peers/address.ts';
 import type { LinkId } from '../../engine/peers/link.ts';
@@ -23,6 +24,7 @@ import type {
   Stream,
   Streams,
 } from '../../ports/streams.ts';
+import { checkSecrets } from '../secrets.ts';
 import { HandedOverStream } from './handed-over-stream.ts';
 
 /** Mutual TLS between members: both sides always present a certificate. */
@@ -35,14 +37,18 @@ export interface LinkTls {
   readonly dialedName: 'host' | 'member';
 }
 
-/** Options that look like protection but provide none. */
+/**
+ * Options that look like protection but provide none.
+ * @throws QuorateError `invalid-config` for an invalid list of secrets
+ */
 export function linkSecurityProblems({
   secret,
   tls,
 }: {
-  readonly secret?: string | undefined;
+  readonly secret?: string | readonly string[] | undefined;
   readonly tls?: LinkTls | undefined;
 }): string[] {
+  checkSecrets(secret);
   const problems: string[] = [];
   if (secret === '') problems.push('`secret` must not be empty');
   if (tls !== undefined && tls?.credentials === undefined) {
@@ -54,9 +60,9 @@ export function linkSecurityProblems({
 export interface LinkDriverSettings {
   /** For resolving, connecting and the TLS handshake. */
   readonly connectMsMax: number;
-  /** How long what was written may take to leave when a link closes. */
+  /** How long buffered data may take to flush when a link closes. */
   readonly closeMsMax: number;
-  /** Connections beyond this are turned away. */
+  /** Connections beyond this limit are rejected. */
   readonly connectionsMax: number;
   /** Unsent bytes above which a stream is closed: more than `queueBytesMax` and a frame. */
   readonly bufferedBytesMax: number;
@@ -73,12 +79,12 @@ export interface LinkDriverInit {
   readonly streams: Streams;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Takes what happens. */
+  /** Receives link events. */
   readonly deliver: (event: PeerEvent) => void;
   readonly tls?: LinkTls | undefined;
   /**
-   * Takes a connection whose first bytes are not a member's; they come first among what it
-   * receives. Its events must be asked for before this returns. Without a service it is closed.
+   * Receives connections that do not speak the peer protocol, including their first bytes. It must
+   * subscribe to the stream before returning. Without a service, they are closed.
    */
   readonly service?: ((stream: Stream) => void) | undefined;
   readonly settings?: Partial<LinkDriverSettings>;
@@ -90,15 +96,15 @@ interface Driven {
   stream: Stream | undefined;
   cancel: Cancel;
   blocked: boolean;
-  /** Takes what comes once the stream belongs to a service. */
+  /** Receives the stream's events after it is handed to a service. */
   handedOver: HandedOverStream | undefined;
-  /** The engine is done with it, or was told that it is over. */
+  /** The engine has closed the link, or was notified that it closed. */
   finished: boolean;
-  /** The stream is no more. */
+  /** The underlying stream has closed. */
   gone: boolean;
 }
 
-/** Extended key usage of those who are connected to (RFC 5280, section 4.2.1.12). */
+/** The extended key usage for TLS server authentication (RFC 5280, section 4.2.1.12). */
 const SERVER_USAGE = '1.3.6.1.5.5.7.3.1';
 
 export class LinkDriver {
@@ -109,7 +115,7 @@ export class LinkDriver {
   readonly #refusals = new LogThrottle();
   #credentials: Credentials | undefined;
   readonly #listeners = new Set<Listener>();
-  /** Even: the engine chooses odd ones. */
+  /** Accepted links get even ids; the engine uses odd ones. */
   #nextLink = 2;
   #blockedChanged: Driven[] = [];
   #whenClosed: (() => void) | undefined;
@@ -120,12 +126,12 @@ export class LinkDriver {
     this.#credentials = init.tls?.credentials;
   }
 
-  /** Connections that are open or being made, also those that were handed over. */
+  /** Connections that are open or connecting, including those handed to a service. */
   get openConnections(): number {
     return this.#open.size;
   }
 
-  /** Listens; answers with where, or as `Streams.listen` does. */
+  /** Listens, and calls back with the bound address or an error of `Streams.listen`. */
   listen(address: Address, answer: Answer<Address>): void {
     const { streams, clock, logger } = this.#init;
     const { connectionsMax, bufferedBytesMax, connectMsMax } = this.#settings;
@@ -157,7 +163,7 @@ export class LinkDriver {
   }
 
   /**
-   * Uses other certificates from the next handshake on, on both sides.
+   * Replaces the certificates for future handshakes, both inbound and outbound.
    * @throws QuorateError `tls-failed`; then the old ones stay in use.
    */
   reload(credentials: Credentials): void {
@@ -165,7 +171,7 @@ export class LinkDriver {
     this.#credentials = credentials;
   }
 
-  /** Carries out an effect. */
+  /** Executes an effect. */
   run(effect: PeerEffect): void {
     if (effect.type === 'dial') {
       this.#dial(effect);
@@ -178,7 +184,7 @@ export class LinkDriver {
     else this.#handOver(driven, effect.bytes);
   }
 
-  /** Listens no more and closes everything; `done` once nothing is open any more. */
+  /** Stops listening and closes all connections. Calls `done` once nothing is open. */
   close(done: Done): void {
     let left = this.#listeners.size + 1;
     const one = (): void => {
@@ -308,14 +314,14 @@ export class LinkDriver {
     }
   }
 
-  /** Tells the engine that a link is over, and closes what is left of it. */
+  /** Closes a link and notifies the engine. */
   #over(driven: Driven, error: QuorateError | null): void {
     if (driven.finished) return;
     this.#finish(driven);
     this.#init.deliver({ type: 'link-closed', link: driven.id, error });
   }
 
-  /** Closes a link once what was written has left, but not later than in `closeMsMax`. */
+  /** Closes a link once buffered data is flushed, or after `closeMsMax` at the latest. */
   #finish(driven: Driven): void {
     this.#links.delete(driven.id);
     if (driven.finished) return;
@@ -329,7 +335,7 @@ export class LinkDriver {
       return;
     }
     stream.end();
-    // What still comes is of no use to anybody; it is read so that the other side's end is seen.
+    // Incoming data is still read and discarded, so that the peer's close is noticed.
     driven.cancel = this.#init.clock.after(this.#settings.closeMsMax, () => stream.destroy());
   }
 
@@ -353,9 +359,9 @@ export class LinkDriver {
 }
 
 /**
- * What a certificate may be taken for: its alternative names, for the common name is free text and
- * often a user's. One that says what it is for, and not that it is for servers, is a mere client's
- * and names no member.
+ * The identities that a certificate proves: its alternative names. The common name is ignored
+ * because it is free text, often a user's name. A certificate whose key usages exclude server
+ * authentication is a client's and identifies no member.
  */
 export function certifiedNames(certificate: PeerCertificate | null): readonly string[] {
   if (certificate === null) return [];

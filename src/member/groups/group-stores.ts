@@ -14,8 +14,10 @@ export class GroupStores {
   readonly #disk: Disk;
   readonly #renewal: Renewal;
   readonly #open = new Map<string, OrderedStore>();
-  /** The look at what is left of groups that were removed; whoever opens a store waits for it. */
+  /** The sweep of deleted groups' stores. Opening a store waits for it. */
   #sweeping: Promise<void> = Promise.resolve();
+  /** Stores that are being opened, closed or removed. */
+  readonly #inFlight = new Set<Promise<unknown>>();
   #closed = false;
 
   constructor(stores: Stores, disk: Disk, renewal: Renewal) {
@@ -25,9 +27,9 @@ export class GroupStores {
   }
 
   /**
-   * Removes stores of groups that were deleted while this member was away, and that nobody opens
-   * here any more. Which group a store is of stands in it; one in which nothing stands is of no use.
-   * @param mayRemain whether a group of that name is to be left alone, unseen
+   * Removes the stores of groups that were deleted while this member was offline and will not be
+   * opened again. Each store records its group's id; a store without one is removed too.
+   * @param mayRemain whether to keep the named group's store without inspecting it
    */
   sweep(
     mayRemain: (name: string) => boolean,
@@ -38,8 +40,8 @@ export class GroupStores {
       for (const name of await this.#names()) {
         if (this.#closed || this.#open.has(name) || mayRemain(name)) continue;
         const store = await this.#openStore(name);
-        const mark = new LayeredStore(store).mark();
         this.#open.set(name, store);
+        const mark = new LayeredStore(store).mark();
         if (mark === undefined || isRemoved(keptGroup(mark.state))) await this.removeOpen(name);
         else await this.close(name);
       }
@@ -58,33 +60,53 @@ export class GroupStores {
     });
   }
 
-  /** @throws QuorateError `group-open`, `store-damaged`, `disk-failed`, `disk-full` */
-  async open(group: string): Promise<OrderedStore> {
+  /** @throws QuorateError `group-open`, `store-damaged`, `disk-failed`, `disk-full`, `closing` */
+  open(group: string): Promise<OrderedStore> {
+    return this.#track(this.#openOnce(group));
+  }
+
+  async #openOnce(group: string): Promise<OrderedStore> {
     await this.#sweeping.catch(() => {});
+    this.#checkOpen();
     if (this.#open.has(group)) {
       throw new QuorateError('group-open', `group ${group} is already open on this member`);
     }
     const store = await this.#openStore(group);
     this.#open.set(group, store);
+    // closeAll() is waiting for this call, and closes the store.
+    this.#checkOpen();
     return store;
+  }
+
+  #checkOpen(): void {
+    if (this.#closed) throw new QuorateError('closing', 'this member has closed');
+  }
+
+  #track<T>(work: Promise<T>): Promise<T> {
+    const forget = (): void => void this.#inFlight.delete(work);
+    this.#inFlight.add(work);
+    work.then(forget, forget);
+    return work;
   }
 
   #openStore(group: string): Promise<OrderedStore> {
     return openOrRenew(this.#stores, storePath(group), this.#renewal);
   }
 
-  /** Nobody uses it any more. */
+  /** Closes a group's store, which must no longer be in use. */
   close(group: string): Promise<void> {
     const store = this.#open.get(group);
     this.#open.delete(group);
-    return new Promise((resolve) => {
-      if (store === undefined) resolve();
-      else store.close(() => resolve());
-    });
+    if (store === undefined) return Promise.resolve();
+    return this.#track(new Promise((resolve) => store.close(() => resolve())));
   }
 
-  /** Removes a group's open store with all that it holds; a group without one has nothing to lose. */
-  async removeOpen(group: string): Promise<void> {
+  /** Deletes a group's open store and its data. Does nothing if it has no open store. */
+  removeOpen(group: string): Promise<void> {
+    return this.#track(this.#remove(group));
+  }
+
+  async #remove(group: string): Promise<void> {
     if (!this.#open.has(group)) return;
     await this.close(group);
     await new Promise<void>((resolve, reject) => {
@@ -97,11 +119,12 @@ export class GroupStores {
   async closeAll(): Promise<void> {
     this.#closed = true;
     await this.#sweeping.catch(() => {});
+    while (this.#inFlight.size > 0) await Promise.allSettled(this.#inFlight);
     await Promise.all([...this.#open.keys()].map((group) => this.close(group)));
   }
 }
 
-/** A directory for a group of any name: what is no letter, digit or minus is written by its code. */
+/** A group's store directory. Bytes other than letters, digits and `-` are escaped as `_xx`. */
 export function storePath(group: string): string {
   const name = [...new TextEncoder().encode(group)].map((byte) => {
     const letter = String.fromCharCode(byte);
@@ -110,7 +133,7 @@ export function storePath(group: string): string {
   return `${storesDirectory}/${name.join('')}`;
 }
 
-/** The group that a directory's name stands for. */
+/** Decodes a directory name back to the group's name. */
 function groupOf(name: string): string {
   const bytes = name.match(/_[0-9a-f]{2}|[^_]/g) ?? [];
   const codes = bytes.map((each) =>
@@ -119,7 +142,7 @@ function groupOf(name: string): string {
   return new TextDecoder().decode(Uint8Array.from(codes));
 }
 
-/** Where the key-value service has a group's store. */
+/** The directory of a key-value group's store. */
 export function kvStorePath(group: string): string {
   return `store/${group}`;
 }

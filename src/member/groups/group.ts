@@ -18,6 +18,7 @@ import {
   type BackupTaking,
   backupOptionNames,
 } from '../backup/backups.ts';
+import { memberIdIn } from '../cluster/member-lookup.ts';
 import type { RequestFacts, RequestKind } from '../request-watch.ts';
 import {
   type RequestOptions,
@@ -83,9 +84,9 @@ export interface GroupHost {
   readonly defaultTimeoutMs: number;
   /** The shortest time without a leader after which another may be elected. */
   readonly electionTimeoutMs: number;
-  /** The member has begun to end: nothing can be asked of it any more. */
+  /** Whether the member is shutting down and accepts no more requests. */
   readonly isClosing: boolean;
-  /** Settles when the member has ended. */
+  /** Settles when the member has stopped. */
   readonly closed: Promise<QuorateError | null>;
   after(delayMs: number, callback: () => void): Cancel;
   nowMs(): number;
@@ -96,7 +97,7 @@ export interface GroupHost {
   readonly jobs: Jobs;
 }
 
-/** As far as a member knows that has no part in a group, or is closing. */
+/** Reported when this member has no replica of the group, or is closing. */
 const nobodyLeads: Leadership = { role: 'follower', leader: 0, term: 0, isLeader: false };
 
 /** Handles `callLeader()` requests on the group's leader. */
@@ -116,7 +117,7 @@ export class Group<State extends Machine = Machine> {
   #settleDeleted: (error: QuorateError) => void = () => {};
   /** Resolves when the member stops, or with `group-deleted` when the group is deleted. */
   readonly ended: Promise<QuorateError | null>;
-  /** One for all requests. */
+  /** Shared by all requests. */
   readonly #cancel = (ticket: number): void => {
     this.#host.dispatch({ type: 'cancel', group: this.id, ticket });
   };
@@ -192,7 +193,7 @@ export class Group<State extends Machine = Machine> {
     options: RequestOptions = {},
   ): Promise<Value> {
     await this.readIndex(options);
-    // A snapshot may have begun to be taken in meanwhile: what comes is no older than what was there.
+    // A snapshot install may have begun meanwhile. Its state is at least as recent, so wait for it.
     for (let whole = this.whole(options); whole !== undefined; whole = this.whole(options)) {
       await whole;
     }
@@ -316,12 +317,16 @@ export class Group<State extends Machine = Machine> {
    * @returns the new leader
    * @throws QuorateError `not-a-voter`, `no-leader`, `timeout`
    */
-  transferLeadership(target: MemberId = 0, options: RequestOptions = {}): Promise<MemberId> {
+  transferLeadership(
+    member: MemberId | string = 0,
+    options: RequestOptions = {},
+  ): Promise<MemberId> {
     options = readOptions(options, requestOptionNames);
     const { id: group } = this;
     const facts = this.#facts('transfer-leadership');
     const deadlineMs = this.#deadlineMs(options, facts);
     return this.#ask(options, facts, (ticket) => {
+      const target = memberIdIn(this.#host, member);
       this.#host.dispatch({ type: 'transfer-leadership', group, ticket, target, deadlineMs });
     });
   }

@@ -4,18 +4,18 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 
 export class Jobs {
-  /** Fires when the member begins to close: no job begins any more. */
+  /** Fires when the member starts closing. No job starts afterwards. */
   readonly ending = new CancelController();
   readonly #running = new Set<Promise<void>>();
 
-  /** A job has begun, which {@link Jobs.end} waits for. */
+  /** Registers a running job, which {@link Jobs.end} waits for. */
   began(job: Promise<unknown>): void {
     const over = (): void => void this.#running.delete(ended);
     const ended: Promise<void> = job.then(over, over);
     this.#running.add(ended);
   }
 
-  /** Tells all to end; undefined if none runs, else settled when they have, or after so long. */
+  /** Aborts all jobs and waits up to `graceMs` for them. Returns undefined if none is running. */
   end(
     graceMs: number,
     after: (delayMs: number, callback: () => void) => Cancel,

@@ -1,15 +1,13 @@
 /**
- * Runs a job on exactly the member that leads a group, and fences everything that it proposes with the
- * term in which it leads.
+ * Runs a job only on a group's leader, and fences its proposals with the leader's term.
  *
- * Safety relies on the fence alone: a command that names its term is refused, on every replica, once
- * that term is over, however late the command arrives. A leader that was paused cannot know that it
- * has been replaced.
+ * Safety relies on the fence alone: every replica rejects a command that requires a term once that
+ * term is over, however late it arrives. A paused leader cannot know that it was replaced.
  *
- * The abort signal protects everything else that the job does. As far as clocks can be trusted, it
- * fires before another member can lead. While the job runs, the leader keeps asking a quorum whether it
- * still leads. After a quorum has confirmed that, nobody else can win an election for the shortest
- * election timeout; the signal fires when half of that has passed without another confirmation.
+ * The abort signal protects the job's other effects. Assuming reasonable clocks, it fires before
+ * another member can lead. While the job runs, the leader repeatedly confirms its leadership with a
+ * quorum. After a confirmation, no other member can win an election for the minimum election
+ * timeout; the signal fires when half of that has passed without another confirmation.
  */
 import { whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -21,24 +19,24 @@ import type { Leadership } from './leadership.ts';
 export interface LeadHost {
   readonly leadership: Leadership;
   onLeadership(listener: (leadership: Leadership) => void): () => void;
-  /** Asks a quorum whether this member leads. */
+  /** Confirms this member's leadership with a quorum. */
   confirm(timeoutMs: number): Promise<unknown>;
   /** The shortest election timeout. */
   readonly electionTimeoutMs: number;
   nowMs(): number;
   after(delayMs: number, callback: () => void): Cancel;
   readonly jobs: Jobs;
-  /** Settles when the member has ended, or the group is no more. */
+  /** Settles when the member stops or the group is deleted. */
   readonly closed: Promise<QuorateError | null>;
 }
 
-/** One stretch of leading: from being told so to losing it, or to the end of the job. */
+/** One run of the job: from confirmed leadership until it is lost or the job ends. */
 interface Stretch {
   readonly term: number;
   readonly controller: AbortController;
 }
 
-/** How often a leader is asked for in the time after which the signal fires. */
+/** How many leadership checks are made within the timeout that fires the signal. */
 const LOOKS = 4;
 
 type Job<Value> = (term: number, signal: AbortSignal) => Value | Promise<Value>;
@@ -68,7 +66,7 @@ class LeadingJob<Value> {
   readonly #job: Job<Value>;
   readonly #settle: Settle<Value>;
   #stretch: Stretch | undefined;
-  /** The job has not returned yet, or a quorum is being asked whether it may begin. */
+  /** The job is still running, or leadership is being confirmed before it starts. */
   #busy = false;
   #over = false;
   #stopWatching: Cancel = () => {};
@@ -106,7 +104,7 @@ class LeadingJob<Value> {
     else signal?.addEventListener('abort', onAbort, { once: true });
   }
 
-  /** Begins or ends a stretch of leading, whichever is due. */
+  /** Starts or aborts the job to match the current leadership. */
   #look(): void {
     if (this.#over || this.#host.jobs.ending.aborted) return;
     const { isLeader, term } = this.#host.leadership;
@@ -119,7 +117,7 @@ class LeadingJob<Value> {
     this.#confirm(term);
   }
 
-  /** A leader that was just elected, or was cut off, must first hear from a quorum that it leads. */
+  /** A newly elected or partitioned leader must first confirm its leadership with a quorum. */
   #confirm(term: number): void {
     const host = this.#host;
     host.confirm(host.electionTimeoutMs).then(
@@ -155,7 +153,7 @@ class LeadingJob<Value> {
     } catch (error) {
       if (this.#stretch === mine) this.#end(() => reject(error));
     } finally {
-      // One at a time: the next stretch waits until the job has seen its signal and returned.
+      // Runs never overlap: the next one starts only after the aborted job has returned.
       this.#busy = false;
       this.#look();
     }
@@ -180,7 +178,7 @@ function lost(term: number): QuorateError {
   return new QuorateError('leadership-lost', `this member is no longer the leader of term ${term}`);
 }
 
-/** Calls `expired` once when no quorum has said for too long that this member leads. */
+/** Calls `expired` once if no quorum confirms leadership for half an election timeout. */
 function watch(host: LeadHost, expired: () => void): Cancel {
   const limitMs = host.electionTimeoutMs / 2;
   let confirmedMs = host.nowMs();
@@ -198,7 +196,7 @@ function watch(host: LeadHost, expired: () => void): Cancel {
       () => {
         confirmedMs = Math.max(confirmedMs, askedMs);
       },
-      // Not confirmed: time will tell.
+      // A failed confirmation is handled by the expiry check above.
       () => {},
     );
     cancel = host.after(limitMs / LOOKS, look);

@@ -28,10 +28,10 @@ export function groupInfos(engine: Engine): GroupInfo[] {
   });
 }
 
-/** Hands a machine to the engine; answered with the group's id. */
+/** Registers a machine with the engine and resolves with the group's id. */
 export type EnterGroup = (name: string, machine: Machine) => Promise<number>;
 
-/** The longest name of a group. */
+/** The maximum length of a group's name. */
 const nameBytesMax = 256;
 
 export class MemberGroups {
@@ -40,10 +40,10 @@ export class MemberGroups {
   readonly #isLegacy: () => boolean;
   readonly #stores: GroupStores;
   readonly #groups = new Map<number, Group>();
-  /** What is being removed, by the groups' ids. */
+  /** Store removals in progress, by group id. */
   readonly #removing = new Map<number, Promise<void>>();
 
-  /** How many groups had been removed when it was last looked what is left of them. */
+  /** The number of removed groups at the last sweep. */
   #removedSeen: number | undefined;
 
   constructor(
@@ -59,7 +59,7 @@ export class MemberGroups {
     this.#stores = new GroupStores(ports.stores, ports.disk, { isAlone, logger });
   }
 
-  /** The catalogue may have changed: what is left here of groups that it removed goes. */
+  /** Deletes the local stores of groups removed from the catalogue since the last sweep. */
   sweep({ system }: Engine): void {
     if (this.#removedSeen === system.removedGroupCount) return;
     this.#removedSeen = system.removedGroupCount;
@@ -84,7 +84,7 @@ export class MemberGroups {
     return group;
   }
 
-  /** The group is no more, and nothing of the engine touches its store. */
+  /** Called once the group is deleted and the engine no longer uses its store. */
   deleted(id: number): void {
     const group = this.#groups.get(id);
     if (group === undefined) return;
@@ -99,7 +99,7 @@ export class MemberGroups {
     this.#removing.set(id, removed);
   }
 
-  /** Settles when nothing is left here of a group that the cluster has removed. */
+  /** Resolves once a deleted group's local data has been removed. */
   async gone(id: number): Promise<void> {
     await this.#groups.get(id)?.ended;
     await this.#removing.get(id);
@@ -128,7 +128,7 @@ export class MemberGroups {
           await this.#stores.close(name);
           throw error;
         }
-        // It was deleted while this member was away, and another one has its name now.
+        // The store belongs to a group of the same name, deleted while this member was offline.
         await this.#stores.removeOpen(name);
       }
     }
@@ -136,7 +136,7 @@ export class MemberGroups {
 }
 
 /**
- * Anything else would fail within the engine, and end the member.
+ * An invalid machine would otherwise fail inside the engine and stop the member.
  * @throws QuorateError `invalid-config`
  */
 export function checkMachine(stated: unknown): void {

@@ -3,10 +3,10 @@ import { QuorateError } from '../../base/errors.ts';
 import { wrongValue } from '../../base/known-options.ts';
 import type { SessionMark } from '../../engine/group/envelope.ts';
 
-/** The longest name of a session's client. */
+/** The maximum length of a session's client id. */
 export const clientCharactersMax = 256;
 
-/** @throws QuorateError `invalid-config` for a session that cannot be */
+/** @throws QuorateError `invalid-config` for an invalid session or idempotency key */
 export function sessionOf({
   session,
   idempotencyKey,

@@ -60,7 +60,7 @@ export interface TypedLeading<Definition extends AnyDefinition> extends Leading 
   readonly commands: CommandCalls<Definition, ProposeOptions>;
 }
 
-/** What a typed group needs of its member, beside what every group needs. */
+/** What a typed group needs from its member, in addition to `GroupHost`. */
 export interface TypedGroupHost extends GroupHost, RaisingHost {
   readonly engine: Engine;
   onMembership(listener: () => void): () => void;
@@ -214,7 +214,7 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
     }
   }
 
-  /** Who waits for a version hears why it does not come. */
+  /** Adds the failed migration, if any, as the cause of a `version-not-active` error. */
   async #explained(answer: Promise<unknown>): Promise<unknown> {
     try {
       return await answer;

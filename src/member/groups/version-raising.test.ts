@@ -1,11 +1,11 @@
-/** What a member says of its machine's version reaches the others, however often it fails before. */
+/** A member's announcement of its machine version is retried until it reaches the others. */
 import { expect, test } from 'vitest';
 import { QuorateError } from '../../base/errors.ts';
 import { decodeEntry } from '../../machine/command-wire.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { type RaisedGroup, type RaisingHost, VersionRaising } from './version-raising.ts';
 
-/** A group of one member, whose machine has version 2 while `active` holds. */
+/** A single-member group whose machine defines version 2 while `active` is the active version. */
 function raised(failures: number, { leads = false, knows = true, code = 'no-leader' } = {}) {
   const proposed: string[] = [];
   const warnings: string[] = [];
@@ -52,7 +52,7 @@ function raised(failures: number, { leads = false, knows = true, code = 'no-lead
     group as unknown as RaisedGroup,
     host as unknown as RaisingHost,
   );
-  /** All that follows at once, and what waits for a time. */
+  /** Runs pending microtasks and timers. */
   const goOn = async (): Promise<void> => {
     for (const timer of timers.splice(0)) timer();
     await new Promise(setImmediate);
@@ -60,7 +60,7 @@ function raised(failures: number, { leads = false, knows = true, code = 'no-lead
   return { raising, proposed, warnings, delays, timers, machine, goOn };
 }
 
-test('what fails is told, and tried again until it succeeds, more and more rarely', async () => {
+test('logs a failed proposal and retries it with backoff until it succeeds', async () => {
   const { raising, proposed, warnings, delays, timers, goOn } = raised(3);
   raising.look();
   raising.look();
@@ -68,12 +68,12 @@ test('what fails is told, and tried again until it succeeds, more and more rarel
   expect(proposed).toEqual(['announce', 'announce', 'announce', 'announce']);
   expect(warnings).toHaveLength(3);
   expect(warnings[0]).toMatch(/could not announce which machine version .* retrying/);
-  // After the last it looks whether the leader gets to the next version.
+  // The last timer checks whether the leader has activated the next version.
   expect(delays).toEqual([1000, 2000, 4000, 1000]);
   expect(timers).toEqual([]);
 });
 
-test('the leader makes the next version active, as soon as plain values are kept', async () => {
+test('the leader activates the next version once all members preserve plain values', async () => {
   const late = raised(0, { leads: true, knows: false });
   late.raising.look();
   await late.goOn();
@@ -86,7 +86,7 @@ test('the leader makes the next version active, as soon as plain values are kept
   expect(warnings).toHaveLength(2);
 });
 
-test('the leader passes over a version that it does not have itself', async () => {
+test('the leader skips a version that it does not define', async () => {
   const { raising, proposed, machine, goOn } = raised(0, { leads: true });
   machine.definition.chain = [{ version: 3 }, { version: 1 }];
   raising.look();
@@ -95,14 +95,14 @@ test('the leader passes over a version that it does not have itself', async () =
   expect(machine.activeVersion).toBe(1);
 });
 
-test('nobody is warned because a member closes', async () => {
+test('logs no warning when a member closes', async () => {
   const { raising, warnings, timers, goOn } = raised(1, { code: 'closing' });
   raising.look();
   await goOn();
   expect([warnings, timers.length]).toEqual([[], 1]);
 });
 
-test('nothing is tried once the group has ended', async () => {
+test('stops retrying once the group has ended', async () => {
   const { raising, proposed, timers, goOn } = raised(1);
   raising.look();
   await goOn();

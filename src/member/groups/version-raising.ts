@@ -26,7 +26,7 @@ export interface RaisingHost {
   after(delayMs: number, callback: () => void): Cancel;
 }
 
-/** The group, as far as this is concerned with it. */
+/** The subset of a group that this file uses. */
 export interface RaisedGroup {
   readonly id: number;
   readonly name: string;
@@ -41,14 +41,14 @@ export interface RaisedGroup {
 
 type Activation = TypedEntry & { readonly type: 'activate' };
 
-/** Before the first repetition; then twice as long each time, up to the limit. */
+/** The first retry delay. It doubles each time, up to the maximum. */
 const retryMs = 1000;
 const retryMsMax = 300_000;
 
 export class VersionRaising {
   readonly #group: RaisedGroup;
   readonly #host: RaisingHost;
-  /** Proposals that are under way, or wait to be repeated. */
+  /** Proposals that are in flight or waiting for a retry. */
   readonly #busy = new Map<TypedEntry['type'], Cancel | undefined>();
   #retryMs = retryMs;
   #ended = false;
@@ -60,15 +60,15 @@ export class VersionRaising {
     this.#host = host;
   }
 
-  /** Something may have changed: who is a member, who leads, what was said, what is active. */
+  /** Re-evaluates after a change of members, leader, announced versions or active version. */
   look(): void {
     const { machine, id, leadership } = this.#group;
     const { engine, id: member } = this.#host;
-    // A deleted group is told of its end only after its engine has let go of it.
+    // The engine drops a deleted group's replica before the group is notified.
     if (this.#ended || engine.replica(id) === undefined) return;
     const { version } = machine.definition;
     const { activeVersion: active } = machine;
-    // A first version with nothing before it and nothing said of it needs no words.
+    // The initial version needs no announcement if none is active or announced yet.
     const said = machine.announced(member) ?? (active === 0 ? version : active);
     if (said !== version) {
       this.#propose({ type: 'announce', member, version }, { timeoutMs: Number.MAX_SAFE_INTEGER });
@@ -79,7 +79,7 @@ export class VersionRaising {
     if (common <= active) return;
     const target = nextTarget(machine.definition, active, common);
     const keepsPlain = target.keepsPlain && engine.knows('plain-values-kept');
-    // The first release would begin anew with plain values: the last of its members is waited for.
+    // Release 0.1 would reset plain values, so wait until its last member is upgraded.
     const { state } = machine.state.definition;
     const hasPlain = partsOf(state).some(({ kind }) => kind === 'value');
     if (hasPlain && keepsPlain !== target.keepsPlain) return;
@@ -88,7 +88,7 @@ export class VersionRaising {
     else this.#wonder(entry);
   }
 
-  /** Whoever waits for the version here shall hear why the leader does not get there. */
+  /** Dry-runs the migration on a follower, so that local callers learn why activation is stuck. */
   #wonder(entry: Activation): void {
     const { machine, id } = this.#group;
     if (this.#wondering !== undefined) return;
@@ -97,13 +97,13 @@ export class VersionRaising {
         const isWhole = this.#host.engine.replica(id)?.isInstalling === false;
         if (isWhole && machine.activeVersion < entry.version) machine.tryVersion(entry);
       } catch (error) {
-        // The member closes, or its store has failed, on which it ends with the next command.
+        // The member is closing, or its store has failed and the next command will stop it.
         if (!(error instanceof QuorateError)) throw error;
       }
     });
   }
 
-  /** A version took over in this life of the member, and the log before it is gone. */
+  /** Logs once a version was activated in this process and the log before it was compacted. */
   #tellSettled(): void {
     const { machine, name: group } = this.#group;
     const { activeVersion: version, outdatedUpTo } = machine;
@@ -149,7 +149,7 @@ export class VersionRaising {
 
   async #attempt(entry: TypedEntry, options: ProposeOptions | undefined): Promise<void> {
     if (entry.type === 'activate') {
-      // Not in the middle of a command, which may be where the versions have changed.
+      // Defer, because this may be called while the command that changed versions is applied.
       await undefined;
       const failure = this.#group.machine.tryVersion(entry);
       if (failure !== undefined) throw failure;
@@ -157,7 +157,7 @@ export class VersionRaising {
     await this.#group.propose(encodeEntry(entry), options);
   }
 
-  /** The latest version that this member has, and that every member has said it can run. */
+  /** The latest version that this member defines and every member has announced support for. */
   #versionOfAll(): number {
     const { definition } = this.#group.machine;
     const { configuration } = this.#group.status();
@@ -172,7 +172,7 @@ export class VersionRaising {
   }
 }
 
-/** A member has closed. If it is this one, the group is about to hear of it. */
+/** A member has closed. If it is this one, the group will be notified shortly. */
 function isClosing(error: unknown): boolean {
   return error instanceof QuorateError && error.code === 'closing';
 }

@@ -6,7 +6,7 @@ import type { MemberId } from '../../raft/entry.ts';
 import type { Requests } from '../requests.ts';
 import type { GroupFigures, MemberFigures } from './metrics.ts';
 
-/** Counts how often the leader that is known of each group became another one. */
+/** Counts the leader changes seen in each group. */
 export class LeaderChanges {
   readonly #of = new Map<GroupId, { leader: MemberId; changes: number }>();
 
@@ -15,7 +15,7 @@ export class LeaderChanges {
     if (known === undefined) {
       this.#of.set(group, { leader, changes: 0 });
     } else if (leader !== 0 && leader !== known.leader) {
-      // The first leader is no change.
+      // The first leader does not count as a change.
       if (known.leader !== 0) known.changes++;
       known.leader = leader;
     }
@@ -26,7 +26,7 @@ export class LeaderChanges {
   }
 }
 
-/** The figures of a running member. */
+/** Collects a running member's metric values. */
 export function memberFigures(
   name: string,
   engine: Engine,
@@ -56,6 +56,7 @@ export function memberFigures(
       return { ...status, name: known?.name ?? String(status.peer) };
     }),
     log: engine.logStatus,
+    longestTurnMs: engine.longestTurn.ms,
     requests: requests.watch,
     pendingRequests: requests.size,
   };

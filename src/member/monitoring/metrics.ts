@@ -1,6 +1,6 @@
 /**
- * A member's metrics for Prometheus. They are read from the member only when somebody scrapes them, so
- * they cost nothing in between. docs/monitoring.md lists them; names and labels are part of the interface.
+ * A member's Prometheus metrics. They are collected only on a scrape, so they cost nothing in
+ * between. docs/monitoring.md lists them; names and labels are part of the interface.
  */
 
 import type { LogStatus } from '../../engine/log/member-log.ts';
@@ -14,13 +14,13 @@ import {
 } from '../request-watch.ts';
 import { Counter, Gauge, Histogram, Registry } from './prometheus.ts';
 
-/** One group, as it is on this member. */
+/** The metric values of one local replica. */
 export interface GroupFigures {
   readonly name: string;
   readonly status: Status;
   readonly pendingProposals: number;
   readonly leaderChanges: number;
-  /** Its state differs from the others': it answers nothing. */
+  /** Its state has diverged from the other replicas, so it rejects requests. */
   readonly isQuarantined: boolean;
 }
 
@@ -31,11 +31,12 @@ export interface MemberFigures {
   readonly groups: readonly GroupFigures[];
   readonly peers: readonly (PeerStatus & { readonly name: string })[];
   readonly log: LogStatus;
+  readonly longestTurnMs: number;
   readonly requests: RequestWatch;
   readonly pendingRequests: number;
 }
 
-/** What one metric shows at the moment: a value for each combination of labels. */
+/** A metric's current samples: one value for each combination of labels. */
 type Samples = readonly (readonly [labels: Readonly<Record<string, string>>, value: number])[];
 
 interface Reading {
@@ -213,6 +214,11 @@ const metrics: readonly Metric[] = [
     single(({ log }) => log.cacheBytes),
   ),
   gauge(
+    'longest_turn_seconds',
+    'Longest time that the member blocked its event loop in the last one to two minutes.',
+    single(({ longestTurnMs }) => longestTurnMs / 1000),
+  ),
+  gauge(
     'requests_pending',
     'Requests in flight.',
     single(({ pendingRequests }) => pendingRequests),
@@ -226,9 +232,9 @@ const metrics: readonly Metric[] = [
 ];
 
 /**
- * A registry of prom-client's with all of a member's metrics in it, to be merged with an
- * application's own or asked for its text.
- * @param figures gives nothing as long as the member waits for its cluster
+ * Creates a prom-client registry of a member's metrics, to merge into an application's registry or
+ * render as text.
+ * @param figures returns undefined while the member is waiting for its cluster
  */
 export function memberRegistry(
   requests: RequestWatch,
@@ -257,8 +263,8 @@ const secondsName = 'quorate_request_seconds';
 const secondsHelp = 'Request duration in seconds.';
 
 /**
- * How long requests took. prom-client's own histogram wants to observe each value; here the buckets
- * are filled by {@link RequestWatch}, and only read.
+ * The request duration histogram. prom-client's own must observe each value; this one only reads
+ * the buckets that {@link RequestWatch} fills.
  */
 class RequestSeconds extends Histogram<'kind'> {
   readonly #requests: RequestWatch;
@@ -274,7 +280,7 @@ class RequestSeconds extends Histogram<'kind'> {
     this.#requests = requests;
   }
 
-  /** What prom-client asks of its histograms, for a text and for all else. */
+  /** prom-client calls this for all of a histogram's output formats. */
   async getForPromString() {
     const values = requestKinds.flatMap((kind) => this.#valuesOf(kind));
     const metric = { name: secondsName, help: secondsHelp, type: 'histogram', aggregator: 'sum' };

@@ -15,7 +15,7 @@ import type { Role } from '../../raft/ready.ts';
 export type RaftFact =
   | { readonly type: 'role'; readonly role: Role; readonly term: number; readonly leader: MemberId }
   | { readonly type: 'term'; readonly term: number }
-  /** This member's vote of a term, on its way to the disk. */
+  /** This member's vote in a term, before it is durable. */
   | { readonly type: 'vote'; readonly term: number; readonly candidate: MemberId }
   | {
       readonly type: 'vote-asked' | 'vote-request';
@@ -37,7 +37,7 @@ export type RaftFact =
       readonly granted: boolean;
       readonly pre: boolean;
     }
-  /** Entries from `first` to `last` on their way to the disk. */
+  /** Entries from `first` to `last` were appended, but are not durable yet. */
   | {
       readonly type: 'append';
       readonly first: number;
@@ -51,7 +51,7 @@ export type RaftFact =
       readonly voters: readonly MemberId[];
       readonly learners: readonly MemberId[];
     }
-  /** Every message, for those who ask for them. */
+  /** Reported only with the `messages` option. */
   | { readonly type: 'sent' | 'received'; readonly message: Message };
 
 /** A Raft event with the id of its group. */
@@ -72,19 +72,19 @@ interface Seen {
   applied: number;
 }
 
-/** Turns what the engine tells its observer into events. */
+/** Converts the engine's observer callbacks to events. */
 export class RaftEvents implements EngineObserver {
   #engine: Engine | undefined;
   readonly #listeners = new Map<Listener, RaftEventOptions>();
   readonly #seen = new Map<GroupId, Seen>();
 
-  /** The member has its engine now; who listens may have begun before. */
+  /** Called once the engine exists. Listeners may have subscribed earlier. */
   begin(engine: Engine): void {
     this.#engine = engine;
     this.#observe();
   }
 
-  /** Returns how to stop. */
+  /** Returns a function that unsubscribes. */
   listen(listener: Listener, options: RaftEventOptions): () => void {
     this.#listeners.set(listener, options);
     this.#observe();
@@ -94,7 +94,7 @@ export class RaftEvents implements EngineObserver {
     };
   }
 
-  /** The engine is only watched while somebody listens. */
+  /** Observes the engine only while there are listeners. */
   #observe(): void {
     if (this.#engine === undefined) return;
     this.#engine.observer = this.#listeners.size === 0 ? undefined : this;

@@ -7,10 +7,11 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Bcrypt } from '../../ports/bcrypt.ts';
 import type { Answer } from '../../ports/callbacks.ts';
 import { packageRequire } from '../package-require.ts';
+import { withoutPreloads } from '../process/worker-options.ts';
 
 const idleMsMax = 10_000;
 
-/** What the thread runs: it answers questions one after the other. */
+/** The worker's source. It handles requests one at a time. */
 const program = `
 const { parentPort, workerData } = require('node:worker_threads');
 const { compareSync } = require(workerData);
@@ -21,7 +22,7 @@ parentPort.on('message', ({ password, hash }) => {
 
 export class NodeBcrypt implements Bcrypt {
   #worker: Worker | undefined;
-  /** In the order in which they were asked. */
+  /** Pending callbacks, in request order. */
   #waiting: Answer<boolean>[] = [];
   #idle: NodeJS.Timeout | undefined;
 
@@ -35,7 +36,7 @@ export class NodeBcrypt implements Bcrypt {
 
   #start(): Worker {
     const library = packageRequire().resolve('bcryptjs');
-    const worker = new Worker(program, { eval: true, workerData: library });
+    const worker = new Worker(program, { ...withoutPreloads(), eval: true, workerData: library });
     worker.on('message', (same: boolean) => {
       const answer = this.#waiting.shift();
       if (this.#waiting.length === 0) this.#rest(worker);

@@ -9,7 +9,7 @@ cryptoSuite('Node', async () => ({
   close: async () => {},
 }));
 
-describe('real primitives give the known answers', () => {
+describe('the primitives match the test vectors', () => {
   const crypto = new NodeCrypto();
   const bytes = (hex: string): Uint8Array => Uint8Array.from(Buffer.from(hex, 'hex'));
   const hex = (content: Uint8Array): string => Buffer.from(content).toString('hex');

@@ -4,7 +4,7 @@ import { nodeRandom } from './node-random.ts';
 
 randomSuite('Node', nodeRandom);
 
-test('each process draws other numbers', () => {
+test('each generator has a different seed', () => {
   const first = new Set(Array.from({ length: 50 }, () => nodeRandom().fraction()));
   expect(first.size).toBe(50);
 });

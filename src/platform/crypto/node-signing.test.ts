@@ -50,7 +50,7 @@ test.each([
   ['ES256', rsa],
   ['RS256', { publicKey: 'nonsense' }],
   ['HS256', { privateKey: 'short' }],
-])('%s with such a key is refused', (algorithm, pair) => {
+])('%s rejects an unsuitable key', (algorithm, pair) => {
   expect(() => signing.signer({ algorithm, ...pair })).toThrow(
     expect.objectContaining({ code: 'invalid-config' }),
   );

@@ -10,7 +10,7 @@ import {
 } from '../../ports/signing.ts';
 import { plainBytes } from '../plain-bytes.ts';
 
-/** What kind of key each family needs. */
+/** The key types that each algorithm family accepts. */
 const keyTypes: Readonly<Record<string, readonly string[]>> = {
   RS: ['rsa'],
   PS: ['rsa', 'rsa-pss'],

@@ -7,7 +7,7 @@ import { NodeDisk } from './node-disk.ts';
 const readBytes = 256 * 2 ** 10;
 const syncEveryBytes = 16 * 2 ** 20;
 
-/** Where a file is: the disk of its directory, and its name there. */
+/** Resolves a file path to a Disk for its directory and a name on it. */
 function placeOf(file: string): { readonly disk: NodeDisk; readonly name: string } {
   const whole = path.resolve(file);
   return { disk: new NodeDisk(path.dirname(whole)), name: path.basename(whole) };
@@ -19,7 +19,7 @@ function settled<T>(begin: (answer: (result: T | QuorateError) => void) => void)
   });
 }
 
-/** Writes a new file, readable by this user only; durable when this returns. */
+/** Durably writes a new file that only its owner can read. */
 export async function writeWhole(file: string, bytes: AsyncIterable<Uint8Array>): Promise<number> {
   const { disk, name } = placeOf(file);
   const partial = `${name}.part`;
@@ -56,7 +56,7 @@ export async function writeWhole(file: string, bytes: AsyncIterable<Uint8Array>)
   }
 }
 
-/** A file's bytes, in large steps. */
+/** Reads a file in large chunks. */
 export async function* readWhole(file: string): AsyncGenerator<Uint8Array, void> {
   const { disk, name } = placeOf(file);
   const open = await settled<DiskFile>((then) => disk.open(name, 'read', then));

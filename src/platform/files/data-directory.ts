@@ -7,7 +7,7 @@ export function isEtcdDirectory(path: string): boolean {
   return ['snap', 'wal'].some((name) => fs.existsSync(join(path, 'member', name)));
 }
 
-/** The file `identity` is the last that is written when a directory becomes a member's. */
+/** The `identity` file is written last when a member initializes its directory. */
 export async function holdsMember(path: string): Promise<boolean> {
   return fs.existsSync(join(path, 'identity'));
 }

@@ -13,7 +13,7 @@ import { NodeDisk } from './node-disk.ts';
 const world = { until: untilReal };
 const holder = fileURLToPath(new URL('../../../test/ports/lock-holder.mjs', import.meta.url));
 
-describe('the lock of a directory', () => {
+describe('the directory lock', () => {
   let root: string;
   let children: ChildProcess[];
   beforeEach(() => {
@@ -38,7 +38,7 @@ describe('the lock of a directory', () => {
     return String(line).trim();
   }
 
-  test('holds against another process, also a stopped one, and ends with kill -9', async () => {
+  test('excludes other processes even while its holder is stopped, and is released by kill -9', async () => {
     const child = start();
     expect(await firstLine(child)).toBe('locked');
     const disk = new NodeDisk(root);
@@ -53,7 +53,7 @@ describe('the lock of a directory', () => {
     expect(await firstLine(start())).toBe('locked');
   });
 
-  test('is held by one at a time while processes fight for it and die with it', async () => {
+  test('has one holder at a time while processes contend for it and die holding it', async () => {
     const fighting = [start('15'), start('15'), start('15')];
     const disk = new NodeDisk(root);
     await Promise.all(
@@ -65,7 +65,7 @@ describe('the lock of a directory', () => {
     expect(fs.readFileSync(join(root, 'turns'), 'utf8').length).toBe(45);
     const answer = await outcome<DirectoryLock>(world, (end) => disk.lock('', end));
     expect(answer).toHaveProperty('release');
-    // What the dead left is cleared away, all but the socket of this lock.
+    // Sockets of dead processes are removed, leaving only that of this lock.
     const left = fs.readdirSync(root).filter((name) => name.startsWith('lock'));
     expect(left.length).toBe(1);
   });

@@ -37,10 +37,10 @@ function closeFile(descriptor: number, place: Place, done: Done): void {
   });
 }
 
-/** How often a lock is tried for that others take and leave at the same time. */
+/** The maximum number of attempts while other processes take and release the lock. */
 const attemptsMax = 20;
 
-/** Locks `at`, the directory that the port calls `path`; throws `directory-locked`. */
+/** Locks the directory `at`, which the port calls `path`. Throws `directory-locked`. */
 export async function lockDirectory(
   at: string,
   path: string,
@@ -58,7 +58,7 @@ export async function lockDirectory(
   return lockByOpen({ path, at, locked }, exclusiveOpenFlags);
 }
 
-/** A directory that is to be locked, and what is thrown if another process has it. */
+/** A directory to lock, and the error to throw if another process holds it. */
 interface Wanted {
   readonly path: string;
   readonly at: string;
@@ -67,7 +67,7 @@ interface Wanted {
 
 async function lockByOpen({ path, at, locked }: Wanted, flags: number): Promise<DirectoryLock> {
   const { O_RDWR, O_CREAT } = fs.constants;
-  // Not a FileHandle: that would close itself, and unlock, when nobody refers to it any more.
+  // Not a FileHandle, which would close and unlock when it is garbage collected.
   let descriptor: number;
   try {
     descriptor = await openFile(join(at, 'lock'), O_RDWR | O_CREAT | flags, 0o600);
@@ -79,7 +79,7 @@ async function lockByOpen({ path, at, locked }: Wanted, flags: number): Promise<
 }
 
 async function lockBySocket({ path, at, locked }: Wanted): Promise<DirectoryLock> {
-  // A socket's address holds about a hundred characters; a descriptor of the directory is short.
+  // Socket paths are limited to about 100 characters, so go through a directory descriptor.
   const directory = await openFile(at, fs.constants.O_RDONLY);
   try {
     const short = `/proc/self/fd/${directory}`;
@@ -106,8 +106,8 @@ interface Held {
 }
 
 /**
- * Ends a lock. An empty file takes the socket's place, which refuses connections as a dead socket
- * does: the directory can then be copied by programs that know only files.
+ * Releases a lock. The socket is replaced by an empty file, which refuses connections like a dead
+ * socket, so that tools that handle only regular files can copy the directory.
  */
 async function letGo(base: string, { server, number }: Held): Promise<void> {
   const temporary = join(base, `lock.${randomBytes(8).toString('hex')}.tmp`);
@@ -115,13 +115,13 @@ async function letGo(base: string, { server, number }: Held): Promise<void> {
     await fs.promises.writeFile(temporary, '', { mode: 0o600 });
     await rename(temporary, join(base, `lock.${number}`));
   } catch {
-    // A full disk, or a directory that was removed: the socket stays, and holds nothing.
+    // The disk is full or the directory is gone. The leftover socket file holds no lock.
     await fs.promises.unlink(temporary).catch(() => {});
   }
   await close(server);
 }
 
-/** What holds the lock, or `null` if another came between: try again. */
+/** Returns the held lock, or `null` after losing a race, in which case the caller retries. */
 async function tryLock(base: string, locked: QuorateError): Promise<Held | null> {
   const highest = Math.max(0, ...(await numbers(base)));
   if (highest > 0 && (await listens(join(base, `lock.${highest}`)))) throw locked;
@@ -138,7 +138,7 @@ async function tryLock(base: string, locked: QuorateError): Promise<Held | null>
     }
     await fs.promises.unlink(join(base, `lock.${mine}`));
   } catch (error) {
-    // Another was quicker: it took the number, or cleared this temporary name away.
+    // Another process won: it took the number, or removed this temporary name.
     if (!['EEXIST', 'ENOENT'].includes(systemCode(error))) {
       await close(server);
       throw error;
@@ -148,7 +148,7 @@ async function tryLock(base: string, locked: QuorateError): Promise<Held | null>
   return null;
 }
 
-/** The numbers of the sockets, read until two readings agree: one may miss what moves under it. */
+/** Lists the socket numbers until two listings agree, since one can miss concurrent changes. */
 async function numbers(base: string): Promise<number[]> {
   let before = '';
   for (;;) {
@@ -171,7 +171,7 @@ function listen(at: string): Promise<net.Server> {
   return new Promise((resolve, reject) => {
     const server = net.createServer((asking) => asking.destroy());
     server.on('error', reject);
-    // Otherwise a worker of `node:cluster` would let another process listen, and hold the lock.
+    // Otherwise a `node:cluster` worker would have the primary listen and hold the lock.
     server.listen({ path: at, exclusive: true }, () => {
       server.unref();
       resolve(server);
@@ -183,7 +183,7 @@ function close(server: net.Server): Promise<void> {
   return new Promise((resolve) => server.close(() => resolve()));
 }
 
-/** Whether a process listens there. Only a clear refusal means that none does. */
+/** Whether a process listens on the socket. Only a definite refusal counts as no. */
 function listens(at: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = net.connect(at);

@@ -2,7 +2,7 @@
 import path from 'node:path';
 import { NodeDisk } from './node-disk.ts';
 
-/** The directory that holds the file, as a disk of its own, and the file's name. */
+/** Returns a Disk rooted at the file's directory, and the file's name. */
 export function filePlace(filePath: string): { readonly disk: NodeDisk; readonly name: string } {
   const absolute = path.resolve(filePath);
   return { disk: new NodeDisk(path.dirname(absolute)), name: path.basename(absolute) };

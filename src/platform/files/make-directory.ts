@@ -3,10 +3,9 @@ import fs from 'node:fs';
 import path from 'node:path';
 
 /**
- * Makes a directory and those above it, for the user alone; answers the first that was made, or
- * nothing if it was there.
- *
- * Node 20's own `recursive` never ends where a file system takes no directories, as /proc does.
+ * Creates a directory and its parents with owner-only access. Returns the first one created, or
+ * undefined if it existed. Node 20's `recursive` option loops forever on a file system that does
+ * not allow new directories, such as /proc.
  */
 export function makeDirectory(at: string): string | undefined {
   if (isMade(at)) return at;
@@ -18,7 +17,7 @@ export function makeDirectory(at: string): string | undefined {
 
 const mode = 0o700;
 
-/** Whether it was made now: what stands in the way may be that it is there, or that the one above is not. */
+/** Tries to create a directory. Returns false if it exists or its parent is missing. */
 function isMade(at: string): boolean {
   try {
     fs.mkdirSync(at, { mode });

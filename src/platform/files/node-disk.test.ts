@@ -17,7 +17,7 @@ function makeRoot(): string {
 }
 
 for (const platform of ['this system', 'win32', 'aix'] as const) {
-  // Windows' lock flag means nothing here; the rest of its profile holds anywhere.
+  // Windows' lock flag does not work here, but the rest of its profile is portable.
   const profile =
     platform === 'this system'
       ? systemProfile()
@@ -38,7 +38,7 @@ describe('a real disk', () => {
   });
   afterEach(() => fs.rmSync(root, { recursive: true, force: true }));
 
-  test('makes its root, and lets only the owner in', async () => {
+  test('creates its root with owner-only access', async () => {
     const disk = new NodeDisk(join(root, 'data', 'a'));
     await act(world, (done) => disk.makeDirectory('', done));
     await act(world, (done) => disk.makeDirectory('log', done));
@@ -52,14 +52,14 @@ describe('a real disk', () => {
     ]);
   });
 
-  // Such as /proc, where Node 20 would go on trying for ever.
-  test('says so where no directory can be made', async (context) => {
+  // Such as /proc, where Node 20 would retry forever.
+  test('fails if a directory cannot be created', async (context) => {
     context.skip(process.platform !== 'linux', 'needs /proc');
     const disk = new NodeDisk('/proc/quorate/a');
     expect(await failure(world, (done) => disk.makeDirectory('', done))).toBe('file-not-found');
   });
 
-  test('keeps no descriptor of a file that is closed', async () => {
+  test('does not leak the descriptors of a closed file', async () => {
     if (process.platform !== 'linux') return;
     const disk = new NodeDisk(root);
     const open = (): number => fs.readdirSync('/proc/self/fd').length;
@@ -74,7 +74,7 @@ describe('a real disk', () => {
     expect(open()).toBe(before);
   });
 
-  test('notices a full volume: short writes come without an error', async (context) => {
+  test('detects a full volume from a short write', async (context) => {
     const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=64k', 'tmpfs', root]);
     context.skip(mounted.status !== 0, 'only root on Linux can mount a small volume');
     try {

@@ -35,8 +35,8 @@ export class NodeDisk implements Disk {
   readonly #profile: SystemProfile;
 
   /**
-   * @param root the directory that paths are relative to; `makeDirectory('')` makes it.
-   * @param profile for tests; this process's by default.
+   * @param root the directory that paths are relative to; `makeDirectory('')` creates it.
+   * @param profile for tests; defaults to the current platform's.
    */
   constructor(root: string, profile: SystemProfile = systemProfile()) {
     this.#root = root;
@@ -80,7 +80,7 @@ export class NodeDisk implements Disk {
           answer(new NodeFile(place, descriptor, () => this.#openDurable(at, mode)));
           return;
         }
-        // Linux opens a directory for reading; the port does not.
+        // Linux allows opening a directory for reading; the port does not.
         const reason = failed ?? Object.assign(new Error('not a file'), { code: 'EISDIR' });
         fs.close(descriptor, () => answer(this.#failed('opening', place, reason)));
       });
@@ -169,7 +169,7 @@ export class NodeDisk implements Disk {
   async #makeDirectory(at: string, path: string): Promise<void> {
     const first = makeDirectory(at);
     if (first === undefined) return;
-    // Each new directory's name stands in the one above it, up to the first that was there before.
+    // Sync each new directory's parent, up to the first directory that already existed.
     for (let made = at; ; made = join(made, '..')) {
       await this.#syncDirectory(join(made, '..'), path);
       if (made.length <= first.length) return;
@@ -221,7 +221,7 @@ export class NodeDisk implements Disk {
     try {
       await syncDirectory(at, this.#profile);
     } catch (error) {
-      // A directory that cannot be opened has lost nothing.
+      // Failing to open a directory is not a sync failure: nothing has been lost.
       const { syscall } = error as NodeJS.ErrnoException;
       if (syscall === 'open' || syscall === 'access') throw error;
       throw syncError(error, { path: parentPath(path), at });
@@ -257,7 +257,7 @@ async function synced(place: Place, sync: Promise<void>): Promise<void> {
   }
 }
 
-/** Answers outside the promise, so that what the callback throws is not taken for a rejection. */
+/** Calls back outside the promise, so that a callback's exception is not a rejection. */
 function settle<T>(answer: Answer<T>, promise: Promise<T>): void {
   promise.then(
     (value) => process.nextTick(answer, value),

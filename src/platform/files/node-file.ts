@@ -27,7 +27,7 @@ export class NodeFile implements DiskFile {
   readonly path: string;
   readonly #place: Place;
   readonly #descriptor: number;
-  /** Opens the same file once more, so that writes are durable when they return; −1 if it cannot. */
+  /** Opens a second descriptor whose writes are durable on return, or returns −1 if it cannot. */
   readonly #openDurable: () => number;
   #durableDescriptor: number | undefined;
   #pending = 0;
@@ -66,7 +66,7 @@ export class NodeFile implements DiskFile {
     this.#write(durable, buffers, position, (error) => {
       if (error === null) return done(null);
       const failed = this.#failed('writing', error);
-      // An I/O error of a durable write may be that of its sync: the content is then unknown.
+      // An I/O error in a durable write may come from its sync, so the content is unknown.
       done(failed.code === 'disk-failed' ? syncError(error, this.#place) : failed);
     });
   }
@@ -137,7 +137,7 @@ export class NodeFile implements DiskFile {
       return;
     }
     zeros ??= new Uint8Array(pieceBytes.large);
-    // Pieces end on whole multiples, so that none but the first and last straddles a page.
+    // Align the chunks, so that only the first and last can cover partial pages.
     const length = Math.min(bytes - (position % bytes), end - position);
     const startMs = performance.now();
     this.write([zeros.subarray(0, length)], position, (error) => {

@@ -22,7 +22,7 @@ storeSuite('LMDB', async () => {
   };
 });
 
-test('a file that is no store, or was cut, is named as damaged', async () => {
+test('reports an invalid or truncated file as corrupt', async () => {
   const root = makeRoot();
   const file = join(root, 'kv', 'data.mdb');
   const stores = new NodeStores(root);
@@ -47,7 +47,7 @@ test('a file that is no store, or was cut, is named as damaged', async () => {
   fs.rmSync(root, { recursive: true });
 });
 
-test('uses the space of what was removed again', async () => {
+test('reuses the space of deleted records', async () => {
   const root = makeRoot();
   const store = await ask<OrderedStore>(world, (answer) => new NodeStores(root).open('kv', answer));
   const round = async (): Promise<void> => {

@@ -20,7 +20,7 @@ export class NodeStores implements Stores {
   open(name: string, answer: Answer<OrderedStore>): void {
     const directory = this.#directory(name);
     if (directory instanceof QuorateError) setImmediate(answer, directory);
-    // Outside the promise, so that what the callback throws is not taken for a rejection.
+    // Call back outside the promise, so that a callback's exception is not a rejection.
     else void openStore(directory, name).then((opened) => void setImmediate(answer, opened));
   }
 

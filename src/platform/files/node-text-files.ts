@@ -31,7 +31,7 @@ export class NodeTextFiles implements TextFiles {
       looking = true;
       let found = false;
       for (const path of paths) {
-        // A file that is just being replaced is looked at again the next time.
+        // A file that is being replaced is checked again on the next poll.
         const facts = await fs.promises.stat(path).catch(() => undefined);
         if (facts === undefined) continue;
         const mark = `${facts.mtimeMs} ${facts.size} ${facts.ino}`;

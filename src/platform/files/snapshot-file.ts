@@ -1,12 +1,14 @@
 /** File access for offline commands: random-access reads, and creating a new directory. */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 import { isError } from '../../base/type-checks.ts';
 import { diskError } from '../system-errors.ts';
 import { removeTree, renameDurably } from './durable-files.ts';
 
-/** An open file. Reading is synchronous: nothing else goes on. */
+/** An open file. Reads are synchronous, since an offline command has nothing else to do. */
 export class SnapshotFile {
   readonly path: string;
   readonly sizeBytes: number;
@@ -44,10 +46,8 @@ export class SnapshotFile {
 }
 
 /**
- * Fills a directory beside the one that is wanted, and gives it its name when it is whole: there is
- * never half of it. Readable by this user only.
- *
- * @throws QuorateError `file-exists`, what `fill` throws, or what the disk failed with
+ * Creates an owner-only directory atomically, by filling a temporary sibling and renaming it.
+ * @throws QuorateError `file-exists`, an error from `fill`, or a disk error
  */
 export async function makeDirectoryWhole<T>(
   directory: string,
@@ -67,17 +67,16 @@ export async function makeDirectoryWhole<T>(
     return filled;
   } catch (error) {
     if (partial !== undefined) await removeTree(partial);
-    // What is no error of the system's, such as a failed assertion, stays what it is.
-    const isSystem = isError(error) && 'syscall' in error;
+    // Errors that are not from a system call, such as failed assertions, pass through.
+    const isSystem = isError(error) && has(error, 'syscall');
     throw isSystem ? diskError(error, { doing: 'making', path: directory }) : error;
   }
 }
 
 /**
- * Writes a file beside the one that is wanted, and gives it its name when it is whole and durable;
- * one of that name is replaced. Readable by this user only.
- *
- * @throws QuorateError what `fill` throws, or what the disk failed with
+ * Creates or replaces an owner-only file atomically, by writing and syncing a temporary sibling and
+ * renaming it.
+ * @throws QuorateError an error from `fill`, or a disk error
  */
 export async function writeFileWhole<T>(
   file: string,
@@ -97,7 +96,7 @@ export async function writeFileWhole<T>(
   } catch (error) {
     await handle?.close().catch(() => {});
     if (handle !== undefined) await fs.promises.rm(partial, { force: true });
-    const isSystem = isError(error) && 'syscall' in error;
+    const isSystem = isError(error) && has(error, 'syscall');
     throw isSystem ? diskError(error, { doing: 'writing', path: file }) : error;
   }
 }

@@ -8,7 +8,7 @@ export interface TemporaryDirectory {
   remove(): Promise<void>;
 }
 
-/** Makes a directory of its own, readable by this user only. */
+/** Creates a unique directory that only its owner can read. */
 export async function temporaryDirectory(): Promise<TemporaryDirectory> {
   const path = await mkdtemp(join(tmpdir(), 'quorate-'));
   return { path, remove: () => rm(path, { recursive: true, force: true }) };

@@ -17,7 +17,7 @@ const types: Readonly<Record<string, string>> = {
 
 let files: Promise<ReadonlyMap<string, PageFile>> | undefined;
 
-/** See `ReadConsolePage`. Read once, when the first one looks. */
+/** See `ReadConsolePage`. The assets are read on first use and cached. */
 export function readConsolePage(): Promise<ReadonlyMap<string, PageFile>> {
   files ??= read().catch((cause: unknown) => {
     files = undefined;

@@ -10,17 +10,17 @@ import { http } from '../node-modules.ts';
 import { peerOf } from './node-http-peer.ts';
 import { Http1Exchange } from './node-http1.ts';
 
-/** What frameworks add to a request. */
+/** Properties that frameworks add to a request. */
 interface FrameworkRequest extends IncomingMessage {
-  /** As it was before a router took the path at which it is mounted off. */
+  /** The URL before a router removed the mount path. */
   readonly originalUrl?: string;
-  /** What a parser has made of the body, which cannot be read again then. */
+  /** The output of a body parser, which has consumed the stream. */
   readonly body?: unknown;
 }
 
 /**
- * @throws TypeError for what is no request with its response
- * @throws QuorateError `invalid-config` where the body was read before, and nobody kept it
+ * @throws TypeError if the arguments are not a `node:http` request and response
+ * @throws QuorateError `invalid-config` if the body was already consumed and not retained
  */
 export function mountedExchange(request: unknown, response: unknown): HttpExchange {
   const isHttp = request instanceof http.IncomingMessage && response instanceof http.ServerResponse;
@@ -33,7 +33,7 @@ export function mountedExchange(request: unknown, response: unknown): HttpExchan
   });
 }
 
-/** The request itself, or one like it whose body can be read once more. */
+/** Returns the request, or a stand-in that replays its parsed body. */
 function withBody(given: FrameworkRequest): IncomingMessage {
   const { method, headers, socket, url, body } = given;
   if (!given.readableEnded || method !== 'POST') return given;

@@ -85,14 +85,14 @@ class NodeHttpListener implements HttpListener {
   }
 }
 
-/** One open connection, whatever it speaks. */
+/** An open connection of either protocol. */
 interface Open {
-  /** Asks it to end in order. */
+  /** Starts a graceful shutdown. */
   drain(): void;
   destroy(): void;
 }
 
-/** The client's preface begins so, and no request of HTTP/1.1 does. */
+/** The start of the HTTP/2 client preface, which no HTTP/1.1 request shares. */
 const prefaceStart = 'PRI * HTTP/2.0';
 
 /** The connections of one listener. */
@@ -116,7 +116,7 @@ class Connections {
 
   accept(socket: net.Socket): void {
     this.#open.set(socket, { drain: () => socket.destroy(), destroy: () => socket.destroy() });
-    // Errors of sockets end in `close`, which is what counts.
+    // Socket errors are followed by `close`, which does the cleanup.
     socket.on('error', () => {});
     socket.once('close', () => {
       this.#open.delete(socket);

@@ -32,21 +32,21 @@ import {
   wantsWebSocket,
 } from './node-web-socket.ts';
 
-/** For the header fields of a request, and for its body. */
+/** Timeouts for receiving a request's headers and its body. */
 const headersTimeoutMs = 10_000;
 const bodyTimeoutMs = 60_000;
-/** A connection that asks nothing more is closed. */
+/** An idle connection is closed after this long. */
 const idleTimeoutMs = 60_000;
 
 interface Http1Connection {
   readonly peer: HttpPeer;
-  /** Exchanges that have begun and not ended: one, but for clients that pipeline. */
+  /** The number of exchanges in flight: at most one, unless the client pipelines. */
   exchanges: number;
   timer: NodeJS.Timeout | undefined;
   draining: boolean;
 }
 
-/** All connections of one listener that speak HTTP/1.1. */
+/** The HTTP/1.1 connections of one listener. */
 export class Http1Connections {
   readonly #server: Server;
   readonly #limits: Required<HttpLimits>;
@@ -58,7 +58,7 @@ export class Http1Connections {
       maxHeaderSize: limits.headerBytesMax,
       keepAliveTimeout: idleTimeoutMs,
       allowHalfOpen: true,
-      // Older versions of Node do not ask: there every upgrade comes as one, see below.
+      // Older Node versions ignore this and emit `upgrade` for every upgrade; see below.
       shouldUpgradeCallback: wantsWebSocket,
     } as ServerOptions);
     this.#server.on('request', (message: IncomingMessage, response: ServerResponse) => {
@@ -73,7 +73,7 @@ export class Http1Connections {
       else this.#withoutUpgrade(message, socket);
     });
     this.#server.on('clientError', (error: Error & { code?: string }, socket) => {
-      // It speaks something else, and would not understand the answer.
+      // The client uses another protocol and would not understand a response.
       if (error.code === 'HPE_INVALID_METHOD') return void socket.destroy();
       const status =
         error.code === 'HPE_HEADER_OVERFLOW'
@@ -84,7 +84,7 @@ export class Http1Connections {
     });
   }
 
-  /** Serves a socket from which nothing has been taken. */
+  /** Serves a socket from which no data has been consumed. */
   serve(socket: net.Socket): { drain(): void; destroy(): void } {
     const connection: Http1Connection = {
       peer: peerOf(socket),
@@ -129,7 +129,7 @@ export class Http1Connections {
     events.exchange(this.#socketExchange(connection, message));
   }
 
-  /** Node leaves the socket alone once a client asks for a WebSocket, which may yet be refused. */
+  /** Node detaches from the socket on a WebSocket request, but it may still need a rejection. */
   #socketExchange(connection: Http1Connection, message: IncomingMessage): HttpExchange {
     const { socket } = message;
     const response = new http.ServerResponse(message);
@@ -147,7 +147,7 @@ export class Http1Connections {
     return exchange;
   }
 
-  /** Clients of HTTP/2 ask for that by the way, and take an answer without it just as well. */
+  /** Replays a request without its upgrade header. HTTP/2 clients offer one but do not need it. */
   #withoutUpgrade(message: IncomingMessage, socket: net.Socket): void {
     const { method, url, httpVersion, rawHeaders } = message;
     let head = `${method} ${url} HTTP/${httpVersion}\r\n`;
@@ -179,7 +179,7 @@ export class Http1Connections {
   }
 }
 
-/** One request to a server of Node's, and its response. */
+/** A `node:http` request and its response. */
 export class Http1Exchange implements HttpExchange {
   readonly request: HttpRequest;
   readonly remote: Address;
@@ -197,7 +197,7 @@ export class Http1Exchange implements HttpExchange {
     response: ServerResponse,
     init: HttpPeer & {
       readonly limits: Required<HttpLimits>;
-      /** Where a router has changed the message's own. */
+      /** The original path, if a router has changed the message's URL. */
       readonly path?: string;
     },
   ) {
@@ -269,7 +269,7 @@ export class Http1Exchange implements HttpExchange {
 
   end(): void {
     if (!this.#response.writableEnded) this.#response.end();
-    // What has not been read of the request would be taken for the next one's beginning.
+    // Discard the unread body, which would be mistaken for the start of the next request.
     this.#message.resume();
   }
 

@@ -2,8 +2,10 @@
  * An HTTP/2 client connection on Node's sessions. `node:http2` loads lazily, because most servers
  * never act as clients.
  */
+
 import type http2 from 'node:http2';
 import { QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 import { reasons } from '../../http2/frame.ts';
 import type { Answer } from '../../ports/callbacks.ts';
 import type {
@@ -26,7 +28,9 @@ import { tlsError } from '../tls/tls-options.ts';
 const windowBytes = 4 * 1024 * 1024;
 const keepAliveTimeoutMsDefault = 20_000;
 
-/** What a member does, for instance: its port is not the one for etcd's clients. */
+/**
+ * This happens, for example, when connecting to a member's peer port instead of its client port.
+ */
 const closedAtOnce = 'the connection closed immediately; the server may not support HTTP/2';
 
 /** See {@link Http.connect}. */
@@ -52,7 +56,7 @@ export function connectHttp2(
   try {
     const tls = wanted === undefined ? {} : { tls: { ...wanted, protocols: ['h2'] } };
     const socket = openSocket({ address, timeoutMs, ...tls });
-    // A server that has closed its end, if only because it was killed, answers nothing any more.
+    // A server that has closed its side, perhaps because it was killed, will never respond.
     socket.allowHalfOpen = false;
     const { connect } = builtinModule('node:http2');
     session = connect(`${wanted === undefined ? 'http' : 'https'}://${authority(address)}`, {
@@ -84,7 +88,7 @@ function authority({ host, port, path }: Address): string {
 function failureOf(error: Error, facts: { doing: string; secure: boolean }): QuorateError {
   if (error instanceof QuorateError) return error;
   const { doing, secure } = facts;
-  return secure && !('syscall' in error)
+  return secure && !has(error, 'syscall')
     ? tlsError(error, doing)
     : socketError(error, { doing, otherwise: 'connection-reset' });
 }
@@ -101,12 +105,12 @@ class ClientConnection implements HttpConnection {
     this.#authority = authority(options.address);
     this.#scheme = options.tls === undefined ? 'http' : 'https';
     session.setLocalWindowSize(windowBytes);
-    // A server that goes away still answers what it has taken.
+    // After GOAWAY, the server still responds to requests that it has accepted.
     session.on('goaway', () => session.close());
     const { keepAliveIntervalMs = 0, keepAliveTimeoutMs = keepAliveTimeoutMsDefault } = options;
     if (keepAliveIntervalMs === 0) return;
     const timer = setInterval(() => {
-      // It may take a while from its end to `close`, and a ping would throw.
+      // `close` can lag behind destruction, and a ping would throw in between.
       if (session.destroyed) return;
       const limit = setTimeout(() => {
         session.destroy(
@@ -138,7 +142,7 @@ class ClientConnection implements HttpConnection {
   }
 
   destroy(): void {
-    // Without a reason, calls under way would seem to have ended in order.
+    // Without an error, in-flight calls would appear to have ended normally.
     this.#session.destroy(new QuorateError('connection-reset', 'the connection was aborted'));
   }
 }
@@ -199,7 +203,7 @@ class ClientCall implements HttpCall {
 
   reset(reason: ResetReason): void {
     this.#stream.close(reasons[reason]);
-    // With something left to read it would stay open, and its connection and process with it.
+    // Unread data would keep the stream open, and with it the connection and the process.
     this.#stream.resume();
   }
 

@@ -10,12 +10,12 @@ import type { HttpLimits, HttpListenerEvents } from '../../ports/http.ts';
 import { plainBytes } from '../plain-bytes.ts';
 import { peerOf } from './node-http-peer.ts';
 
-/** A client that is told why it is sent away may still read that for so long. */
+/** How long a closing connection stays open, so that the client can read the reason. */
 const lingerMs = 1_000;
-/** Above this much that a client does not read, beside bodies, which wait elsewhere. */
+/** The limit on unsent output, excluding bodies, which are buffered elsewhere. */
 const unsentBytesMax = 16 * 1024 * 1024;
 
-/** Serves a socket whose client begins with the preface of HTTP/2. */
+/** Serves a socket whose client starts with the HTTP/2 preface. */
 export function serveHttp2(
   socket: net.Socket,
   limits: Required<HttpLimits>,
@@ -40,9 +40,9 @@ class Http2Socket {
     this.#socket = socket;
     this.#limits = limits;
     this.#events = events;
-    // A client that closes its side is gone: nothing of HTTP/2 is half open.
+    // HTTP/2 has no half-open connections: a client that closes its side is gone.
     socket.allowHalfOpen = false;
-    // Whole turns are gathered here: nothing is to wait for more.
+    // Output is already batched per turn, so Nagle's algorithm would only add delay.
     socket.setNoDelay(true);
     this.#connection = new ServerConnection(this, { peer: peerOf(socket), limits });
     this.#keepAlive = setInterval(() => this.#ask(), limits.keepAliveIntervalMs);
@@ -63,7 +63,7 @@ class Http2Socket {
     this.#socket.destroy();
   }
 
-  // What the connection asks for.
+  // Callbacks from the connection.
 
   exchange(stream: ServerStream): void {
     this.#events.exchange(stream);
@@ -117,7 +117,7 @@ class Http2Socket {
     this.#connection.lost();
   }
 
-  /** Whoever has said nothing for long is asked whether he lives. */
+  /** Pings a client that has been idle for a whole interval. */
   #ask(): void {
     const { bytesRead } = this.#socket;
     const silent = bytesRead === this.#bytesSeen;

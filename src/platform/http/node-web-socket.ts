@@ -1,6 +1,7 @@
 /**
- * WebSockets (RFC 6455) as exchanges: messages are the request's body, and each line of the answer goes
- * out as a message of its own. The `ws` package does the framing, and loads on the first upgrade.
+ * WebSockets (RFC 6455) as exchanges: incoming messages form the request body, and each line of the
+ * response is sent as one message. The `ws` package does the framing, and loads on the first
+ * upgrade.
  */
 import type http from 'node:http';
 import type net from 'node:net';
@@ -14,11 +15,11 @@ import { plainBytes } from '../plain-bytes.ts';
 const closeCodes = { normal: 1000, tryAgainLater: 1013 } as const;
 /** The header and mask of a client's ping or pong. */
 const controlHeaderBytes = 6;
-/** For the client to hear that it is over. */
+/** How long the client has to receive the close frame. */
 const closeTimeoutMs = 5_000;
 const lineEnd = 0x0a;
 
-/** Whether a request asks for a WebSocket in the only version there is. */
+/** Whether a request is a WebSocket upgrade for version 13, the only standard one. */
 export function wantsWebSocket({ method, headers }: http.IncomingMessage): boolean {
   return (
     method === 'GET' &&
@@ -75,7 +76,7 @@ export class WebSocketExchange implements HttpExchange {
   readonly #webSocket: ws.WebSocket;
   readonly #limits: Required<HttpLimits>;
   #events: ExchangeEvents | undefined;
-  /** Whether a message has been sent in part. */
+  /** Whether a message is partly sent. */
   #inMessage = false;
   #full = false;
   #ended = false;

@@ -1,4 +1,4 @@
-/** A store in use, with a disk that is full now and then, beside a plain table that does the same. */
+/** Compares a store whose disk is intermittently full with a simple model. */
 import fs from 'node:fs';
 import os from 'node:os';
 import { join } from 'node:path';
@@ -15,12 +15,12 @@ import { RecordWriter } from './record-writer.ts';
 await loadLmdb();
 
 const world = { until: untilReal };
-/** A long batch of so many records has two pieces, and is spread in two steps. */
+/** A long batch of this size has two pieces, and is unpacked in two steps. */
 const count = 1_100;
 const valueBytes = 200;
 const keyOf = (at: number): Uint8Array => Uint8Array.of(1, at >> 8, at);
 
-/** By key, which write its value is from; 0: there is no such key. */
+/** For each key, the write that set its value, or 0 if it does not exist. */
 type Table = readonly number[];
 const nothing: Table = Array.from({ length: count }, () => 0);
 const same = (a: Table, b: Table): boolean => a.every((number, at) => number === b[at]);
@@ -40,16 +40,16 @@ function tableOf(store: OrderedStore): Table {
   return table;
 }
 
-/** What somebody asked for, and what became of it. */
+/** A requested operation and its outcome. */
 interface Asked {
   readonly does: 'write' | 'long' | 'clear';
-  /** By key, what it writes; undefined: it says nothing of that key. */
+  /** The value written for each key, or undefined if the key is untouched. */
   readonly writes: readonly (number | undefined)[];
   error?: QuorateError | null;
 }
 
 let root: string;
-/** Before which of the next writes the disk is full; below 0: it is not. */
+/** How many writes remain until the disk is full. Negative means never. */
 let fullIn = -1;
 beforeEach(() => {
   root = fs.mkdtempSync(join(os.tmpdir(), 'quorate-order-'));
@@ -77,7 +77,7 @@ afterEach(() => {
 class StoreInUse {
   readonly #root: string;
   #store!: OrderedStore;
-  /** The states that there may be: a long batch that has failed may count or not. */
+  /** The possible states: a failed long batch may or may not take effect. */
   #possible: readonly Table[] = [nothing];
   #asked: Asked[] = [];
   #shrinking = 0;
@@ -86,7 +86,7 @@ class StoreInUse {
     this.#root = at;
   }
 
-  /** Makes a store as the first release left them, without checksums. */
+  /** Creates a store in the first release's format, without checksums. */
   async beginOld(): Promise<void> {
     const directory = join(this.#root, 'kv');
     fs.mkdirSync(directory, { recursive: true });
@@ -123,7 +123,7 @@ class StoreInUse {
     });
   }
 
-  /** All that was asked for is answered, and there is room again. */
+  /** Waits for all operations to complete, and frees the disk. */
   async wait(): Promise<void> {
     await untilReal(
       () => this.#shrinking === 0 && this.#asked.every(({ error }) => error !== undefined),
@@ -131,20 +131,20 @@ class StoreInUse {
     fullIn = -1;
   }
 
-  /** What has failed halfway is ended by whoever writes next. */
+  /** The next write recovers from a partly failed batch. */
   async look(): Promise<void> {
     await this.wait();
     await act(world, (done) => this.#store.write([], done));
     this.#possible = this.#rightOf(this.#store);
   }
 
-  /** What another process would find now. */
+  /** The state that another process would see now. */
   async lookAfterCrash(): Promise<void> {
     await this.wait();
     const copy = `${this.#root}-crash`;
     fs.cpSync(this.#root, copy, { recursive: true });
     const store = await openAt(copy);
-    // Which of several it is may be another here.
+    // It may be a different one of the possible states.
     this.#rightOf(store);
     await act(world, (done) => store.close(done));
     fs.rmSync(copy, { recursive: true });
@@ -155,7 +155,7 @@ class StoreInUse {
     await this.wait();
   }
 
-  /** Those of the states that there may be which there are in a store. */
+  /** Returns the possible states that match a store's contents. */
   #rightOf(store: OrderedStore): readonly Table[] {
     for (const { does, writes, error } of this.#asked.splice(0)) {
       const changed = this.#possible.map((table) =>
@@ -214,9 +214,9 @@ const steps = fc.oneof(
   { weight: 1, arbitrary: fc.constant<Step>('clear') },
 );
 
-/** The disk is full when one half of a long batch is in its place. */
+/** Fills the disk when half of a long batch has been unpacked. */
 const halfway: readonly Step[] = [{ fullIn: 4 }, { long: 1 }];
-/** Each has gone wrong once. */
+/** Regression cases. */
 const known: [boolean, Step[]][] = [
   [false, [{ long: 0 }, { write: [1] }]],
   [false, [{ write: [1] }, 'clear', 'look', { write: [2] }]],
@@ -224,7 +224,7 @@ const known: [boolean, Step[]][] = [
   [true, [...halfway, 'shrink', 'crash']],
 ];
 
-test('in whatever order things come, and fail, each counts as a whole and in its turn', async () => {
+test('operations are atomic and ordered under any interleaving and failure', async () => {
   let runs = 0;
   const property = fc.asyncProperty(
     fc.boolean(),

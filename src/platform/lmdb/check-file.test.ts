@@ -26,7 +26,7 @@ const write = (store: OrderedStore, batch: readonly StoreWrite[]): Promise<void>
   act(world, (done) => store.write(batch, done));
 const close = (store: OrderedStore): Promise<void> => act(world, (done) => store.close(done));
 
-/** Branches, leaves, long values and free pages. */
+/** Branches, leaves, overflow values and free pages. */
 async function fill(): Promise<void> {
   const store = await open();
   const value = (number: number): Uint8Array =>
@@ -45,7 +45,7 @@ async function fill(): Promise<void> {
   await close(store);
 }
 
-/** All that a store holds, by walking and by asking, as one text. */
+/** A store's contents as one string, read by both scans and lookups. */
 async function contentOf(store: OrderedStore): Promise<string> {
   const pairs = [...store.range({})];
   const found = Array.from({ length: 1_001 }, (_, at) =>
@@ -55,7 +55,7 @@ async function contentOf(store: OrderedStore): Promise<string> {
   return [...walked, ...found.map((value) => `${value?.length},${value?.[0]}`)].join(' ');
 }
 
-test('whatever bit is flipped, a store holds what it held or is refused by name', async () => {
+test('after any bit flip, a store is either intact or rejected with a coded error', async () => {
   await fill();
   const good = fs.readFileSync(file);
   const right = await open();
@@ -65,7 +65,7 @@ test('whatever bit is flipped, a store holds what it held or is refused by name'
   const refused = new Map<string, number>();
   for (let flip = 0; flip < 60; flip++) {
     const bad = Buffer.from(good);
-    // Headers are small, and are to have their share.
+    // Headers are small, so make sure that they get their share of flips.
     const at = random.below(flip % 5 === 0 ? 2 * 4096 : bad.length);
     bad[at]! ^= 1 << random.below(8);
     fs.writeFileSync(file, bad);

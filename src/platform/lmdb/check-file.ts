@@ -10,15 +10,15 @@ import { PageFile, type TreeHeader } from './page-file.ts';
 import { Records } from './records.ts';
 import { walkTree } from './tree-walk.ts';
 
-/** For so long others wait at most. */
+/** The maximum time between yields to the event loop. */
 const turnMs = 8;
-/** Of a tree that is ordered by numbers, which only that of the free pages is. */
+/** The flag of a tree with integer keys. Only the free list has it. */
 const numberedFlag = 8;
-/** How a tree's flags may be otherwise. */
+/** The tree flags that are checked. */
 const knownFlags = 0xff;
 
 /**
- * A file that is not there, or empty, is fine.
+ * A missing or empty file is valid.
  * @param name of the store, for errors
  * @throws QuorateError `store-damaged`, `format-too-new`
  */

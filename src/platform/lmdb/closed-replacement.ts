@@ -5,7 +5,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { QuorateError } from '../../base/errors.ts';
 import { retryWhileInUse } from '../files/durable-files.ts';
-import { openDatabase } from './database.ts';
 import { OpenFile } from './open-file.ts';
 import type { StoreCopy } from './store-copy.ts';
 import { storeError } from './store-error.ts';
@@ -53,7 +52,7 @@ function swap(store: ReplacedStore, copy: StoreCopy): Promise<void> {
 function reopen(store: ReplacedStore): void {
   const { source } = store.file();
   try {
-    const file = new OpenFile(openDatabase(store.directory), store.name);
+    const file = OpenFile.open(store.directory, store.name);
     if (source.damage !== undefined) file.source.damage = source.damage;
     store.use(file);
   } catch (error) {

@@ -1,11 +1,17 @@
 /**
  * The store's LMDB wrapper. Reads return copies, and options that weaken durability are disabled.
  */
+import path from 'node:path';
 import type { open, RootDatabase, Transaction } from 'lmdb';
 import { assert } from '../../base/assert.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { withoutAdditions } from '../../base/prototypes.ts';
 import { type StorePair, type StoreRange, storeKeyBytesMax } from '../../ports/store.ts';
+import { withCloseOnExec } from '../files/close-on-exec.ts';
+import { ownReadBuffer, reuseLoadedAddon } from './second-copy.ts';
+
+export const dataFileName = 'data.mdb';
 
 export type Database = RootDatabase<Uint8Array, Uint8Array>;
 
@@ -13,14 +19,18 @@ export type Database = RootDatabase<Uint8Array, Uint8Array>;
 const readersMax = 1024;
 
 let lmdb: { readonly open: typeof open } | undefined;
+/** All databases share one read buffer. */
+let compression: object | undefined;
 
 /**
  * Loads LMDB on first use, so that everything that keeps no store on disk works without native code.
  * @throws QuorateError `unsupported-platform`
  */
 export async function loadLmdb(): Promise<void> {
+  if (lmdb !== undefined) return;
+  reuseLoadedAddon();
   try {
-    lmdb ??= await import('lmdb');
+    lmdb = await import('lmdb');
   } catch (cause) {
     throw new QuorateError(
       'unsupported-platform',
@@ -31,29 +41,37 @@ export async function loadLmdb(): Promise<void> {
   }
 }
 
-/** @param options `noSync`: nothing is durable before somebody syncs the file */
+/** @param options `noSync`: nothing is durable until the caller syncs the file */
 export function openDatabase(
   directory: string,
   options: { readonly noSync?: boolean } = {},
 ): Database {
   assert(lmdb !== undefined, 'LMDB is not loaded');
-  return lmdb.open({
+  const { open } = lmdb;
+  compression ??= withoutAdditions(() => ownReadBuffer(lmdb!));
+  const settings = {
     path: directory,
-    // A directory's name may have a dot, which would otherwise pass for a file's.
+    // Otherwise a directory name with a dot would be treated as a file name.
     noSubdir: false,
     encoder: valueCode,
     keyEncoder: keyCode,
-    // Batches are put together here. LMDB's own way leaves promises behind that nobody can catch.
+    compression,
+    // We batch writes ourselves. LMDB's batching creates promises that cannot be caught.
     eventTurnBatching: false,
     overlappingSync: false,
     safeRestore: true,
     maxReaders: readersMax,
     maxDbs: 1,
     ...options,
-  } as Parameters<typeof open>[0]);
+  } as Parameters<typeof open>[0];
+  // LMDB sets close-on-exec on its other descriptors, but not on this one.
+  const database = withCloseOnExec(path.join(directory, dataFileName), () =>
+    withoutAdditions(() => open(settings)),
+  );
+  return database as Database;
 }
 
-/** LMDB lends what it reads until the next reading: these make copies, and so no Buffers get out. */
+/** LMDB's read buffers are valid only until the next read, so copy them to plain Uint8Arrays. */
 const slab = new ByteSlab();
 
 const valueCode = {
@@ -70,7 +88,15 @@ const keyCode = {
     slab.copyRange(lent, from, end),
 };
 
-/** What a record has behind its key, the checksum included. */
+/**
+ * Commits what `write` puts and removes. LMDB takes an inherited `address` or `start` of a buffer for
+ * its own note, and would then copy from the wrong memory.
+ */
+export function writeBatch(database: Database, write: () => void): Promise<unknown> {
+  return withoutAdditions(() => database.batch(write));
+}
+
+/** Reads a record's raw value, including its checksum. */
 export function readRecord(
   database: Database,
   key: Uint8Array,
@@ -80,22 +106,24 @@ export function readRecord(
   return transaction === undefined ? database.get(key) : database.get(key, { transaction });
 }
 
-/** The first of all keys. LMDB's own idea of it is for keys that it encodes itself. */
+/** The smallest key. LMDB's default start applies only to its own key encoding. */
 const firstKey = Uint8Array.of(0);
 
-/** Records in order, with values as {@link readRecord} gives them. */
+/** Iterates over records in order, with raw values as from {@link readRecord}. */
 export function walkRecords(
   database: Database,
   range: StoreRange,
   transaction: Transaction | undefined,
 ): IterableIterator<StorePair> {
-  // LMDB's own bounds of a backward walk are the other way round in what they include, so such a
-  // walk begins at the bound and leaves it out itself.
+  // LMDB includes the start and excludes the end. A reverse scan starts at `to`, so it needs the
+  // opposite.
   const reverse = range.reverse === true;
   const from = range.from ?? firstKey;
   const start = reverse ? range.to : from;
   const end = reverse ? from : range.to;
   const options = {
+    // An inherited `limit` or `offset` would shorten the scan.
+    __proto__: null,
     start,
     end,
     reverse,
@@ -103,7 +131,7 @@ export function walkRecords(
     exclusiveStart: reverse,
     transaction,
   };
-  // The types of LMDB know no undefined fields, which mean the same as absent ones.
+  // LMDB's types reject undefined fields, although it treats them as absent.
   const walk = database
     .getRange(options as Parameters<Database['getRange']>[0])
     [Symbol.iterator]() as IterableIterator<StorePair>;

@@ -13,14 +13,14 @@ const numberBytes = 8;
 
 export class FreePages implements TreeKind {
   readonly #pages: Pages;
-  /** First page and count, in turn. */
+  /** Pairs of first page and page count. */
   readonly #runs: number[] = [];
 
   constructor(pages: Pages) {
     this.#pages = pages;
   }
 
-  /** Keys are numbers, their lowest byte first. */
+  /** Keys are little-endian integers. */
   compare(a: Span, b: Span): number {
     for (let at = numberBytes - 1; at >= 0; at--) {
       const difference = a.bytes[a.from + at]! - b.bytes[b.from + at]!;
@@ -42,7 +42,7 @@ export class FreePages implements TreeKind {
     }
   }
 
-  /** Once all pages in use are known. @throws QuorateError `store-damaged` if one of these is */
+  /** Call it once all live pages are known. @throws QuorateError `store-damaged` if one is free */
   check(): void {
     const runs = this.#runs;
     for (let at = 0; at < runs.length; at += 2) meet(this.#pages, runs[at]!, runs[at + 1]);

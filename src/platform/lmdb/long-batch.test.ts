@@ -26,7 +26,7 @@ const open = (name: string): Promise<OrderedStore> =>
   ask(world, (answer) => new NodeStores(root).open(name, answer));
 const close = (store: OrderedStore): Promise<void> => act(world, (done) => store.close(done));
 
-/** Every third key is removed, and the others get a value of the batch's own; one is longer than a piece. */
+/** Deletes every third key and gives the others batch-specific values, one larger than a piece. */
 function* batchOf(number: number, began: () => void = () => {}): Generator<StoreWrite, void> {
   for (let at = 0; at < count; at++) {
     if (at % 1_000 === 0) began();
@@ -41,12 +41,12 @@ const shown = (records: Iterable<StoreWrite>): string =>
     .filter((each) => each !== undefined)
     .join('\n');
 
-test('whenever the process ends, all of it is there or nothing', async () => {
+test('a long batch is atomic wherever the process crashes', async () => {
   fs.mkdirSync(join(root, 'kv'));
   const file = new OpenFile(openDatabase(join(root, 'kv')), 'kv');
   await file.writer.write([...batchOf(1)]);
   let copies = 0;
-  // Nothing is being written when these are called.
+  // No write is in flight when these are called.
   const copy = (): false => {
     fs.mkdirSync(join(root, `${copies}`));
     fs.copyFileSync(join(root, 'kv/data.mdb'), join(root, `${copies++}`, 'data.mdb'));
@@ -70,7 +70,7 @@ test('whenever the process ends, all of it is there or nothing', async () => {
   expect(names.join('')).toMatch(/^0{9,}1{4,}$/);
 });
 
-test('a store goes on after one, and what is asked for meanwhile comes behind it', async () => {
+test('writes requested during a long batch are applied after it', async () => {
   const store = await open('kv');
   await act(world, (done) => store.writeLong!(batchOf(1), done));
   expect(shown(store.range({})) === shown(batchOf(1))).toBe(true);
@@ -83,7 +83,7 @@ test('a store goes on after one, and what is asked for meanwhile comes behind it
   await close(store);
 });
 
-test('one that fails leaves nothing behind', async () => {
+test('a failed long batch leaves no trace', async () => {
   const store = await open('kv');
   function* broken(): Generator<StoreWrite, void> {
     yield* batchOf(1);
@@ -97,7 +97,42 @@ test('one that fails leaves nothing behind', async () => {
   await close(store);
 });
 
-test('a store that closes leaves the rest to the next start', async () => {
+test('a long batch passes few records to LMDB at once, and recovers from a failed slice', async () => {
+  const store = await open('kv');
+  const { write } = RecordWriter.prototype;
+  const sizes: number[] = [];
+  const writing = vi.spyOn(RecordWriter.prototype, 'write').mockImplementation(function (
+    this: RecordWriter,
+    batch,
+  ) {
+    if (sizes.push(batch.length) !== 7) return write.call(this, batch);
+    return Promise.reject(Object.assign(new Error('no room'), { code: 'ENOSPC' }));
+  });
+  const code = await failure(world, (done) => store.writeLong!(batchOf(1), done));
+  writing.mockRestore();
+  expect([code, Math.max(...sizes)]).toEqual(['disk-full', 250]);
+  await act(world, (done) => store.write([], done));
+  expect(shown(store.range({})) === shown(batchOf(1))).toBe(true);
+  await close(store);
+});
+
+test('a long batch of small records takes few of them in each turn', async () => {
+  const store = await open('kv');
+  const taken = { inTurn: 0, most: 0 };
+  function* counted(): Generator<StoreWrite, void> {
+    for (const record of batchOf(1)) {
+      if (taken.inTurn++ === 0) setImmediate(() => Object.assign(taken, { inTurn: 0 }));
+      taken.most = Math.max(taken.most, taken.inTurn);
+      yield record;
+    }
+  }
+  await act(world, (done) => store.writeLong!(counted(), done));
+  await close(store);
+  // A staging write can complete before the turn ends, so two pieces may share one.
+  expect(taken.most).toBeLessThanOrEqual(1_001);
+});
+
+test('a closing store leaves the rest of a long batch to the next startup', async () => {
   let store = await open('kv');
   const written = act(world, (done) => store.writeLong!(batchOf(1), done));
   await close(store);
@@ -107,7 +142,7 @@ test('a store that closes leaves the rest to the next start', async () => {
   await close(store);
 });
 
-test('a start that has no room to go on with one leaves it to the next', async () => {
+test('a startup without space to resume a long batch leaves it to the next', async () => {
   const store = await open('kv');
   const written = act(world, (done) => store.writeLong!(batchOf(1), done));
   await close(store);

@@ -1,30 +1,37 @@
 /**
- * Writes a very large batch incrementally but atomically, so that LMDB does not block the event
- * loop.
+ * Writes a large batch incrementally but atomically, so that LMDB does not block the event loop.
  *
  * The batch is first staged as *pieces*: records under reserved keys. Writing their count to the
  * store's format record is the commit point. After an earlier crash the pieces are deleted; after a
  * later one, startup resumes. Finally the pieces are unpacked into their records. Earlier releases
  * do not understand pieces and reject a store in this state.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { QuorateError } from '../../base/errors.ts';
 import type { StoreWrite } from '../../ports/store.ts';
 import type { OpenFile } from './open-file.ts';
 import { formKey } from './record-form.ts';
 
-/** What one piece holds, but for a record that is longer by itself. */
+/** The maximum size of a piece, unless a single record is larger. */
 const pieceBytes = 128 * 2 ** 10;
-/** Records that are put in their places at a time. */
-const spreadAtOnce = 1_000;
-/** The same at a start, when nobody has to be let through and each sync costs time. */
+/** A piece is built in one turn of the event loop, and small records cost by their number. */
+const pieceRecordsMax = 500;
+/** How much is staged per transaction. */
+const stagedBytesMax = 2 ** 20;
+/** How many records are unpacked per turn of the event loop. */
+const spreadAtOnce = 250;
+const spreadBytesMax = 2 ** 19;
+/** The same at startup, when nothing else is waiting and each sync costs time. */
 const spreadAtStart = 20_000;
+/** How many of those slices may await their commit. LMDB syncs waiting slices together. */
+const slicesInFlight = { min: 8, max: 128 };
 
-/** Before key and value: the length of the key, and that of the value plus one; 0 for a removal. */
+/** The record header: the key length, then the value length plus one, or 0 for a deletion. */
 const headBytes = 6;
 
 /**
- * Writes a batch, which is walked a little at a time.
- * @param isClosing the rest may be left to the next start once the batch is durable
+ * Writes a batch, iterating over it incrementally.
+ * @param isClosing if true, unpacking a durable batch may be left to the next startup
  */
 export async function writeLongBatch(
   file: OpenFile,
@@ -32,14 +39,25 @@ export async function writeLongBatch(
   isClosing: () => boolean,
 ): Promise<void> {
   let count = 0;
+  let staged: StoreWrite[] = [];
+  let stagedBytes = 0;
+  await nextTurn();
   for (const piece of piecesOf(batch)) {
-    await file.writer.write([{ key: pieceKey(count++), value: piece }]);
+    staged.push({ key: pieceKey(count++), value: piece });
+    stagedBytes += piece.length;
+    if (stagedBytes < stagedBytesMax) await nextTurn();
+    else {
+      await file.writer.write(staged);
+      staged = [];
+      stagedBytes = 0;
+    }
   }
+  if (staged.length > 0) await file.writer.write(staged);
   await file.writer.keepForm(count);
   await spread(file, count, { atOnce: spreadAtOnce, isClosing });
 }
 
-/** Ends what a crash has interrupted, or a close; nobody may use the store before. */
+/** Recovers from a batch that a crash or close interrupted. Call it before using the store. */
 export async function endLongBatch(file: OpenFile): Promise<void> {
   const count = file.reader.findPieces();
   if (count > 0) return spread(file, count, { atOnce: spreadAtStart, isClosing: () => false });
@@ -55,7 +73,45 @@ async function spread(
   count: number,
   { atOnce, isClosing }: { readonly atOnce: number; readonly isClosing: () => boolean },
 ): Promise<void> {
+  const inFlightMax = Math.min(Math.max(count / 2, slicesInFlight.min), slicesInFlight.max);
+  const inFlight: Promise<Failure | undefined>[] = [];
+  try {
+    for (const slice of slicesOf(file, count, atOnce)) {
+      inFlight.push(file.writer.write(slice).then(() => undefined, failureOf));
+      if (inFlight.length < inFlightMax) await nextTurn();
+      else {
+        await committed(inFlight.splice(0));
+        if (isClosing()) return;
+      }
+    }
+  } finally {
+    // The pieces may be removed only once every slice is durable.
+    await committed(inFlight);
+  }
+  const pieces = Array.from({ length: count }, (_, number) => pieceKey(number));
+  await file.writer.keepForm(0, pieces);
+}
+
+interface Failure {
+  readonly error: unknown;
+}
+
+function failureOf(error: unknown): Failure {
+  // LMDB reports the cause in a promise of its own. The caller reads that of the first failure.
+  (error as { commitError?: Promise<never> }).commitError?.catch(() => {});
+  return { error };
+}
+
+/** Waits for all writes, and throws the first failure. */
+async function committed(writes: readonly Promise<Failure | undefined>[]): Promise<void> {
+  const failure = (await Promise.all(writes)).find((each) => each !== undefined);
+  if (failure !== undefined) throw failure.error;
+}
+
+/** Reads the records of the staged pieces, in slices of bounded count and size. */
+function* slicesOf(file: OpenFile, count: number, atOnce: number): Generator<StoreWrite[], void> {
   let records: StoreWrite[] = [];
+  let bytes = 0;
   for (let number = 0; number < count; number++) {
     file.database.resetReadTxn();
     const piece = file.reader.get(pieceKey(number));
@@ -64,18 +120,17 @@ async function spread(
     }
     for (const record of recordsOf(piece)) {
       records.push(record);
-      if (records.length < atOnce) continue;
-      await file.writer.write(records);
+      bytes += record.value?.length ?? 0;
+      if (records.length < atOnce && bytes < spreadBytesMax) continue;
+      yield records;
       records = [];
-      if (isClosing()) return;
+      bytes = 0;
     }
   }
-  await file.writer.write(records);
-  const pieces = Array.from({ length: count }, (_, number) => pieceKey(number));
-  await file.writer.keepForm(0, pieces);
+  if (records.length > 0) yield records;
 }
 
-/** Behind the form, and before all that anybody else may write. */
+/** Piece keys sort after the format record and before all other keys. */
 function pieceKey(number: number): Uint8Array {
   const key = new Uint8Array(formKey.length + 4);
   key.set(formKey);
@@ -86,20 +141,24 @@ function pieceKey(number: number): Uint8Array {
 
 function* piecesOf(batch: Iterable<StoreWrite>): Generator<Uint8Array, void> {
   let piece = new Uint8Array(pieceBytes);
+  let head = new DataView(piece.buffer);
   let used = 0;
+  let records = 0;
   for (const { key, value } of batch) {
     const bytes = headBytes + key.length + (value?.length ?? 0);
-    if (used + bytes > piece.length) {
+    if (used + bytes > piece.length || records === pieceRecordsMax) {
       if (used > 0) yield piece.subarray(0, used);
       piece = new Uint8Array(Math.max(pieceBytes, bytes));
+      head = new DataView(piece.buffer);
       used = 0;
+      records = 0;
     }
-    const head = new DataView(piece.buffer, used);
-    head.setUint16(0, key.length);
-    head.setUint32(2, value === undefined ? 0 : value.length + 1);
+    head.setUint16(used, key.length);
+    head.setUint32(used + 2, value === undefined ? 0 : value.length + 1);
     piece.set(key, used + headBytes);
     if (value !== undefined) piece.set(value, used + headBytes + key.length);
     used += bytes;
+    records++;
   }
   if (used > 0) yield piece.subarray(0, used);
 }

@@ -2,7 +2,7 @@
 import type { Transaction } from 'lmdb';
 import { QuorateError } from '../../base/errors.ts';
 import type { StorePair, StoreRange, StoreSnapshot } from '../../ports/store.ts';
-import { type Database, walkRecords } from './database.ts';
+import { type Database, openDatabase, walkRecords } from './database.ts';
 import { RecordReader, type RecordSource } from './record-reader.ts';
 import { RecordWriter } from './record-writer.ts';
 
@@ -13,6 +13,19 @@ export class OpenFile {
   readonly writer: RecordWriter;
   readonly #snapshots = new Set<LmdbSnapshot>();
   #left: (() => void) | undefined;
+  #closing: Promise<void> | undefined;
+
+  /** Opens the file in a directory, and leaves nothing open if it cannot be read. */
+  static open(directory: string, name: string): OpenFile {
+    const database = openDatabase(directory);
+    try {
+      return new OpenFile(database, name);
+    } catch (error) {
+      // LMDB closes a handle that has never written synchronously.
+      void database.close();
+      throw error;
+    }
+  }
 
   /** @param name of the store, for errors */
   constructor(database: Database, name: string) {
@@ -35,18 +48,19 @@ export class OpenFile {
     return snapshot;
   }
 
-  /** Closes it, and ends the snapshots that are left. */
+  /** Closes the file and ends any open snapshots. */
   close(): Promise<void> {
     this.#left = undefined;
     for (const snapshot of this.#snapshots) snapshot.end();
-    return this.database.close();
+    this.#closing ??= this.database.close();
+    return this.#closing;
   }
 
   get hasSnapshots(): boolean {
     return this.#snapshots.size > 0;
   }
 
-  /** Calls `left` when nobody reads an earlier state any more. */
+  /** Calls `left` once no snapshot is open. */
   whenLeft(left: () => void): void {
     if (this.#snapshots.size === 0) left();
     else this.#left = left;
@@ -92,7 +106,7 @@ class LmdbSnapshot implements StoreSnapshot {
     this.#closed();
   }
 
-  /** The store closes: who still walks here is told so with the next step. */
+  /** Called when the store closes. Open iterators throw on their next step. */
   end(): void {
     for (const walk of this.#walks) walk.return?.();
     this.#walks.clear();

@@ -20,20 +20,20 @@ const headerBytes = 0xa0;
 const headerFlag = 8;
 const noPage = 2n ** 64n - 1n;
 
-/** Before the entries of a page; what a page says of places within it counts from here. */
+/** The size of a page header. Offsets within a page are relative to its end. */
 export const pageHeadBytes = 24;
 
-/** One of the two trees, as a header has it. */
+/** A meta page's description of one of the two trees. */
 export interface TreeHeader {
   readonly flags: number;
   readonly depth: number;
-  /** All pages that it says it has. */
+  /** The total page count that the header records. */
   readonly pages: number;
-  /** Undefined: empty. */
+  /** Undefined if the tree is empty. */
   readonly root: number | undefined;
 }
 
-/** What the header says that counts. */
+/** The contents of the current meta page. */
 export interface FileHeader {
   readonly pageBytes: number;
   readonly free: TreeHeader;
@@ -71,7 +71,7 @@ export class PageFile {
     }
   }
 
-  /** The header that counts. @throws QuorateError `store-damaged`, `format-too-new` */
+  /** Reads the current meta page. @throws QuorateError `store-damaged`, `format-too-new` */
   header(): FileHeader {
     if (this.sizeBytes < headerBytes) throw this.damaged('it has no header');
     const first = this.#headerAt(0);
@@ -108,7 +108,7 @@ export class PageFile {
     if (!began && Math.abs(even - odd) !== 1) throw this.damaged('its headers are inconsistent');
     if (!began && (even % 2 !== 0 || odd % 2 !== 1))
       throw this.damaged('its headers are out of order');
-    // The size of a page, and the flags that the file was made with.
+    // The page size, and the flags that the file was created with.
     for (const at of [0x30, 0x34]) {
       if (first.getUint16(at, true) !== second.getUint16(at, true)) {
         throw this.damaged('its headers differ');

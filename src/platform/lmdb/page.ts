@@ -13,27 +13,27 @@ const branchFlag = 1;
 const leafFlag = 2;
 const longValueFlag = 4;
 const entryHeadBytes = 8;
-/** What stands in the place of a long value: the number of its first page, and two numbers more. */
+/** The size of an overflow reference: its first page number and two more numbers. */
 const longValueBytes = 24;
 
-/** What a walk knows of the file. */
+/** The file metadata and state of a traversal. */
 export interface Pages {
   readonly file: PageFile;
   readonly pageBytes: number;
   readonly lastPage: number;
   readonly transaction: number;
-  /** By number, whether a page was met. */
+  /** Whether each page has been visited, by page number. */
   readonly met: Uint8Array;
 }
 
-/** Where a value is. */
+/** The location of a value. */
 export interface FoundValue {
   readonly view: DataView;
   readonly from: number;
   readonly end: number;
 }
 
-/** Notes that pages are in use. @throws QuorateError `store-damaged` if they were met before, or cannot be */
+/** Marks pages as used. @throws QuorateError `store-damaged` if already marked or out of range */
 export function meet({ file, lastPage, met }: Pages, first: number, count = 1): void {
   if (first < 2 || count < 1 || first + count - 1 > lastPage) {
     throw file.damaged(`invalid reference to page ${first}`);
@@ -47,7 +47,7 @@ export function meet({ file, lastPage, met }: Pages, first: number, count = 1): 
 export class Page {
   readonly bytes: Uint8Array;
   readonly #view: DataView;
-  /** Lent in turn: an object for each of a million records would cost as much as their checksums. */
+  /** Reused objects: allocating one per record would cost as much as verifying its checksum. */
   readonly #lentKeys: readonly { readonly bytes: Uint8Array; from: number; end: number }[];
   readonly #lentValue: { readonly view: DataView; from: number; end: number };
   readonly #pages: Pages;
@@ -61,7 +61,7 @@ export class Page {
     this.#lentValue = { view: this.#view, from: 0, end: 0 };
   }
 
-  /** @throws QuorateError `store-damaged` where that page is not a leaf, or a branch, that makes sense. */
+  /** @throws QuorateError `store-damaged` if the page is not a valid leaf or branch, as expected */
   read(number: number, isLeaf: boolean): void {
     const { file, pageBytes } = this.#pages;
     meet(this.#pages, number);
@@ -80,7 +80,7 @@ export class Page {
       used += bytes + (bytes % 2);
     }
     const fits = directoryBytes % 2 === 0 && pageHeadBytes + directoryBytes <= free;
-    // No two entries overlap if they take as much as there is.
+    // Entries cannot overlap if their sizes add up to the used space.
     if (!fits || this.count < (isLeaf ? 1 : 2) || free + used !== pageBytes)
       throw this.#wrong(number);
   }
@@ -90,7 +90,7 @@ export class Page {
     return { bytes: this.bytes, from, end: from + this.#view.getUint16(from - 2, true) };
   }
 
-  /** The same, lent until the next but one is asked for. */
+  /** Like `key`, but returns a reused object that stays valid until the second-next entry. */
   lentKey(index: number): Span {
     const key = this.#lentKeys[index & 1]!;
     key.from = this.#entry(index) + entryHeadBytes;
@@ -98,13 +98,13 @@ export class Page {
     return key;
   }
 
-  /** Of a branch: the page below an entry. */
+  /** Returns the child page of a branch entry. */
   below(index: number): number {
     const at = this.#entry(index);
     return this.#view.getUint32(at, true) + this.#view.getUint16(at + 4, true) * 2 ** 32;
   }
 
-  /** Of a leaf; lent until the next is asked for. */
+  /** Returns the value of a leaf entry. It is valid until the next call. */
   value(index: number, { end }: Span): FoundValue {
     const at = this.#entry(index);
     const length = this.#view.getUint32(at, true);
@@ -113,7 +113,7 @@ export class Page {
       this.#lentValue.end = end + length;
       return this.#lentValue;
     }
-    // Behind the first page's number stands a transaction, and then how many there are.
+    // The reference holds the first page number, a transaction id and the page count.
     return this.#longValue(this.#number(end), this.#number(end + 16), length);
   }
 
@@ -140,7 +140,7 @@ export class Page {
 
   #entry(index: number): number {
     const place = pageHeadBytes + 2 * index;
-    // A directory that is too long ends at the page's end, and is refused for it.
+    // An offset table that runs past the page yields 0, which fails validation.
     return place + 2 > this.bytes.length ? 0 : pageHeadBytes + this.#view.getUint16(place, true);
   }
 

@@ -14,14 +14,14 @@ import { compareBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { xxhash32 } from '../../base/xxhash32.ts';
 
-/** Behind each value. */
+/** The size of the checksum that follows each value. */
 export const sumBytes = 4;
 
-/** Where the form is; a key that nobody else may use. Few others come before it. */
+/** The reserved key of the format record. Few other keys sort before it. */
 export const formKey = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1);
 
 const formVersion = 1;
-/** While a long batch is on its way: the number of its pieces follows. */
+/** The format version while a long batch is in progress. The piece count follows. */
 const piecesVersion = 2;
 const fnvOffset = 0x811c9dc5 | 0;
 const fnvPrime = 0x01000193;
@@ -29,10 +29,10 @@ const fnvPrime = 0x01000193;
 /** Which records have checksums: all, or those before a key. */
 export type RecordForm = 'all' | { readonly before: Uint8Array };
 
-/** Of a store in which no record has one. */
+/** The form of a store in which no record has a checksum. */
 export const withoutSums: RecordForm = { before: new Uint8Array(0) };
 
-/** Where in a buffer something stands. */
+/** A byte range in a buffer. */
 export interface Span {
   readonly bytes: Uint8Array;
   readonly from: number;
@@ -50,11 +50,11 @@ function keyHash(bytes: Uint8Array, from: number, end: number): number {
   return hash;
 }
 
-/** Records of one batch lie side by side: to read from a buffer takes a view on it. */
+/** The records of a batch share a buffer, so they can also share one DataView. */
 const slab = new ByteSlab();
 let slabView = new DataView(new ArrayBuffer(0) as ArrayBufferLike);
 
-/** What is written for a value. */
+/** Returns the stored record for a value: the value followed by its checksum. */
 export function withSum(key: Uint8Array, value: Uint8Array): Uint8Array {
   const record = slab.take(value.length + sumBytes);
   record.set(value);
@@ -76,8 +76,8 @@ export function hasSum(form: RecordForm, key: Uint8Array): boolean {
 }
 
 /**
- * As the form's own record has it, which always has a checksum.
- * @param pieces of a long batch that is on its way, see long-batch.ts; 0: there is none
+ * Encodes the value of the format record, which always has a checksum.
+ * @param pieces the piece count of a long batch in progress (see long-batch.ts), or 0
  */
 export function encodeForm(form: RecordForm, pieces = 0): Uint8Array {
   const before = form === 'all' ? new Uint8Array(0) : form.before;
@@ -90,7 +90,7 @@ export function encodeForm(form: RecordForm, pieces = 0): Uint8Array {
   return bytes;
 }
 
-/** How many pieces there are of a long batch that is on its way. */
+/** Returns the piece count of a long batch in progress, or 0. */
 export function decodePieces(bytes: Uint8Array): number {
   if (bytes[0] !== piecesVersion) return 0;
   return new DataView(bytes.buffer, bytes.byteOffset).getUint32(2);

@@ -1,4 +1,4 @@
-/** Reads records, and refuses those that do not match their checksums. */
+/** Reads records and verifies their checksums. */
 import type { Transaction } from 'lmdb';
 import { QuorateError } from '../../base/errors.ts';
 import type { StorePair, StoreRange } from '../../ports/store.ts';
@@ -16,30 +16,30 @@ import {
 } from './record-form.ts';
 import { storeError } from './store-error.ts';
 
-/** What is read, by however many readers. */
+/** The database and its health, shared by all readers. */
 export interface RecordSource {
   readonly database: Database;
   /** For errors. */
   readonly name: string;
-  /** Why it cannot be read any more: mostly a record that is not what was written. */
+  /** Why the store is no longer readable, usually a corrupt record. */
   damage?: QuorateError;
 }
 
 export class RecordReader {
   readonly #source: RecordSource;
   readonly #transaction: Transaction | undefined;
-  /** Neighbours mostly lie in one buffer: a view on that serves them all. */
+  /** Adjacent records usually share a buffer, so one view serves them all. */
   #view = new DataView(new ArrayBuffer(0) as ArrayBufferLike);
-  /** Which records have checksums, where that does not change; else each reading looks. */
+  /** Which records have checksums, if that is fixed. Otherwise each read looks it up. */
   form: RecordForm | undefined;
 
-  /** @param transaction whose state is read; else it is the present one */
+  /** @param transaction the transaction to read from; defaults to the current state */
   constructor(source: RecordSource, transaction?: Transaction) {
     this.#source = source;
     this.#transaction = transaction;
   }
 
-  /** Reads the same records as they are in a transaction. */
+  /** Returns a reader of the same store within a transaction. */
   within(transaction: Transaction): RecordReader {
     const reader = new RecordReader(this.#source, transaction);
     reader.form = this.form ?? reader.findForm();
@@ -60,7 +60,7 @@ export class RecordReader {
     }
   }
 
-  /** What LMDB fails with has a number, and ends the use of the store; anything else is a bug. */
+  /** LMDB errors have numeric codes and make the store unusable. Anything else is a bug. */
   #failure(error: unknown): unknown {
     if (typeof (error as { code?: unknown }).code !== 'number') return error;
     this.#source.damage = storeError(error, `reading the store ${this.#source.name}`);
@@ -73,13 +73,13 @@ export class RecordReader {
     return record === undefined ? withoutSums : decodeForm(this.#valueOf(formKey, record, 'all'));
   }
 
-  /** How many pieces there are of a long batch that is on its way. @throws as {@link get} */
+  /** Returns the piece count of a long batch in progress, or 0. @throws as {@link get} */
   findPieces(): number {
     const record = this.#read(formKey);
     return record === undefined ? 0 : decodePieces(this.#valueOf(formKey, record, 'all'));
   }
 
-  /** @throws QuorateError `store-damaged`, `disk-failed`, where the walk meets what cannot be read */
+  /** @throws QuorateError `store-damaged`, `disk-failed`, on reaching an unreadable record */
   range(range: StoreRange): IterableIterator<StorePair> {
     const walk = walkRecords(this.#source.database, range, this.#transaction);
     const form = this.form ?? this.findForm();
@@ -104,11 +104,11 @@ export class RecordReader {
   }
 }
 
-/** What a walk needs of its reader. */
+/** What an iterator needs from its reader. */
 interface WalkReader {
-  /** The value in a record. */
+  /** Verifies a record and returns its value. */
   opened(key: Uint8Array, record: Uint8Array): Uint8Array;
-  /** What to throw where LMDB threw that. */
+  /** Converts an LMDB error to the error to throw. */
   failure(error: unknown): unknown;
 }
 

@@ -4,29 +4,29 @@
  * interrupted at any point.
  */
 import type { StorePair, StoreWrite } from '../../ports/store.ts';
-import { type Database, walkRecords } from './database.ts';
+import { type Database, walkRecords, writeBatch } from './database.ts';
 import { encodeForm, formKey, hasSum, isFormKey, type RecordForm, withSum } from './record-form.ts';
 
-/** What is converted at a time: more would keep others waiting. */
+/** The size of one conversion batch. A larger one would delay other writes. */
 const convertedBytes = 256 * 2 ** 10;
 
-/** LMDB's types know only a version in this place. */
+/** LMDB's types allow only a version number for this argument. */
 const appended = { append: true } as unknown as number;
 
 export class RecordWriter {
   readonly #database: Database;
   #form: RecordForm;
-  /** Whether the store itself says what its form is; anew after each clearing, whatever ends late. */
+  /** Whether the format record is stored. `clear` replaces it, so late writes cannot set it. */
   #formKept: { isSo: boolean };
 
-  /** @param form undefined: the store is empty */
+  /** @param form undefined if the store is empty */
   constructor(database: Database, form: RecordForm | undefined) {
     this.#database = database;
     this.#form = form ?? 'all';
     this.#formKept = { isSo: form !== undefined };
   }
 
-  /** Whether records are left that have no checksum. */
+  /** Whether some records still lack a checksum. */
   get isConverting(): boolean {
     return this.#form !== 'all';
   }
@@ -45,10 +45,10 @@ export class RecordWriter {
     });
   }
 
-  /** Records behind all that are there: so their pages are filled to the end. */
+  /** Appends records that sort after all existing ones, which fills pages completely. */
   append(batch: readonly StorePair[]): Promise<unknown> {
     const database = this.#database;
-    return database.batch(() => {
+    return writeBatch(database, () => {
       for (const { key, value } of batch) {
         void database.put(key, withSum(key, value), appended);
       }
@@ -56,9 +56,9 @@ export class RecordWriter {
   }
 
   /**
-   * Has the store itself say what its form is.
-   * @param pieces of a long batch that is on its way; 0: there is none
-   * @param removed what is removed in the same step
+   * Writes the format record.
+   * @param pieces the piece count of a long batch in progress, or 0
+   * @param removed keys to delete in the same transaction
    */
   async keepForm(pieces = 0, removed: readonly Uint8Array[] = []): Promise<void> {
     const kept = this.#formKept;
@@ -73,7 +73,7 @@ export class RecordWriter {
     return this.#database.clearAsync();
   }
 
-  /** Nothing else may be written meanwhile. */
+  /** Adds checksums to the next batch of records. No other write may run concurrently. */
   async convertSome(): Promise<void> {
     const form = this.#form;
     if (form === 'all') return;
@@ -96,7 +96,7 @@ export class RecordWriter {
 
   #apply(records: readonly StoreWrite[]): Promise<unknown> {
     const database = this.#database;
-    return database.batch(() => {
+    return writeBatch(database, () => {
       for (const { key, value } of records) {
         if (value === undefined) void database.remove(key);
         else void database.put(key, value);

@@ -18,10 +18,10 @@ const formSpan = spanOf(formKey);
 export class Records implements TreeKind {
   readonly #file: PageFile;
   #form: RecordForm | undefined;
-  /** What came before. */
+  /** Deferred checks of the records that precede the format record. */
   #early: (() => void)[] = [];
 
-  /** @param form by default unknown until the walk has come to where it stands */
+  /** @param form by default unknown until the traversal reaches the format record */
   constructor(file: PageFile, form?: RecordForm) {
     this.#file = file;
     this.#form = form;
@@ -71,7 +71,7 @@ function spanOf(bytes: Uint8Array): Span {
   return { bytes, from: 0, end: bytes.length };
 }
 
-/** What a walk finds is lent. */
+/** Copies a record, because the traversal reuses its buffers. */
 function copyOf(key: Span, { view, from, end }: FoundValue): { key: Span; value: FoundValue } {
   const value = new DataView(view.buffer.slice(from, end));
   return {

@@ -9,7 +9,7 @@ import { Scrubbing } from './scrubbing.ts';
 
 const world = { until: untilReal };
 
-test('a store in use is looked through bit by bit, and damage is found', async () => {
+test('scrubbing scans a live store incrementally and finds corruption', async () => {
   const root = fs.mkdtempSync(join(os.tmpdir(), 'quorate-scrub-'));
   const file = join(root, 'kv', 'data.mdb');
   const store = await ask<OrderedStore>(world, (answer) => new NodeStores(root).open('kv', answer));

@@ -7,16 +7,16 @@ import type { Span } from './record-form.ts';
 import { Records } from './records.ts';
 import { type TreeKind, walkTree } from './tree-walk.ts';
 
-/** A step holds everybody up for so long. */
+/** How long a step blocks the event loop. */
 const stepMs = 4;
 const stepEveryMs = 1_000;
-/** Between the end of the store and its beginning. */
+/** The pause between complete passes. */
 const restMs = 600_000;
 
 export class Scrubbing {
   readonly #path: string;
   readonly #name: string;
-  /** Where the next step begins; undefined: with the first record. */
+  /** Where the next step starts. Undefined means the first record. */
   #since: Span | undefined;
 
   /** @param name of the store, for errors */
@@ -30,7 +30,7 @@ export class Scrubbing {
     return this.#since === undefined ? restMs : stepEveryMs;
   }
 
-  /** Nothing may be written meanwhile. @throws QuorateError `store-damaged` */
+  /** No write may run concurrently. @throws QuorateError `store-damaged` */
   step(leavesMin = 2): void {
     const file = new PageFile(this.#path, this.#name);
     try {
@@ -40,7 +40,7 @@ export class Scrubbing {
     }
   }
 
-  /** Goes on for a while; returns the last key that was seen, or undefined at the end. */
+  /** Scans for one time slice. Returns the last key seen, or undefined at the end. */
   #walk(file: PageFile, leavesMin: number): Span | undefined {
     const endsMs = performance.now() + stepMs;
     const header = file.header();
@@ -56,7 +56,7 @@ export class Scrubbing {
     };
     let leaves = 0;
     for (const _ of walkTree(pages, header.records, kind, this.#since)) {
-      // The leaf in which it begins was seen before.
+      // The first leaf was already seen in the previous step.
       if (++leaves < leavesMin || performance.now() < endsMs) continue;
       const { bytes, from, end } = last!;
       return { bytes: bytes.slice(from, end), from: 0, end: end - from };

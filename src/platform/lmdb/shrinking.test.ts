@@ -1,4 +1,4 @@
-/** The file of a store is written anew while the store is used. */
+/** Rewriting a store's file while the store is in use. */
 import fs from 'node:fs';
 import os from 'node:os';
 import { join } from 'node:path';
@@ -32,7 +32,7 @@ const keysOf = (view: Pick<OrderedStore, 'range'>): number[] =>
     return number;
   });
 
-/** A store that was full, and of which the first ten records are left. */
+/** A store that was filled and then reduced to its first ten records. */
 beforeEach(async () => {
   root = fs.mkdtempSync(join(os.tmpdir(), 'quorate-store-'));
   store = await open();
@@ -46,13 +46,13 @@ const empty = (): Promise<void> =>
   write(records.slice(10).map(({ key }) => ({ key, value: undefined })));
 const left = Array.from({ length: 10 }, (_, at) => at);
 
-/** The copy has begun, and takes more turns than this one. */
+/** Returns once the copy has started, before it can finish. */
 async function copying(): Promise<void> {
   await new Promise(setImmediate);
   expect(fs.existsSync(join(root, 'kv', 'copy', 'data.mdb'))).toBe(true);
 }
 
-test('what holds nothing is given back, while others read and write', async () => {
+test('reclaims unused space during reads and writes', async () => {
   // On Windows an open snapshot delays the replacement; a test below covers that.
   const before = isWindows ? undefined : store.snapshot();
   await empty();
@@ -62,7 +62,7 @@ test('what holds nothing is given back, while others read and write', async () =
   const ended = act(world, shrink).finally(() => {
     shrunk = true;
   });
-  // Two who ask at once are answered together.
+  // Concurrent calls complete together.
   const other = act(world, shrink);
   let last = 100;
   while (!shrunk) {
@@ -75,7 +75,7 @@ test('what holds nothing is given back, while others read and write', async () =
   expect(keysOf(store)).toEqual([...left, last]);
   if (before !== undefined) expect(keysOf(before)).toHaveLength(count);
   before?.close();
-  // It can be done again, and is the same after a restart.
+  // It can be repeated, and the result survives a restart.
   await write(records);
   await empty();
   await act(world, shrink);
@@ -102,7 +102,7 @@ test('a small copy is made on a volume that is nearly full', async () => {
   await close();
 });
 
-test('a store that is emptied meanwhile stays empty', async () => {
+test('a store that is cleared during the copy stays empty', async () => {
   await empty();
   const ended = act(world, shrink);
   await copying();
@@ -120,7 +120,7 @@ test('a store that is emptied meanwhile stays empty', async () => {
   await close();
 });
 
-test('where it cannot be done, or is broken off, the store is as it was', async () => {
+test('a failed or aborted shrink leaves the store unchanged', async () => {
   await empty();
   const renaming = vi.spyOn(fs, 'renameSync').mockImplementationOnce(() => {
     throw Object.assign(new Error('no'), { code: 'EROFS' });
@@ -134,13 +134,13 @@ test('where it cannot be done, or is broken off, the store is as it was', async 
   } as fs.StatsFs);
   expect(await failure(world, shrink)).toBe('disk-full');
   await write([records[500]!]);
-  // The member ends while a copy is made.
+  // The member closes during the copy.
   const ended = failure(world, shrink);
   const late = write([records[501]!]);
   await close();
   expect(await ended).toBe('closing');
   await late;
-  // What a crash leaves of a copy is nobody's.
+  // A partial copy left by a crash is discarded.
   fs.mkdirSync(join(root, 'kv', 'copy'));
   fs.writeFileSync(join(root, 'kv', 'copy', 'data.mdb'), 'half');
   store = await open();
@@ -149,7 +149,7 @@ test('where it cannot be done, or is broken off, the store is as it was', async 
   await close();
 });
 
-test('a crash at any point leaves what was written', async () => {
+test('a crash at any point preserves all writes', async () => {
   await empty();
   const crashes: { readonly at: string; readonly keys: readonly number[] }[] = [];
   const crash = (): void => {

@@ -13,20 +13,20 @@ import { openDatabase } from './database.ts';
 import { OpenFile } from './open-file.ts';
 import { RecordWriter } from './record-writer.ts';
 
-/** For so long it reads at a time, and about as long it writes what it has read; */
+/** The time limit for reading one batch. Writing it takes about as long. */
 const turnMs = 4;
-/** and so much at most. */
+/** The size limit of one batch. */
 const turnBytes = 2 ** 20;
 
-/** So much may be written while a copy is made; then others wait until it has caught up. */
+/** How much may be written during a copy. Beyond that, writes wait for it to catch up. */
 const missedBytesMax = 64 * 2 ** 20;
 
-/** What was written while a copy was made, in order. */
+/** The writes made during a copy, in order. */
 export class MissedWrites {
-  /** Undefined: all was removed. */
+  /** An undefined element stands for a `clear`. */
   #batches: (readonly StoreWrite[] | undefined)[] = [];
   #bytes = 0;
-  /** Why the store lacks one of them, which the copy would have. */
+  /** The error of a write that failed in the store, but that the copy would contain. */
   failure: QuorateError | undefined;
 
   add(batch: readonly StoreWrite[] | undefined): void {
@@ -34,7 +34,7 @@ export class MissedWrites {
     for (const { key, value } of batch ?? []) this.#bytes += key.length + (value?.length ?? 0);
   }
 
-  /** Whether there is so much that no more should come. */
+  /** Whether the backlog is so large that further writes should wait. */
   get isFull(): boolean {
     return this.#bytes > missedBytesMax;
   }
@@ -51,7 +51,7 @@ export class StoreCopy {
   readonly #directory: string;
   readonly #fileName: string;
   readonly #name: string;
-  /** Throws why it is not to go on. */
+  /** Throws if the copy must be aborted. */
   readonly #check: () => void;
   #file: OpenFile | undefined;
 
@@ -69,13 +69,13 @@ export class StoreCopy {
     this.#check = init.check;
   }
 
-  /** Copies all records, with pauses for others. */
+  /** Copies all records, yielding to the event loop between batches. */
   async fill(snapshot: StoreSnapshot): Promise<void> {
     removeCopy(this.#store);
     fs.mkdirSync(this.#directory, { mode: 0o700 });
-    // LMDB would let others read it.
+    // LMDB would create the file readable by other users.
     fs.writeFileSync(path.join(this.#directory, this.#fileName), '', { mode: 0o600 });
-    // It is synced as a whole, once it is whole.
+    // The copy is synced once, when it is complete.
     const database = openDatabase(this.#directory, { noSync: true });
     try {
       const writer = new RecordWriter(database, undefined);
@@ -92,10 +92,10 @@ export class StoreCopy {
       await database.close();
     }
     await syncFile(path.join(this.#directory, this.#fileName));
-    this.#file = new OpenFile(openDatabase(this.#directory), this.#name);
+    this.#file = OpenFile.open(this.#directory, this.#name);
   }
 
-  /** Writes what the copy has missed. */
+  /** Applies the writes that the copy has missed. */
   async catchUp(missed: MissedWrites): Promise<void> {
     for (const batch of missed.take()) {
       this.#check();
@@ -125,7 +125,7 @@ export class StoreCopy {
     await file?.close();
   }
 
-  /** What is left of it is not needed any more. */
+  /** Closes the copy and removes whatever remains of it. */
   async discard(): Promise<void> {
     await this.close();
     await removeTree(this.#directory);
@@ -141,7 +141,7 @@ function copyDirectory(store: string): string {
   return path.join(store, 'copy');
 }
 
-/** Records in parts that are read, and written, in one go. */
+/** Splits records into batches that are each read and written in one step. */
 function* turnsOf(records: Iterable<StorePair>): Generator<readonly StorePair[], void> {
   let batch: StorePair[] = [];
   let bytes = 0;

@@ -5,20 +5,20 @@ import { QuorateError } from '../../base/errors.ts';
 import { isError } from '../../base/type-checks.ts';
 import { diskError } from '../system-errors.ts';
 
-/** Those, by number, that have a name of their own here. */
+/** The LMDB error numbers that map to specific error codes. */
 const damaged = new Set([-30796, -30793, -30797, -30779]);
 const full = new Set([-30792, 28, 122]);
 
-/** With less, LMDB's failure to write is put down to a full disk: it tells both as an I/O error. */
+/** With less free space, a failed write counts as a full disk: LMDB reports that as `EIO`. */
 const freeBytesMin = 2 ** 20;
 const inputOutputError = 5;
 
-/** @param file of the store, where the error may come from a full disk. */
+/** @param file the store's file, if a full disk may have caused the error */
 export function storeError(error: unknown, doing: string, file?: string): QuorateError {
   if (error instanceof QuorateError) return error;
   const system = isError(error) ? error.message : String(error);
   const number = (error as { code?: unknown }).code;
-  // Node's own errors have names.
+  // Node's errors have string codes.
   if (typeof number === 'string') return diskError(error, { doing, path: file ?? '' });
   const code =
     typeof number === 'number' && damaged.has(number)

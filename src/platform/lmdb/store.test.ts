@@ -29,7 +29,7 @@ const open = (): Promise<OrderedStore> =>
   ask(world, (answer) => new NodeStores(root).open('kv', answer));
 const close = (store: OrderedStore): Promise<void> => act(world, (done) => store.close(done));
 
-/** What is written at once, as LMDB has it. */
+/** Writes raw records to LMDB in one batch. */
 async function putRaw(records: readonly (readonly [Uint8Array, Uint8Array])[]): Promise<void> {
   fs.mkdirSync(directory, { recursive: true });
   const database = openDatabase(directory);
@@ -39,7 +39,7 @@ async function putRaw(records: readonly (readonly [Uint8Array, Uint8Array])[]): 
   await database.close();
 }
 
-/** How far the giving of checksums has come. */
+/** The progress of adding checksums. */
 async function formOf(): Promise<unknown> {
   const database = openDatabase(directory);
   const form = new RecordReader({ database, name: 'kv' }).findForm();
@@ -75,7 +75,7 @@ test('records of earlier releases get their checksums while the store is in use'
       right[number] = value;
     }
     const snapshot = store.snapshot();
-    // The two above, and one at least that converts.
+    // The two above, and at least one conversion batch.
     await untilReal(() => transactions() >= written + 3);
     expect(valuesOf(store)).toBe(textOf(right));
     expect(valuesOf(snapshot)).toBe(textOf(right));
@@ -89,7 +89,7 @@ test('records of earlier releases get their checksums while the store is in use'
   expect(fs.statSync(join(directory, 'data.mdb')).size).toBeLessThan(sizeBefore * 1.5);
 });
 
-test('a record that is damaged while the store is open is refused when it is read', async () => {
+test('reading a record that was corrupted while the store is open fails', async () => {
   const store = await open();
   const value = new Uint8Array(5_000).fill(0x77);
   await act(world, (done) => store.write([{ key: keyOf(1), value }], done));
@@ -105,7 +105,7 @@ test('a record that is damaged while the store is open is refused when it is rea
   expect(await failure(world, (end) => new NodeStores(root).open('kv', end))).toBe('store-damaged');
 });
 
-test('a page that is damaged while the store is open is told like a damaged record', async () => {
+test('a page that is corrupted while the store is open is reported like a corrupt record', async () => {
   const store = await open();
   const records = Array.from({ length: count }, (_, at) => ({ key: keyOf(at), value: filled(at) }));
   await act(world, (done) => store.write(records, done));
@@ -113,7 +113,7 @@ test('a page that is damaged while the store is open is told like a damaged reco
   const pages = fs.readFileSync(path);
   const file = fs.openSync(path, 'r+');
   const pageBytes = pages.readUInt32LE(0x30);
-  // Branches have flag 1; the entry that their second place names begins with the number of a page.
+  // Branches have flag 1. The entry at their second offset starts with a page number.
   for (let at = 2 * pageBytes; at < pages.length; at += pageBytes) {
     if ((pages.readUInt16LE(at + 18) & 1) === 0) continue;
     fs.writeSync(file, Uint8Array.of(255, 255, 255, 127), 0, 4, at + pages.readUInt16LE(at + 26));
@@ -124,10 +124,10 @@ test('a page that is damaged while the store is open is told like a damaged reco
   await close(store);
 });
 
-test('a store goes on while its file cannot be looked through for a moment', async () => {
+test('a store stays usable after a transient scrubbing error', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   const opening = vi.spyOn(fs, 'openSync');
-  /** Lets the store look through its file, which fails so. */
+  /** Runs a scrubbing step that fails with this error. */
   const lookedThrough = (code: string): void => {
     opening.mockReset().mockImplementation(() => {
       throw Object.assign(new Error(code), { code });
@@ -150,7 +150,7 @@ test('a store goes on while its file cannot be looked through for a moment', asy
   }
 });
 
-test('who still reads when the store closes is told so', async () => {
+test('readers get an error when the store closes', async () => {
   const store = await open();
   const records = [1, 2, 3].map((at) => ({ key: keyOf(at), value: filled(at) }));
   await act(world, (done) => store.write(records, done));
@@ -170,7 +170,7 @@ test('who still reads when the store closes is told so', async () => {
   snapshot.close();
 });
 
-test('a file that may not be opened is named', async () => {
+test('the error names a file that cannot be opened', async () => {
   await putRaw([[keyOf(1), filled(1)]]);
   // Not even root may write to a directory.
   fs.rmSync(join(directory, 'lock.mdb'));

@@ -26,25 +26,24 @@ import { systemProfile } from '../process/system-profile.ts';
 import { diskError } from '../system-errors.ts';
 import { checkFile } from './check-file.ts';
 import { replaceClosed } from './closed-replacement.ts';
-import { loadLmdb, openDatabase } from './database.ts';
+import { dataFileName as fileName, loadLmdb } from './database.ts';
 import { endLongBatch, writeLongBatch } from './long-batch.ts';
 import { endedError, OpenFile } from './open-file.ts';
 import { Scrubbing } from './scrubbing.ts';
 import { MissedWrites, removeCopy, StoreCopy } from './store-copy.ts';
 import { storeError } from './store-error.ts';
 
-const fileName = 'data.mdb';
 const lockName = 'lock.mdb';
 
-/** Between two parts of a conversion, so that it takes little from whoever uses the store. */
+/** The pause between conversion batches, to limit the impact on requests. */
 const convertEveryMs = 50;
-/** When that has failed; the disk may be full. */
+/** The pause after a failed conversion batch, since the disk may be full. */
 const convertAgainMs = 5_000;
 
-/** The file may also be out of reach for a moment, as with too many files open: LMDB has its own. */
+/** Other scrub errors, like `too-many-files`, may be transient. LMDB has its own descriptor. */
 const lastingCodes: ReadonlySet<ErrorCode> = new Set(['store-damaged', 'disk-failed']);
 
-/** Opens the store in a directory, made if it is not there; `name` is for errors. */
+/** Opens the store in a directory, creating it if necessary. `name` is for errors. */
 export async function openStore(
   directory: string,
   name: string,
@@ -55,12 +54,12 @@ export async function openStore(
     fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
     for (const each of [fileName, lockName]) mayUse(path.join(directory, each), `${name}/${each}`);
     removeCopy(directory);
-    // A process that was killed may not have come to this: what is written from now on rests on names
-    // that a loss of power must not take back.
+    // A killed process may not have synced these directories, and later writes are durable only if
+    // their entries survive a power loss.
     const above = path.dirname(directory);
     for (const each of [directory, above, path.dirname(above)]) await syncDirectory(each);
     await checkFile(file, name);
-    const opened = new OpenFile(openDatabase(directory), name);
+    const opened = OpenFile.open(directory, name);
     await endLongBatch(opened).catch((error) => opened.close().then(() => Promise.reject(error)));
     return new LmdbStore(opened, directory, name);
   } catch (error) {
@@ -68,7 +67,7 @@ export async function openStore(
   }
 }
 
-/** LMDB ends the process over a file that it may not open. */
+/** Checks access first, because LMDB crashes the process on a file that it cannot open. */
 function mayUse(file: string, name: string): void {
   try {
     fs.closeSync(fs.openSync(file, 'a+', 0o600));
@@ -79,23 +78,23 @@ function mayUse(file: string, name: string): void {
 
 class LmdbStore implements OrderedStore {
   #file: OpenFile;
-  /** Files that others have replaced, as long as somebody reads an earlier state there. */
+  /** Replaced files that still have open snapshots. */
   readonly #replaced = new Set<OpenFile>();
   readonly #directory: string;
   readonly #path: string;
   readonly #name: string;
   #writing = 0;
-  /** What the next write has to wait for, since a long batch was begun; if that fails, it is ended first. */
+  /** The long batch that the next write must wait for, or recover from if it fails. */
   #long: Promise<unknown> | undefined;
-  /** What was asked for while nothing might be written. */
+  /** Writes that were requested while writing was paused. */
   #held: (() => void)[] | undefined;
-  /** Called when nothing is being written. */
+  /** Called when no write is in flight. */
   #still: (() => void) | undefined;
-  /** Who waits for the file to be written anew. */
+  /** The callbacks of pending `shrink` calls. */
   #shrinking: Done[] = [];
-  /** What the copy that is being made lacks. */
+  /** The writes that the copy in progress lacks. */
   #missed: MissedWrites | undefined;
-  /** The next step of what goes on beside the requests: conversion, then scrubbing. */
+  /** The timer of the next background step: conversion, then scrubbing. */
   #upkeep: NodeJS.Timeout | undefined;
   #closed: Done | undefined;
   #ended = false;
@@ -119,7 +118,7 @@ class LmdbStore implements OrderedStore {
   }
 
   write(batch: readonly StoreWrite[], done: Done): void {
-    assert(this.#closed === undefined, 'the store is closed');
+    if (this.#rejectIfClosed(done)) return;
     for (const { key } of batch) {
       assert(key.length > 0 && key.length <= storeKeyBytesMax, 'a key is too long, or empty');
     }
@@ -131,9 +130,9 @@ class LmdbStore implements OrderedStore {
   }
 
   writeLong(batch: Iterable<StoreWrite>, done: Done): void {
-    // A copy that is being made has to be told what to catch up with, as a whole.
+    // A copy in progress needs the entire batch to catch up.
     if (this.#shrinking.length > 0) return this.write([...batch], done);
-    assert(this.#closed === undefined, 'the store is closed');
+    if (this.#rejectIfClosed(done)) return;
     this.#inOrder(() => {
       const isLast = (): boolean => this.#closed !== undefined && this.#isDoneAfter(1);
       this.#long = this.#afterLong(() => writeLongBatch(this.#file, batch, isLast));
@@ -142,7 +141,7 @@ class LmdbStore implements OrderedStore {
   }
 
   clear(done: Done): void {
-    assert(this.#closed === undefined, 'the store is closed');
+    if (this.#rejectIfClosed(done)) return;
     const clear = (): Promise<unknown> => this.#file.writer.clear();
     this.#inOrder(() => {
       this.#note(undefined);
@@ -169,9 +168,9 @@ class LmdbStore implements OrderedStore {
     return this.#file.source.damage;
   }
 
-  /** Copies what there is into a new file, which takes the place of this one. Reads and writes go on. */
+  /** Copies all records to a new file that replaces this one. Reads and writes continue. */
   shrink(done: Done): void {
-    assert(this.#closed === undefined, 'the store is closed');
+    if (this.#rejectIfClosed(done)) return;
     this.#shrinking.push(done);
     if (this.#shrinking.length > 1) return;
     const end = (failure: QuorateError | null): void => {
@@ -195,12 +194,18 @@ class LmdbStore implements OrderedStore {
     this.#endIfStill();
   }
 
-  /** Whoever still reads when the member ends is told so. */
+  /** The callback of a write that was in flight at `close` may start the next one. */
+  #rejectIfClosed(done: Done): boolean {
+    if (this.#closed !== undefined) setImmediate(done, endedError());
+    return this.#closed !== undefined;
+  }
+
+  /** Rejects reads after the store has closed. */
   #refuseIfEnded(): void {
     if (this.#ended) throw endedError();
   }
 
-  /** Nothing may be written between the parts of a long batch, and nothing after one that has failed halfway. */
+  /** No write may interleave with a long batch, or follow a failed one before its recovery. */
   #afterLong(write: () => Promise<unknown>): Promise<unknown> {
     if (this.#long === undefined) return write();
     const ended = this.#long.catch(() => endLongBatch(this.#file));
@@ -220,10 +225,10 @@ class LmdbStore implements OrderedStore {
     this.#writing++;
     const end = (error: QuorateError | null): void => {
       this.#writing--;
-      // Else reads would see the state before for the rest of the turn.
+      // Otherwise reads would see the old state for the rest of the turn.
       this.#file.database.resetReadTxn();
       if (error !== null && this.#missed !== undefined) this.#missed.failure ??= error;
-      // What is damaged, or has lost its name, keeps nothing for sure.
+      // A write is not durable if the file is corrupt or its rename was not synced.
       done(error ?? this.damage ?? null);
       if (this.#writing === 0) this.#still?.();
       this.#endIfStill();
@@ -239,7 +244,7 @@ class LmdbStore implements OrderedStore {
     );
   }
 
-  /** Gives checksums to records that have none, while nothing else is written. */
+  /** Adds missing checksums while no other write is in flight. */
   #goOnConverting(afterMs = convertEveryMs): void {
     if (this.#closed !== undefined) return;
     if (this.#writing === 0 && !this.#file.writer.isConverting) {
@@ -250,7 +255,7 @@ class LmdbStore implements OrderedStore {
     this.#upkeep.unref();
   }
 
-  /** Looks for what the disk has lost since the start, while nothing is written. */
+  /** Scans for corruption that occurred since startup, while no write is in flight. */
   #goOnScrubbing(scrubbing: Scrubbing): void {
     const step = (): void => {
       try {
@@ -272,7 +277,7 @@ class LmdbStore implements OrderedStore {
     if (this.#writing > 0 || !this.#file.writer.isConverting) return this.#goOnConverting();
     this.#file.database.resetReadTxn();
     this.#held = [];
-    // What fails now is tried again; whoever writes next is told why.
+    // A failure is retried later. The next write reports the cause to its caller.
     const converted = this.#afterLong(() => this.#file.writer.convertSome());
     this.#settle('converting', converted, (error) => {
       this.#release();
@@ -281,7 +286,7 @@ class LmdbStore implements OrderedStore {
   }
 
   async #writeAnew(): Promise<void> {
-    // The copy has all checksums; but who gives them here holds others up by himself.
+    // The copy will have all checksums anyway, but conversion also pauses writes, so wait for it.
     while (this.#file.writer.isConverting) {
       this.#refuseIfClosing();
       await new Promise((resolve) => void setTimeout(resolve, convertEveryMs));
@@ -319,32 +324,35 @@ class LmdbStore implements OrderedStore {
     this.#file = file;
   }
 
-  /** Nothing is being written. */
+  /** Call it only while no write is in flight. */
   async #replace(copy: StoreCopy): Promise<void> {
     const file = copy.takePlace();
     const before = this.#file;
     this.#use(file);
     this.#replaced.add(before);
     before.whenLeft(() => {
-      this.#replaced.delete(before);
-      before.close().catch(() => {});
+      // After a failure it stays listed, so that closing the store reports the error.
+      before.close().then(
+        () => this.#replaced.delete(before),
+        () => {},
+      );
     });
     try {
       await syncDirectory(this.#directory);
     } catch (error) {
-      // After a loss of power the file before might be back, without what is written from now on.
+      // A power loss could bring back the old file, without any of the later writes.
       file.source.damage = storeError(error, `replacing the store ${this.#name}`);
       throw error;
     }
   }
 
-  /** For the copy that is being made. */
+  /** Records a write for the copy in progress. */
   #note(batch: readonly StoreWrite[] | undefined): void {
     this.#missed?.add(batch);
     if (this.#missed?.isFull === true) this.#held ??= [];
   }
 
-  /** Settles when nothing is being written; what is asked for then waits for {@link #release}. */
+  /** Resolves when no write is in flight. New writes wait for {@link #release}. */
   async #stillness(): Promise<void> {
     this.#held ??= [];
     while (this.#writing > 0) {
@@ -355,7 +363,7 @@ class LmdbStore implements OrderedStore {
     this.#still = undefined;
   }
 
-  /** Settles when no part of a long batch that has failed is left, which the copy would have too. */
+  /** Resolves once any failed long batch is recovered, so that the copy gets none of its pieces. */
   #wholeness(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#settle(
@@ -415,7 +423,7 @@ function refuseIfFull(directory: string, { usedBytes, fileBytes }: StoreSize): v
   throw new QuorateError('disk-full', text);
 }
 
-/** What `getStats` tells, as far as it is needed here. */
+/** The fields of `getStats` that are used here. */
 interface LmdbStats {
   readonly pageSize: number;
   readonly treeBranchPageCount?: number;

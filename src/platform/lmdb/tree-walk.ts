@@ -7,18 +7,18 @@ import { type FoundValue, Page, type Pages } from './page.ts';
 import type { TreeHeader } from './page-file.ts';
 import type { Span } from './record-form.ts';
 
-/** More than any tree has. */
+/** Deeper than any valid tree. */
 const depthMax = 32;
 
-/** What a tree is of. */
+/** How to compare and check the entries of a tree. */
 export interface TreeKind {
-  /** Below 0, 0 or above 0 as one key comes before, is equal to or comes after the other. */
+  /** Returns a negative number if `a` sorts first, a positive one if `b` does, or 0. */
   compare(a: Span, b: Span): number;
-  /** Takes what a leaf has, lent until the next is found. */
+  /** Receives a leaf entry, which is valid only until the next call. */
   found(key: Span, value: FoundValue): void;
 }
 
-/** A branch on the way down, and the bounds of what is below it. */
+/** A branch on the current path, with the key bounds of its subtree. */
 interface Branch {
   readonly page: Page;
   next: number;
@@ -27,8 +27,8 @@ interface Branch {
 }
 
 /**
- * Yields after each leaf, so that others may have a turn.
- * @param since leaves whose keys all come before this one are passed over
+ * Yields after each leaf, so that the caller can let other work run.
+ * @param since skips the leaves whose keys all sort before this one
  * @throws QuorateError `store-damaged`
  */
 export function* walkTree(
@@ -64,7 +64,7 @@ export function* walkTree(
       const { page, next } = branch;
       branch.next++;
       number = page.below(next);
-      // The first entry of a branch has no key: everything before the second is below it.
+      // A branch's first entry has no key: it covers everything before the second.
       from = next === 0 ? branch.from : page.key(next);
       to = next + 1 === page.count ? branch.to : page.key(next + 1);
       if (from !== undefined && to !== undefined && kind.compare(from, to) >= 0) throw wrong();

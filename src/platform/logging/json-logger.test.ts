@@ -27,7 +27,7 @@ test('writes lines as pino does', () => {
   ]);
 });
 
-test('keeps to its level', () => {
+test('filters by level', () => {
   const loud = record('debug');
   const quiet = record('warn');
   const silent = record('silent');
@@ -40,7 +40,7 @@ test('keeps to its level', () => {
   expect([loud.lines.length, quiet.lines.length, silent.lines.length]).toEqual([4, 2, 0]);
 });
 
-test('tells what an error says, and its cause', () => {
+test("logs an error's message and cause", () => {
   const { lines, logger } = record();
   const cause = Object.assign(new Error('EIO'), { errno: -5 });
   logger.warn({ err: new QuorateError('disk-failed', 'reading', { cause }) }, 'trouble');
@@ -58,11 +58,16 @@ test('never throws', () => {
   const { lines, logger } = record();
   const round: Record<string, unknown> = {};
   round.itself = round;
-  logger.info(round, 'round');
+  const { proxy, revoke } = Proxy.revocable({}, {});
+  revoke();
+  logger.info({ round, proxy, err: Object.assign(new Error('refused'), { round }), id: 7 }, 'kept');
   jsonLogger({
     write: () => {
       throw new Error('EPIPE');
     },
   }).error({}, 'broken pipe');
-  expect(lines).toEqual([]);
+  const lost = '(not serializable)';
+  expect(lines).toMatchObject([
+    { round: lost, proxy: lost, err: { message: 'refused' }, id: 7, msg: 'kept' },
+  ]);
 });

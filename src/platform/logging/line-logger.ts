@@ -8,23 +8,25 @@ import { type LineLevel, type LogLevel, levelledLogger } from '../../ports/level
 import type { LogFacts, Logger } from '../../ports/logger.ts';
 import { writeToStandardError } from './standard-error.ts';
 
-/** How a logger of lines writes. */
+/** Options of a line logger. */
 export interface LineLoggerOptions {
   /** `info` by default. */
   readonly level?: LogLevel;
-  /** Takes a line with its line feed; the standard error output by default. */
+  /** Receives each line, including its newline. Defaults to writing to stderr. */
   readonly write?: (line: string) => void;
   /** The wall clock; the system's by default. */
   readonly wallMs?: () => number;
 }
 
-/** Makes a line, without its line feed. */
+/** Formats a line, without its newline. */
 export type LineForm = (
   level: LineLevel,
   facts: LogFacts,
   message: string,
   wallMs: number,
 ) => string;
+
+const notJson = '(not serializable)';
 
 /** Makes a logger. */
 export function lineLogger(options: LineLoggerOptions, form: LineForm): Logger {
@@ -34,14 +36,34 @@ export function lineLogger(options: LineLoggerOptions, form: LineForm): Logger {
     try {
       write(`${form(level, facts, message, wallMs())}\n`);
     } catch {
-      // Facts that have no JSON.
+      // The destination has failed.
     }
   });
 }
 
-/** The facts as one JSON object, with words for what JSON has no form for. */
+/** Formats the fields as one JSON object, converting bigints, bytes and errors. */
 export function jsonLine(facts: LogFacts): string {
-  return JSON.stringify(facts, factOf);
+  try {
+    return JSON.stringify(facts, factOf);
+  } catch {
+    // Handlers throw errors with cycles, such as those of HTTP clients. The line must not be lost.
+    const fields = Object.entries(facts).map(([name, value]) => [name, serializable(value)]);
+    return JSON.stringify(Object.fromEntries(fields), factOf);
+  }
+}
+
+function serializable(value: unknown): unknown {
+  const summary = (): unknown =>
+    isError(value) ? { type: value.name, message: value.message, stack: value.stack } : notJson;
+  for (const candidate of [() => value, summary]) {
+    try {
+      JSON.stringify(candidate(), factOf);
+      return candidate();
+    } catch {
+      // The next candidate is simpler.
+    }
+  }
+  return notJson;
 }
 
 function factOf(_name: string, value: unknown): unknown {

@@ -4,7 +4,7 @@ import { writeToStandardError } from './standard-error.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
-test('a log that goes into a file leaves one listener behind, however many lines it has', () => {
+test('logging to a file adds only one listener, however many lines are written', () => {
   const file = { isFIFO: () => false, isSocket: () => false };
   vi.spyOn(fs, 'fstatSync').mockReturnValue(file as fs.Stats & fs.BigIntStats);
   const written = vi.spyOn(fs, 'writeSync').mockReturnValue(6);

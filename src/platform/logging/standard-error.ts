@@ -7,10 +7,10 @@ import fs from 'node:fs';
 const file = 2;
 /** Undefined before the first line. */
 let isStream: boolean | undefined;
-/** The last line was written in part: the next one begins a line of its own. */
+/** True after a partial write, so that the next line starts with a newline. */
 let isCut = false;
 
-/** Writes a line with its line feed, as far as that is possible. */
+/** Writes a line that includes its newline, on a best-effort basis. */
 export function writeToStandardError(line: string): void {
   if (isStream === undefined) {
     const facts = fs.fstatSync(file);
@@ -18,7 +18,7 @@ export function writeToStandardError(line: string): void {
     isStream = facts.isFIFO() || facts.isSocket() || Boolean(process.stderr.isTTY);
     process.stderr.on('error', () => {});
   }
-  // Node's way to a file writes nothing any more after its first failure.
+  // Node's stream for a file stops writing permanently after its first failure.
   if (isStream) process.stderr.write(line);
   else writeToFile(line);
 }
@@ -28,6 +28,6 @@ function writeToFile(line: string): void {
   try {
     isCut = fs.writeSync(file, bytes) < bytes.length;
   } catch {
-    // There will be another line.
+    // Drop this line. The next write may succeed.
   }
 }

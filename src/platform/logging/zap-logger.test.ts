@@ -32,7 +32,7 @@ test("writes lines as etcd's logger does, and who wrote them", () => {
   ]);
 });
 
-test('keeps to its level, and tells what an error says', () => {
+test("filters by level, and logs an error's message", () => {
   const { lines, logger } = record('warn');
   logger.info({}, 'i');
   const cause = new Error('EIO');
@@ -45,10 +45,10 @@ test('never throws', () => {
   const round: Record<string, unknown> = {};
   round.itself = round;
   logger.info(round, 'round');
-  expect(lines).toEqual([]);
+  expect(lines).toMatchObject([{ itself: '(not serializable)', msg: 'round' }]);
 });
 
-test('names who wrote a line that a timeline keeps on its way', () => {
+test('reports the caller of a line that passes through a timeline', () => {
   const { lines, logger } = record();
   const kept = new Timeline({ wallMs: () => 0 }).recording(logger).child({ member: 'a' });
   kept.info({}, 'i');

@@ -12,7 +12,7 @@ export function zapLogger(options: LineLoggerOptions = {}): Logger {
   return lineLogger(options, (level, { err: error, ...facts }, msg, wallMs) =>
     jsonLine({
       level,
-      // Microseconds, of which the clock here knows none.
+      // Pad to microseconds, which this clock does not provide.
       ts: new Date(wallMs).toISOString().replace('Z', '000Z'),
       caller: callerOf(new Error()),
       msg,
@@ -28,8 +28,8 @@ function textOf(error: unknown): string {
 }
 
 /**
- * Whose line it is: folder, file and line, as zap has it. The stack's fifth line names them, or the
- * next where a line is recorded on its way.
+ * The caller in zap's format: folder, file and line. It is on the stack's fifth line, or on the
+ * next one if the log line passes through a recorder.
  */
 function callerOf({ stack = '' }: Error): string {
   const line = stack.split('\n').find((each, at) => at >= 4 && !each.includes('recordedLine'));

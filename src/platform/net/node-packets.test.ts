@@ -12,11 +12,11 @@ packetsSuite('Node', async () => ({
   close: async () => {},
 }));
 
-test('a socket for both kinds of IP speaks with those of IPv4, under their own addresses', async () => {
+test('a dual-stack socket exchanges packets with IPv4 peers under their IPv4 addresses', async () => {
   const world = { until: untilReal };
   const froms: Address[] = [];
   const sockets: PacketSocket[] = [];
-  // Bound to `::` it would do the same, but be open to the network.
+  // Binding to `::` would also work, but would expose the socket to the network.
   for (const host of ['::ffff:127.0.0.1', '127.0.0.1']) {
     const events = { received: (_: Uint8Array, from: Address) => void froms.push(from) };
     sockets.push(

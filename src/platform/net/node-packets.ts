@@ -21,7 +21,7 @@ export class NodePackets implements Packets {
     assert(family !== 0, () => `a UDP socket must be bound to an IP address, not ${address.host}`);
     const socket = dgram.createSocket({
       type: family === 4 ? 'udp4' : 'udp6',
-      // Addresses are never names here, so there is nothing to look up, and no turn to wait.
+      // Addresses are never names here, so skip the lookup and its event loop turn.
       lookup: (host, _options, found) => found(null, host, net.isIP(host)),
     });
     const failed = (error: Error): void => {
@@ -30,16 +30,16 @@ export class NodePackets implements Packets {
       process.nextTick(answer, socketError(error, { doing, otherwise: 'socket-failed' }));
     };
     socket.once('error', failed);
-    // A worker of `node:cluster` would share the port with the others, and get their packets.
+    // Otherwise `node:cluster` workers would share the port and get each other's packets.
     socket.bind({ port: address.port, address: address.host, exclusive: true }, () => {
       socket.off('error', failed);
-      // With nothing to look up, binding is done within the call.
+      // Without a lookup, binding completes synchronously.
       process.nextTick(answer, new NodePacketSocket(socket, events));
     });
   }
 }
 
-/** How a socket for both kinds of IP writes an address of IPv4. */
+/** The prefix of an IPv4-mapped address on a dual-stack socket. */
 const mappedPrefix = '::ffff:';
 
 /** What ICMP can report about a datagram that was sent earlier. */
@@ -105,7 +105,7 @@ class NodePacketSocket implements PacketSocket {
       if (done !== undefined) process.nextTick(done, error);
       return;
     }
-    // Always with a callback: without one, dgram would report errors as those of the socket.
+    // Always pass a callback. Without one, dgram emits send errors on the socket.
     const host = this.#family === 'IPv6' && net.isIPv4(to.host) ? mappedPrefix + to.host : to.host;
     this.#socket.send(bytes, to.port, host, (error) => {
       if (done === undefined) return;

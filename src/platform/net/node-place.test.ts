@@ -1,4 +1,4 @@
-/** Sockets in the file system: what may lie where one is to be, and what becomes of it. */
+/** Unix sockets: how existing files at the socket's path are handled. */
 import { existsSync, linkSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
@@ -30,11 +30,11 @@ async function listener(path: string): Promise<Listener> {
 
 const close = (open: Listener): Promise<unknown> => new Promise((resolve) => open.close(resolve));
 
-test('a socket that a killed process has left is replaced; one that is served is not', async (context) => {
+test('replaces the stale socket of a killed process, but not a live one', async (context) => {
   skipOnWindows(context, 'Unix sockets');
   const [first, path] = [join(folder, 'first'), join(folder, 'socket')];
   const killed = await listener(first);
-  // The name that its end does not remove.
+  // A name that closing the server does not remove.
   linkSync(first, path);
   await close(killed);
   expect([existsSync(first), existsSync(path)]).toEqual([false, true]);
@@ -50,7 +50,7 @@ test('a socket that a killed process has left is replaced; one that is served is
   expect(existsSync(path)).toBe(false);
 });
 
-test('other files stay as they are, and a directory that is not there is named', async (context) => {
+test('leaves other files alone, and reports a missing directory', async (context) => {
   skipOnWindows(context, 'Unix sockets');
   const path = join(folder, 'notes');
   writeFileSync(path, 'mine');

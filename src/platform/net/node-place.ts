@@ -9,25 +9,25 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Address } from '../../ports/streams.ts';
 import { systemCode } from '../system-errors.ts';
 
-/** For people. */
+/** Formats an address for messages. */
 export function placeText({ host, port, path }: Address): string {
   return path ?? `${host} port ${port}`;
 }
 
-/** As Node's functions have it. */
+/** Converts an address to Node's socket options. */
 export function placeOptions({ host, port, path }: Address) {
   return path === undefined ? { host, port } : { path };
 }
 
-/** What a certificate has to carry by default. That of a file is its name, as etcd's clients have it. */
+/** The default name to verify. For a Unix socket it is the file name, as in etcd's clients. */
 export function serverNameOf({ host, path }: Address): string {
   return path === undefined ? host : basename(path).replace(/:\d*$/, '');
 }
 
 /**
- * Removes a socket at which nobody listens any more.
- * @throws QuorateError why nobody can listen there: `address-in-use`, `file-not-found`, `invalid-config`
- *   on Windows; or an error of the system
+ * Removes a stale socket file.
+ * @throws QuorateError if listening there is impossible: `address-in-use`, `file-not-found`,
+ * `invalid-config` on Windows, or a system error
  */
 export async function makeWay(path: string): Promise<void> {
   const refusal = (code: 'address-in-use' | 'file-not-found' | 'invalid-config', why: string) =>
@@ -37,7 +37,7 @@ export async function makeWay(path: string): Promise<void> {
   }
   const found = fs.lstatSync(path, { throwIfNoEntry: false });
   if (found === undefined) {
-    // The system would speak of permissions.
+    // The system would report a misleading permission error.
     if (!fs.existsSync(dirname(path)))
       throw refusal('file-not-found', 'the directory does not exist');
     return;
@@ -47,7 +47,7 @@ export async function makeWay(path: string): Promise<void> {
   fs.rmSync(path, { force: true });
 }
 
-/** Whoever cannot be asked, for permissions or because there is no room in its queue, may be there. */
+/** A socket that cannot be probed (no permission, or a full backlog) counts as in use. */
 function isServed(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = net.connect({ path });

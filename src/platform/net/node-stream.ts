@@ -16,7 +16,7 @@ import { tls } from '../node-modules.ts';
 import { plainBytes } from '../plain-bytes.ts';
 import { socketError } from '../system-errors.ts';
 
-/** A dead peer is noticed by heartbeats above; this ends what nobody watches. */
+/** Higher layers detect dead peers with heartbeats. This covers unmonitored connections. */
 const keepAliveMs = 60_000;
 
 /** See {@link Stream}. */
@@ -49,7 +49,7 @@ export class NodeStream implements Stream {
     this.certificate = socket instanceof tls.TLSSocket ? certificateOf(socket) : null;
     this.protocol = (socket instanceof tls.TLSSocket && socket.alpnProtocol) || null;
     socket.setKeepAlive(true, keepAliveMs);
-    // An error may come before anybody has subscribed; `closed` tells it then.
+    // An error may occur before `subscribe`. It is reported through `closed`.
     socket.on('error', (error) => {
       this.#error ??= socketError(error, { doing: 'streaming', otherwise: 'connection-reset' });
     });
@@ -122,12 +122,12 @@ export class NodeStream implements Stream {
   }
 }
 
-/** The other side's address, as far as it is known. */
+/** The peer's address, as far as it is known. */
 export function remoteOf(socket: net.Socket): Address {
   return { host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 };
 }
 
-/** The certificate that the other side has shown. */
+/** The certificate that the peer presented. */
 export function certificateOf(socket: TLSSocket): PeerCertificate | null {
   const shown = socket.getPeerCertificate();
   // Without a certificate Node gives an empty object.
@@ -144,8 +144,8 @@ export function certificateOf(socket: TLSSocket): PeerCertificate | null {
 }
 
 /**
- * Reads Node's text form: `DNS:a, IP Address:127.0.0.1`. A name with a comma, a quote or the like
- * comes as a JSON string (CVE-2021-44532); no host has such a name, so it is passed over whole.
+ * Parses Node's text form: `DNS:a, IP Address:127.0.0.1`. A name with a comma, a quote or the like
+ * is a JSON string (CVE-2021-44532). It cannot be a host name, so it is skipped.
  */
 function alternativeNames(text: string): [names: string[], addresses: string[]] {
   const names: string[] = [];

@@ -10,7 +10,7 @@ streamsSuite('Node', async () => ({
   close: async () => {},
 }));
 
-test('gives up connecting in time', async () => {
+test('times out while connecting', async () => {
   // A listener whose queue of one is full answers no further SYN; the TLS side waits for a hello.
   const silent = net.createServer(() => {});
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));

@@ -1,10 +1,12 @@
 /** TCP and TLS on Node: listening, connecting, resolving. */
+
 import dns from 'node:dns';
 import net from 'node:net';
 import os from 'node:os';
 import type { Server, TLSSocket } from 'node:tls';
 import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 import type { Answer, Cancel, Done } from '../../ports/callbacks.ts';
 import { timerDelayMsMax } from '../../ports/clock.ts';
 import {
@@ -50,7 +52,7 @@ export class NodeStreams implements Streams {
     try {
       socket = openSocket(options);
     } catch (error) {
-      // Credentials that cannot be read are found before anything is sent.
+      // Unreadable credentials fail before anything is sent.
       const timer = setImmediate(answer, tlsError(error, doing));
       return () => clearImmediate(timer);
     }
@@ -69,7 +71,7 @@ export class NodeStreams implements Streams {
     const timer = setTimeout(() => {
       fail(new QuorateError('connection-timeout', `${doing}: no response within ${timeoutMs} ms`));
     }, timeoutMs);
-    // The listener stays, so that an error of a socket that was given up does not go astray.
+    // The listener stays attached, so that an abandoned socket's error is not unhandled.
     socket.on('error', (error) => {
       fail(
         options.tls !== undefined && !isSystemError(error)
@@ -96,7 +98,7 @@ export class NodeStreams implements Streams {
   ownAddresses(): readonly OwnAddress[] {
     return Object.entries(os.networkInterfaces()).flatMap(([network, addresses = []]) =>
       addresses
-        // Addresses of a link alone (RFC 4291, section 2.5.6) mean nothing without its name.
+        // Link-local addresses (RFC 4291, section 2.5.6) are useless without an interface name.
         .filter(({ internal, address }) => !internal && !/^(fe[89ab]|169\.254\.)/i.test(address))
         .map(({ address: host }) => ({ network, host })),
     );
@@ -114,12 +116,12 @@ export class NodeStreams implements Streams {
   }
 }
 
-/** What a listener for sockets tells: see {@link ListenerEvents}. */
+/** The event handlers of a socket listener; see {@link ListenerEvents}. */
 export interface SocketEvents extends Pick<ListenerEvents, 'refused' | 'failed'> {
   accepted(socket: net.Socket): void;
 }
 
-/** Listens, and gives out each connection as Node's socket, after the handshake if there is TLS. */
+/** Listens, and provides each connection as a Node socket, after the TLS handshake if any. */
 export function listenForSockets(
   options: ListenOptions,
   events: SocketEvents,
@@ -161,7 +163,7 @@ export function listenForSockets(
   };
   server.on('error', fail);
   const listen = (): void => {
-    // A worker of `node:cluster` would share the port with the others, and get their connections.
+    // Otherwise `node:cluster` workers would share the port and get each other's connections.
     server.listen({ ...placeOptions(address), exclusive: true }, () => {
       listening = true;
       const asked = options.tls?.clientCertificate ?? 'none';
@@ -207,7 +209,7 @@ class NodeListener implements Listener {
   close(done: Done): void {
     assert(!this.#closed, 'this listener is closed');
     this.#closed = true;
-    // Node calls back only when the connections have ended too; the port is free at once.
+    // Node calls back only after all connections have ended, but the port is free immediately.
     this.#server.close();
     setImmediate(done, null);
   }
@@ -215,10 +217,10 @@ class NodeListener implements Listener {
 
 const serverOptions = { allowHalfOpen: true, noDelay: true } as const;
 
-/** A record of TLS that begins a handshake begins with this byte (RFC 8446, section 5.1). */
+/** The first byte of a TLS handshake record (RFC 8446, section 5.1). */
 const HANDSHAKE = 0x16;
 
-/** Sees by a connection's first byte whether it speaks TLS. */
+/** Detects TLS from a connection's first byte. */
 class FirstByte {
   readonly #secure: Server;
   readonly #waitMs: number;
@@ -288,7 +290,7 @@ function tlsServer(options: ListenOptions, events: SocketEvents): Server {
   return server;
 }
 
-/** A socket that begins to connect. */
+/** Creates a socket and starts connecting. */
 export function openSocket({ address, tls: wanted }: ConnectOptions): net.Socket {
   const where = { ...placeOptions(address), allowHalfOpen: true, noDelay: true };
   if (wanted === undefined) return net.connect(where);
@@ -304,7 +306,7 @@ function openTlsSocket(
   return tls.connect({
     ...contextOptions(wanted.credentials),
     ...where,
-    // The name in the hello is for hosts only (RFC 6066); what the certificate must carry is not.
+    // SNI allows only host names (RFC 6066), but the certificate check also covers IP addresses.
     ...(net.isIP(name) === 0 ? { servername: name } : {}),
     checkServerIdentity: (_host, certificate) => {
       const why = disallowed({ commonNames }, certificate);
@@ -314,7 +316,7 @@ function openTlsSocket(
   });
 }
 
-/** Whether the network failed, not what was said over it. */
+/** Whether the error comes from the network rather than from TLS. */
 function isSystemError(error: Error): boolean {
-  return 'syscall' in error || systemCode(error) === 'ECONNRESET' || 'errors' in error;
+  return has(error, 'syscall') || systemCode(error) === 'ECONNRESET' || has(error, 'errors');
 }

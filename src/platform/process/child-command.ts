@@ -4,19 +4,19 @@ import { constants } from 'node:os';
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 
-/** What a program is started with. */
+/** The options of a child process. */
 export interface ChildCommand {
   readonly program: string;
   readonly args: readonly string[];
-  /** Beside this process's own environment. */
+  /** Added to this process's environment. */
   readonly env: Readonly<Record<string, string>>;
-  /** Tells it to end (SIGTERM), where it is then waited for. */
+  /** Sends SIGTERM when aborted. The child's exit is still awaited. */
   readonly signal: CancelSignal;
 }
 
 /**
- * Runs a program to its end.
- * @returns its exit code; as shells have it 128 and the signal's number, where a signal ended it
+ * Runs a program until it exits.
+ * @returns its exit code, or 128 plus the signal number if a signal killed it, as in shells
  * @throws QuorateError `file-not-found`, `permission-denied`
  */
 export function runCommand({ program, args, env, signal }: ChildCommand): Promise<number> {

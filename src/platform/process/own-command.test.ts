@@ -16,6 +16,6 @@ it.each([
     { env: { npm_command: 'exec', npm_lifecycle_script: 'vitest', VITEST: 'true' } },
     'npx vitest run',
   ],
-])('says how a process was begun: %j', (own, command) => {
+])('reconstructs the command line: %j', (own, command) => {
   expect(ownCommand({ ...bare, ...own })).toBe(command);
 });

@@ -1,7 +1,7 @@
 /** The shell command that a user would type to run this program. */
 import { basename, relative } from 'node:path';
 
-/** What of a process says how it was begun. */
+/** The process properties that show how it was started. */
 export interface OwnProcess {
   readonly argv: readonly string[];
   readonly execArgv: readonly string[];
@@ -9,13 +9,13 @@ export interface OwnProcess {
   readonly cwd: string;
 }
 
-/** An own script of the project's, a tool that npx runs, or a file that Node runs. */
+/** Recognizes npm scripts, tools run by npx, and files run by Node. */
 export function ownCommand(own: OwnProcess = { ...facts(process) }): string {
   const { env, argv, execArgv, cwd } = own;
   const event = env.npm_lifecycle_event ?? '';
   if (env.npm_command === 'test' || env.npm_command === 'start') return `npm ${env.npm_command}`;
   if (env.npm_command?.startsWith('run') === true) return `npm run ${quoted(event)}`;
-  // A worker's own arguments are vitest's business.
+  // A vitest worker's arguments are internal to vitest.
   if (env.VITEST !== undefined) return 'npx vitest run';
   const [, script = '', ...rest] = argv;
   const path = relative(cwd, script);
@@ -31,7 +31,7 @@ function facts({ argv, execArgv, env }: NodeJS.Process): OwnProcess {
   return { argv, execArgv, env, cwd: process.cwd() };
 }
 
-/** A word for a shell. */
+/** Quotes a word for a shell. */
 function quoted(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }

@@ -1,18 +1,32 @@
 /** Process and host information for diagnostics and monitoring. */
 import fs from 'node:fs';
 import os from 'node:os';
+import v8 from 'node:v8';
+import { resourceLimits } from 'node:worker_threads';
 import type { ProcessFigures } from '../../ports/process-figures.ts';
 
-/** The machine's name in its network. */
+/** The machine's host name. */
 export function hostName(): string {
   return os.hostname();
+}
+
+/**
+ * The size at which long-lived objects exhaust the JavaScript heap. V8's own figure includes the young
+ * generation, which `--max-old-space-size` does not shrink: 192 MiB on Node 24.
+ */
+export function heapLimitBytes(
+  flags = `${process.env.NODE_OPTIONS ?? ''} ${process.execArgv.join(' ')}`,
+): number {
+  const given = [...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
+  const oldMiB = Number(given) || resourceLimits.maxOldGenerationSizeMb || Number.POSITIVE_INFINITY;
+  return Math.min(oldMiB * 2 ** 20, v8.getHeapStatistics().heap_size_limit);
 }
 
 export function isUnderPm2(): boolean {
   return process.env.pm_id !== undefined;
 }
 
-/** What runs here: system, architecture, version of Node, processors. */
+/** The operating system, architecture, Node version and CPU count. */
 export function runtimeFacts(): Readonly<Record<string, string>> {
   return {
     os: process.platform,
@@ -22,7 +36,7 @@ export function runtimeFacts(): Readonly<Record<string, string>> {
   };
 }
 
-/** What this process takes now. */
+/** The current resource usage of this process. */
 export function processFigures(): ProcessFigures {
   const { user, system } = process.cpuUsage();
   return {

@@ -7,13 +7,13 @@ import { QuorateError } from '../../base/errors.ts';
 
 const unixFamily = 1;
 const datagramsClosedOnExec = 2 | 0o2000000;
-/** Without a signal where nobody listens. */
+/** `MSG_NOSIGNAL`: no SIGPIPE if there is no listener. */
 const noSignal = 0x4000;
 
 /**
- * Sends a text such as `READY=1`; does nothing where nobody wants to know.
- * @param socketPath a path, or `@` and a name without a file
- * @throws QuorateError `unreachable` where nobody listens there, or the system offers no way
+ * Sends a message such as `READY=1`. Does nothing if no socket is configured.
+ * @param socketPath a path, or `@` followed by an abstract socket name
+ * @throws QuorateError `unreachable` if there is no listener, or the system lacks support
  */
 export async function notifyServiceManager(
   text: string,
@@ -45,7 +45,7 @@ export async function notifyServiceManager(
   );
 }
 
-/** `struct sockaddr_un`: a path ends with a zero; a name without a file begins with one. */
+/** `struct sockaddr_un`: a path ends with a zero byte, and an abstract name starts with one. */
 function socketAddress(socketPath: string): Buffer {
   const isName = socketPath.startsWith('@');
   const family = Buffer.alloc(2);

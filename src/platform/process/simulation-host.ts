@@ -4,39 +4,33 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 
-/** How many simulations can run side by side. */
+/** How many simulations can run in parallel. */
 export function coreCount(): number {
   return availableParallelism();
 }
 
-/** A process that {@link runSelf} has begun. */
+/** A process started by {@link runSelf}. */
 export interface SelfRun {
-  /** Its exit code; null if it was ended from outside. */
+  /** Its exit code, or null if a signal killed it. */
   readonly ended: Promise<number | null>;
-  /** Ends it, whatever it does. */
+  /** Kills the process. */
   end(): void;
 }
 
-/**
- * Runs this very program in a process of its own, with other arguments; `told` gets each message
- * that it sends.
- */
+/** Runs this program in a child process with other arguments. `told` receives its messages. */
 export function runSelf(args: readonly string[], told: (message: unknown) => void): SelfRun {
   const [, script = ''] = process.argv;
   const child = fork(script, args, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
   child.on('message', told);
   const ended = new Promise<number | null>((resolve, reject) => {
     child.once('error', reject);
-    // Not at `exit`: what it has told may still be on the way then.
+    // Not `exit`, because messages may still be in flight then.
     child.once('close', (code) => resolve(code));
   });
   return { ended, end: () => void child.kill('SIGKILL') };
 }
 
-/**
- * From a process that was begun by {@link runSelf}: tells the one that began it, and answers whether
- * that is still there.
- */
+/** Sends a message from a {@link runSelf} child. Resolves to whether the parent is still there. */
 export function tellParent(message: unknown): Promise<boolean> {
   return new Promise((resolve) => {
     if (process.send === undefined) resolve(false);
@@ -54,7 +48,7 @@ export function writeText(path: string, text: string): Promise<void> {
   return writeFile(path, text);
 }
 
-/** Writes a text file into a folder, which is made if it is not there; answers its path. */
+/** Writes a text file into a folder, creating the folder if necessary. Returns the file's path. */
 export async function keepText(folder: string, name: string, text: string): Promise<string> {
   await mkdir(folder, { recursive: true });
   const path = join(folder, name);

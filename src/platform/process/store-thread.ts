@@ -5,11 +5,15 @@ import { type MessagePort, parentPort, Worker } from 'node:worker_threads';
 import { QuorateError } from '../../base/errors.ts';
 import type { Thread, ThreadPort } from '../../ports/thread.ts';
 import { packageRequire } from '../package-require.ts';
+import { withoutPreloads } from './worker-options.ts';
 
 /** @throws QuorateError `file-not-found` if the package is not installed */
 export function startStoreThread(): Thread {
   // A worker started from a file fails if it inherits `--input-type`.
-  const worker = new Worker(`import(${JSON.stringify(entryUrl())})`, { eval: true });
+  const worker = new Worker(`import(${JSON.stringify(entryUrl())})`, {
+    ...withoutPreloads(),
+    eval: true,
+  });
   let failure: unknown;
   worker.on('error', (error) => {
     failure = error;
@@ -30,7 +34,7 @@ export function parentThread(): ThreadPort | undefined {
 
 function portOf(port: Worker | MessagePort): ThreadPort {
   return {
-    post: (message) => port.postMessage(message),
+    post: (message, moved) => port.postMessage(message, moved),
     onMessage: (listener) => void port.on('message', listener),
     sharedNowMs: () => Number(process.hrtime.bigint() / 1_000_000n),
   };

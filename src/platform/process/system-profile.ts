@@ -18,19 +18,19 @@ export interface SystemProfile {
    */
   readonly durableWriteFlag: number | null;
   /**
-   * Flags that open a file only if no other process has it open so, held by the kernel until the
-   * file is closed, or `null` where open has none. macOS: O_EXLOCK with O_NONBLOCK, a flock.
-   * Windows: libuv's UV_FS_O_EXLOCK, which shares the file with nobody.
+   * Flags that make `open` take an exclusive kernel lock until the file is closed, or `null` if
+   * unsupported. macOS: O_EXLOCK with O_NONBLOCK, a flock. Windows: libuv's UV_FS_O_EXLOCK, which
+   * disables file sharing.
    */
   readonly exclusiveOpenFlags: number | null;
   /**
-   * For how long a rename is tried again that was refused because the file is in use: on Windows
-   * a virus scanner or an indexer opens new files for a moment.
+   * How long to retry a rename that failed because the file is in use. On Windows, virus scanners
+   * and indexers briefly open new files.
    */
   readonly renameRetryMsMax: number;
   /** Whether a file that LMDB has open can be renamed or replaced. */
   readonly renamesOpenFiles: boolean;
-  /** Errors that mean "in use" here, though elsewhere they speak of permissions. */
+  /** Error codes that mean "in use" here, even if they mean "permission denied" elsewhere. */
   readonly inUseErrors: readonly string[];
 }
 
@@ -54,7 +54,7 @@ const windows: SystemProfile = {
   inUseErrors: ['EBUSY', 'EPERM', 'EACCES'],
 };
 
-/** The profile of a platform, by Node's name of it; this process's by default. */
+/** Returns the profile for a `process.platform` value, by default the current one. */
 export function systemProfile(platform: NodeJS.Platform = process.platform): SystemProfile {
   switch (platform) {
     case 'win32':

@@ -14,7 +14,7 @@ import { makeDirectory } from '../files/make-directory.ts';
 import { diskError } from '../system-errors.ts';
 import { keyFromSecret, makeCertificate } from './certificate.ts';
 
-/** Whom certificates are made for. */
+/** The options for generating certificates. */
 export interface AutomaticTls {
   readonly dataDir: string;
   /** Names and addresses under which the server is reached. */
@@ -22,21 +22,24 @@ export interface AutomaticTls {
   readonly validityYears: number;
 }
 
-/** Files with a certificate and its key, and with the authority above. */
+/** The paths of a certificate and its key. */
 export interface AutomaticFiles {
   readonly certificatePath: string;
   readonly keyPath: string;
 }
 
 const dayMs = 86_400_000;
-/** Clocks of others may be behind. */
+/** Certificates are backdated, because other clocks may be behind. */
 const earlierMs = dayMs;
-/** Certificates that end sooner are made anew. */
+/** Certificates that expire sooner than this are regenerated. */
 const leftMsMin = 30 * dayMs;
 const loopback = ['localhost', '127.0.0.1', '::1'];
 const authorityName = 'quorate members';
 
-/** A certificate that clients may trust. @throws QuorateError what the disk fails with */
+/**
+ * Provides the client-facing certificate.
+ * @throws QuorateError a disk error
+ */
 export function clientCertificate(wanted: AutomaticTls): Promise<AutomaticFiles> {
   return certified(wanted, 'client', (facts) => ({
     'cert.pem': makeCertificate({ ...facts, isAuthority: true }),
@@ -44,9 +47,9 @@ export function clientCertificate(wanted: AutomaticTls): Promise<AutomaticFiles>
 }
 
 /**
- * A certificate for other members.
- * @param token what all members of the cluster, and nobody else, shall know
- * @throws QuorateError what the disk fails with
+ * Provides the peer certificate.
+ * @param token a secret known only to the cluster's members
+ * @throws QuorateError a disk error
  */
 export async function peerCertificate(
   wanted: AutomaticTls,
@@ -82,7 +85,7 @@ async function certified(
   ) as [string, string];
   const hosts = [...new Set([...loopback, ...given])];
   try {
-    // The authority of another token would not be theirs: it is made each time.
+    // Peer certificates are always regenerated, because the token and its CA may have changed.
     if (side === 'client' && (await serves(certificatePath, hosts))) {
       return { certificatePath, keyPath };
     }

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import type { Credentials, CredentialsPart } from '../../ports/streams.ts';
 import { tls } from '../node-modules.ts';
 
-/** Undefined: each can be read by itself, and they fit together. */
+/** Returns undefined if every part is readable and the key matches the certificate. */
 export function brokenPart(credentials: Credentials): CredentialsPart | undefined {
   const { certificate: cert, key, authorities, revocationLists } = credentials;
   if (cert !== undefined && isRefused({ cert })) return 'certificate';
@@ -14,7 +14,7 @@ export function brokenPart(credentials: Credentials): CredentialsPart | undefine
   return undefined;
 }
 
-/** Whether there is one, at least; for authorities OpenSSL takes anything. */
+/** Whether the text contains a certificate. OpenSSL accepts any text as a CA list. */
 export function isCertificate(text: string): boolean {
   try {
     new X509Certificate(text);

@@ -11,7 +11,7 @@ const untilMs = Date.UTC(2051, 5, 6, 7, 8, 9);
 const hosts = ['localhost', 'a.example', '127.0.0.1', '::1', 'fd00:1::2:3', '10.20.30.255'];
 
 describe('a certificate', () => {
-  test('of its own says what it was told, and fits its key', () => {
+  test('that is self-signed has the given fields and matches its key', () => {
     const { certificate, key } = makeCertificate({ name: 'quorate a', hosts, fromMs, untilMs });
     const read = new X509Certificate(certificate);
     expect(read.subject).toBe('CN=quorate a');
@@ -28,11 +28,11 @@ describe('a certificate', () => {
     expect(read.checkIP('10.20.30.25')).toBeUndefined();
     expect(read.subjectAltName).toContain('IP Address:0:0:0:0:0:0:0:1');
     expect(read.subjectAltName).toContain('IP Address:FD00:1:0:0:0:0:2:3');
-    // The same facts make another certificate: for another key, with another number.
+    // The same input gives a different certificate, with a new key and serial number.
     expect(makeCertificate({ name: 'quorate a', hosts, fromMs, untilMs }).key).not.toBe(key);
   });
 
-  test('under an authority, whose key follows from a secret', () => {
+  test('can be signed by a CA whose key is derived from a secret', () => {
     const key = keyFromSecret('token', 'test');
     const issuer = { name: 'authority', key };
     const authority = makeCertificate({
@@ -48,7 +48,7 @@ describe('a certificate', () => {
     );
     expect(above!.ca).toBe(true);
     expect(read!.checkIssued(above!)).toBe(true);
-    // Whoever has the same secret has the same authority, and nobody else.
+    // Only the same secret gives the same CA.
     const same = crypto.createPublicKey(keyFromSecret('token', 'test'));
     const other = crypto.createPublicKey(keyFromSecret('another', 'test'));
     expect([same, other].map((each) => read!.verify(each))).toEqual([true, false]);

@@ -14,19 +14,19 @@ export interface Certified {
   readonly key: string;
 }
 
-/** What a certificate says. */
+/** The contents of a certificate. */
 export interface CertificateFacts {
-  /** Whom it is for, the common name. */
+  /** The subject's common name. */
   readonly name: string;
-  /** Names and IP addresses under which its holder is reached. */
+  /** The subject's host names and IP addresses. */
   readonly hosts?: readonly string[];
   readonly fromMs: number;
   readonly untilMs: number;
-  /** Whether it may stand under other certificates. */
+  /** Whether it may sign other certificates. */
   readonly isAuthority?: boolean;
-  /** The key that it is for, where that is not to be a new one. */
+  /** The subject's key. By default a new one is generated. */
   readonly key?: crypto.KeyObject;
-  /** Who signs; without, its own key does. */
+  /** The signer. Without one, the certificate is self-signed. */
   readonly issuer?: { readonly name: string; readonly key: crypto.KeyObject };
 }
 
@@ -59,7 +59,7 @@ const ids = {
   clientAuthentication: '2b06010505070302',
 } as const;
 
-/** Bits of the key's usage, from the left: to sign messages, and certificates besides. */
+/** Key usage as [unused bits, value]: digital signatures, and for a CA certificate signing too. */
 const signs = [7, 0x80] as const;
 const signsCertificates = [2, 0x84] as const;
 const serialBytes = 16;
@@ -70,7 +70,7 @@ export function makeCertificate(facts: CertificateFacts): Certified {
   const key = facts.key ?? newKey();
   const issuer = facts.issuer ?? { name, key };
   const serial = crypto.randomBytes(serialBytes);
-  // Positive, and without zeros in front.
+  // Make it positive, without leading zeros.
   serial[0] = (serial[0]! & 0x3f) | 0x40;
   const algorithm = der(tags.sequence, objectId(ids.ecdsaWithSha256));
   const body = der(
@@ -100,9 +100,9 @@ function newKey(): crypto.KeyObject {
 /** The order of the curve P-256. */
 const order = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
 
-/** The private key that follows from a secret: whoever knows the one has the other. */
+/** Derives a private key from a secret. Anyone who knows the secret has the key. */
 export function keyFromSecret(secret: string, purpose: string): crypto.KeyObject {
-  // So many bits more than the order has that no key is likelier than another.
+  // 128 bits more than the order, so that the modulo bias is negligible.
   const drawn = crypto.scryptSync(secret, purpose, 48);
   const scalar = (BigInt(`0x${drawn.toString('hex')}`) % (order - 1n)) + 1n;
   const d = Buffer.from(scalar.toString(16).padStart(64, '0'), 'hex');
@@ -152,7 +152,7 @@ function ipv4Bytes(host: string): Buffer {
 }
 
 function ipv6Bytes(host: string): Buffer {
-  // A URL spells it out in one way only: hexadecimal groups, of which one run may be left out.
+  // URL parsing normalizes it to hexadecimal groups, with at most one run omitted.
   const text = new URL(`http://[${host}]`).hostname.slice(1, -1);
   const [head = '', tail] = text.split('::');
   const groups = (part: string): string[] => part.split(':').filter((group) => group !== '');
@@ -168,7 +168,7 @@ function distinguishedName(name: string): Buffer {
   return der(tags.sequence, der(tags.set, part));
 }
 
-/** Years from 2050 on have another form (section 4.1.2.5). */
+/** Years from 2050 use GeneralizedTime (section 4.1.2.5). */
 function time(ms: number): Buffer {
   const digits = `${new Date(ms).toISOString().slice(0, 19).replace(/[-:T]/g, '')}Z`;
   const isShort = digits < '2050';

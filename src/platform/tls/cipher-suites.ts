@@ -23,10 +23,10 @@ const names: Readonly<Record<string, string>> = {
   TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA: 'ECDHE-RSA-AES256-SHA',
 };
 
-/** Suites of TLS 1.3, which OpenSSL has in the same list: they are always offered. */
+/** The TLS 1.3 suites, which OpenSSL takes in the same list. They are always offered. */
 const always = ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'];
 
-/** OpenSSL's list for these suites. Throws `tls-failed` for one that is not known. */
+/** Returns OpenSSL's cipher list for these suites. Throws `tls-failed` for an unknown one. */
 export function opensslSuites(suites: readonly string[]): string {
   const listed = suites.flatMap((suite) => {
     if (always.includes(suite)) return [];

@@ -1,4 +1,4 @@
-/** TLS on the port itself: who is let in, who is refused, and how certificates are renewed. */
+/** TLS at the port level: which peers are accepted or rejected, and certificate renewal. */
 import fs from 'node:fs';
 import net from 'node:net';
 import tls from 'node:tls';
@@ -54,7 +54,7 @@ describe('TLS on Node', () => {
     listener = await ask<Listener>(world, (answer) => streams.listen(options, events, answer));
   }
 
-  /** What became of an attempt: `welcome`, or the code of an error on either side. */
+  /** The outcome of an attempt: `welcome`, or an error code from either side. */
   async function attempt(wanted: ConnectTls): Promise<string> {
     const outcomes: string[] = [];
     let own: Heard | undefined;
@@ -68,8 +68,8 @@ describe('TLS on Node', () => {
       heard.push(own);
     });
     const before = refused.length;
-    // In TLS 1.3 a client learns only after its handshake that it was turned away. If it was the
-    // client that refused, the listener may know of that before it does.
+    // In TLS 1.3 a client learns of its rejection only after its handshake. If the client rejects
+    // the server, the listener may see the error first.
     await world.until(() => {
       if (own?.text === 'welcome') outcomes.push('welcome');
       if (own !== undefined && refused.length > before) outcomes.push(`refused: ${refused.at(-1)}`);
@@ -78,7 +78,7 @@ describe('TLS on Node', () => {
     return outcomes[0]!;
   }
 
-  test('tells each side who the other is, and what protocol they agreed on', async () => {
+  test("reports the peer's identity and the negotiated protocol to each side", async () => {
     await listen({ protocols: ['h2', 'http/1.1'] });
     const outcome = await attempt({
       credentials: identity('client'),
@@ -103,7 +103,7 @@ describe('TLS on Node', () => {
     expect(accepted[0]!.stream.certificate?.fingerprint).toMatch(/^([0-9A-F]{2}:){31}[0-9A-F]{2}$/);
   });
 
-  test('a client without a certificate is served only where none is asked for', async () => {
+  test('a client without a certificate is accepted only if none is required', async () => {
     await listen();
     expect(await attempt({ credentials: { authorities } })).toBe('refused: tls-failed');
     await act(world, (done) => listener.close(done));
@@ -112,7 +112,7 @@ describe('TLS on Node', () => {
     expect(accepted[0]!.stream.certificate).toBeNull();
   });
 
-  test.each(['foreign', 'expired', 'revoked'])('a client that is %s is refused', async (name) => {
+  test.each(['foreign', 'expired', 'revoked'])('a client that is %s is rejected', async (name) => {
     const credentials = { ...identity('server'), revocationLists: [pem('revoked-list')] };
     await listen({ credentials });
     expect(await attempt({ credentials: identity(name) })).toBe('refused: tls-failed');
@@ -121,7 +121,7 @@ describe('TLS on Node', () => {
   });
 
   test.each(['foreign', 'expired', 'revoked', 'elsewhere'])(
-    'a listener that is %s is refused',
+    'a listener that is %s is rejected',
     async (name) => {
       await listen({ credentials: identity(name) });
       const credentials = { ...identity('client'), revocationLists: [pem('revoked-list')] };
@@ -130,7 +130,7 @@ describe('TLS on Node', () => {
     },
   );
 
-  test('a listener by another name is refused, also one by its address', async () => {
+  test('a server with the wrong name or address is rejected', async () => {
     await listen();
     const credentials = identity('client');
     expect(await attempt({ credentials, serverName: 'b.example' })).toBe('tls-failed');
@@ -138,13 +138,13 @@ describe('TLS on Node', () => {
     expect(await attempt({ credentials, serverName: '127.0.0.1' })).toBe('welcome');
   });
 
-  test('a certificate that is for clients only does not serve', async () => {
+  test('a client-only certificate cannot be used by a server', async () => {
     await listen({ credentials: identity('client') });
     const tried = { credentials: identity('server'), serverName: 'client.example' };
     expect(await attempt(tried)).toBe('tls-failed');
   });
 
-  test('new credentials and revocations hold from the next handshake on', async () => {
+  test('new credentials and revocations apply from the next handshake', async () => {
     const lists = { revocationLists: [pem('revoked-none')] };
     await listen({ credentials: { ...identity('server'), ...lists } });
     const leaver = { credentials: identity('revoked') };
@@ -188,7 +188,7 @@ describe('TLS on Node', () => {
     },
   );
 
-  test('old versions are refused', async () => {
+  test('old versions are rejected', async () => {
     await listen({ clientCertificate: 'none' });
     const failed = await new Promise<string>((resolve) => {
       const socket = tls.connect({
@@ -205,7 +205,7 @@ describe('TLS on Node', () => {
     await world.until(() => refused.length === 1);
   });
 
-  test('a client that never finishes its handshake is cut off', async () => {
+  test('a client that never finishes its handshake is disconnected', async () => {
     await listen({}, 50);
     const socket = net.connect(listener.address.port, listener.address.host);
     socket.on('error', () => {});
@@ -217,7 +217,7 @@ describe('TLS on Node', () => {
     expect(refused).toEqual(['handshake-timeout']);
   });
 
-  test('plain bytes are refused', async () => {
+  test('plaintext is rejected', async () => {
     await listen();
     const socket = net.connect(listener.address.port, listener.address.host);
     socket.on('error', () => {});
@@ -227,7 +227,7 @@ describe('TLS on Node', () => {
     expect(refused).toEqual(['tls-failed']);
   });
 
-  test('unusable credentials are named before anything is sent', async () => {
+  test('invalid credentials fail before anything is sent', async () => {
     const credentials = { certificate: 'nonsense', key: 'nonsense' };
     await listen();
     expect(await attempt({ credentials })).toBe('tls-failed');
@@ -243,7 +243,7 @@ describe('TLS on Node', () => {
     expect(answers).toEqual(['tls-failed']);
   });
 
-  test('what of the credentials cannot be used is told', async () => {
+  test('the error identifies the invalid part of the credentials', async () => {
     await listen();
     const own = identity('server');
     const [authority] = authorities;
@@ -264,7 +264,7 @@ describe('TLS on Node', () => {
     ['needs a certificate', { credentials: { authorities } }],
     ['no trusted CA', { credentials: { ...identity('server'), authorities: [] } }],
     ['no readable certificate', { credentials: { ...identity('server'), authorities: ['\n'] } }],
-  ])('does not listen with what protects nothing: %s', async (why, wanted) => {
+  ])('rejects an insecure listener setup: %s', async (why, wanted) => {
     await listen();
     const options = {
       address: { host: '127.0.0.1', port: 0 },
@@ -274,7 +274,7 @@ describe('TLS on Node', () => {
       streams.listen(options, { accepted: () => {} }, resolve),
     );
     expect(answer).toMatchObject({ code: 'tls-failed', message: expect.stringContaining(why) });
-    // A file that is half written must not take the place of one that is whole.
+    // A partly written file must not replace a complete one.
     expect(() => listener.reload(options.tls.credentials)).toThrow(why);
     expect(await attempt({ credentials: identity('client') })).toBe('welcome');
   });

@@ -10,11 +10,9 @@ import { brokenPart, isCertificate } from './broken-credentials.ts';
 import { opensslSuites } from './cipher-suites.ts';
 
 /**
- * Node's options for one side's credentials. Sessions are not resumed: a resumed one would not look
- * at certificates and revocation lists again, so that a client whose certificate was revoked could
- * come back with its ticket.
- *
- * Throws if one of the authorities holds no certificate: OpenSSL would take that for an empty list.
+ * Converts credentials to Node's options. Session resumption is disabled because it skips the
+ * certificate and revocation checks, so a revoked client could reconnect with its ticket. Throws if
+ * a CA entry contains no certificate, which OpenSSL would treat as an empty list.
  */
 export function contextOptions(credentials: Credentials): SecureContextOptions {
   const { certificate, key, authorities, revocationLists, protocol = {} } = credentials;
@@ -33,8 +31,8 @@ export function contextOptions(credentials: Credentials): SecureContextOptions {
 }
 
 /**
- * The same for one who listens. Throws if something is missing without which nobody could connect,
- * or anybody: where no authority is named, Node trusts the public ones, and they know half the world.
+ * Like `contextOptions`, for a listener. Throws if the certificate or key is missing, or if client
+ * certificates are required without a CA: Node would then trust every public CA.
  */
 export function listenerOptions(
   credentials: Credentials,
@@ -75,7 +73,7 @@ function protocolOptions({
   };
 }
 
-/** Why a side that has shown this certificate is not one of those that are allowed, or nothing. */
+/** Returns why a peer's certificate is not on the allowlist, or undefined if it is. */
 export function disallowed(
   { commonNames = [], hostNames = [] }: AllowedNames,
   certificate: PeerCertificate,
@@ -92,8 +90,8 @@ export function disallowed(
 }
 
 /**
- * What went wrong with TLS, in OpenSSL's words.
- * @param credentials where they could not be used
+ * Converts a TLS error, keeping OpenSSL's message.
+ * @param credentials pass them if they could not be loaded
  */
 export function tlsError(error: unknown, doing: string, credentials?: Credentials): QuorateError {
   const part = credentials && brokenPart(credentials);

@@ -1,10 +1,11 @@
 /**
- * The fast path of locks. Most locks are released before anyone else asks for them, so the first holder
- * is kept in one record instead of a key, and leaves no history. It still takes a revision as its token.
+ * The fast path of locks. Most locks are released before anyone else requests them, so the first
+ * holder is stored in one record instead of a key, and leaves no history. It still takes a revision
+ * as its token.
  *
- * A holder is promoted to an ordinary key, with its token as the create revision, before anything else
- * reads or writes under its prefix, and when it has held the lock for a while. Waiters and etcd's
- * clients therefore only ever meet keys. A lock never has both a fast-path holder and keys.
+ * A holder is promoted to an ordinary key, with its token as the create revision, before anything
+ * else reads or writes under its prefix, and when it has held the lock for a while. Waiters and
+ * etcd's clients therefore only ever see keys. A lock never has both a fast-path holder and keys.
  */
 import { ChurnMap } from '../../base/churn-map.ts';
 import type { KeyChange, Model } from '../../mvcc/model.ts';

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { latin1 } from '../../base/latin1.ts';
 import { KeyCache } from './key-cache.ts';
 
-/** A key names the size of its value, and other keys do not exist. */
+/** A key's name is the size of its value. Other keys do not exist. */
 function setUp() {
   const cache = new KeyCache();
   const read: string[] = [];

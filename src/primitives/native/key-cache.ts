@@ -33,7 +33,7 @@ export class KeyCache {
     const size = found?.value.length ?? 0;
     if (size > valueBytesMax) return found;
     this.#bytes += overheadBytes + 2 * key.length + size;
-    // The copy lets go of the larger buffer that the value was read into.
+    // Copy the value, so that the larger buffer it was read into can be freed.
     this.#entries.set(
       key,
       found ? { ...found, key: bytes, value: this.#slab.copy(found.value) } : null,

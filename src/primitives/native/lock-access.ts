@@ -1,4 +1,4 @@
-/** Tells which locks one of etcd's requests can see or change. */
+/** Determines which locks an etcd request can see or change. */
 import { compareBytes } from '../../base/compare-bytes.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { rangeEndOf } from '../../mvcc/layout.ts';

@@ -1,6 +1,6 @@
 /**
- * Which locks have keys, so that an acquisition need not scan its prefix. It is a local cache: with or
- * without it, every replica gets the same answer.
+ * Tracks which locks have keys, so that an acquisition need not scan its prefix. It is a local
+ * cache: every replica gets the same result with or without it.
  */
 import { latin1 } from '../../base/latin1.ts';
 import type { Model } from '../../mvcc/model.ts';

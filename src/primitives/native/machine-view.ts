@@ -1,16 +1,20 @@
 /** The transactional view over the state machine's keys and records. One instance serves all calls. */
+
 import { QuorateError } from '../../base/errors.ts';
+import { type Feature, type Features, noFeatures } from '../../base/features.ts';
 import { latin1 } from '../../base/latin1.ts';
 import type { Access } from '../../mvcc/auth-access.ts';
 import type { AuthIdentity, AuthStore } from '../../mvcc/auth-store.ts';
 import type { KeyChange, Model } from '../../mvcc/model.ts';
 import type { KeyEvents, KeyValue } from '../../mvcc/request.ts';
-import { type ByteString, toBytes } from '../byte-string.ts';
+import { type ByteString, endOf, toBytes } from '../byte-string.ts';
+import type { Downtime } from '../downtime.ts';
 import { setExpiry } from '../key-expiry.ts';
 import { lockPrefix } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
 import { Timers } from '../records/timers.ts';
 import type { Lifetime, NativeView } from '../view.ts';
+import { EntryBudget, keyChangeBytes, rangeScanBytes } from './entry-budget.ts';
 import { FastLocks, type Holder } from './fast-locks.ts';
 import { KeyCache } from './key-cache.ts';
 
@@ -21,31 +25,33 @@ export const spaceLevels = { free: 0, full: 1, exhausted: 2 } as const;
 export interface KeyState {
   readonly model: Model;
   readonly rules: AuthStore;
-  access(identity: AuthIdentity | undefined): Access;
+  access(identity: AuthIdentity | undefined, features: Features): Access;
   /** Reports the events of the latest revision. */
   keysChanged(events: KeyEvents): void;
   leaseGranted(id: bigint, ttlSeconds: number): void;
 }
 
-interface LiveLease {
-  readonly text: string;
-  readonly id: bigint;
-}
+/** More contenders than this are counted without reading each of them. */
+const scannedKeysMax = 32;
 
 export class MachineView implements NativeView {
   readonly native = true;
   readonly records: Records;
   readonly timers: Timers;
   readonly locks: FastLocks;
+  readonly budget: EntryBudget;
   readonly cache = new KeyCache();
   nowMs = 0;
   identity: AuthIdentity | undefined;
+  features: Features = noFeatures;
   space: number = spaceLevels.free;
   /** The current call's attachments. */
   attached: Uint8Array[] = [];
   notified = new Set<string>();
-  /** Saves a lookup per call. Valid within one log entry, in which no lease can end. */
-  liveLease: LiveLease | undefined;
+  /** The leases that the current entry has found and authorized. None can end within an entry. */
+  readonly liveLeases = new Set<string>();
+  /** The current response's scans by prefix, so that the contenders of one lock share one. */
+  readonly scans = new Map<ByteString, { readonly found: number; readonly limit: number }>();
   readonly #state: KeyState;
   #changes: KeyChange[] = [];
   /** The keys of `#changes`; undefined if one of them is a range. */
@@ -57,6 +63,7 @@ export class MachineView implements NativeView {
     this.#state = state;
     this.records = records;
     this.timers = new Timers(records);
+    this.budget = new EntryBudget(records);
     this.locks = new FastLocks(state.model, records);
   }
 
@@ -72,6 +79,27 @@ export class MachineView implements NativeView {
     return this.#state.rules.enabled;
   }
 
+  /** Without access control, every caller counts as root. */
+  get isRoot(): boolean {
+    return !this.checksAccess || this.#state.rules.isRoot(this.user);
+  }
+
+  get isOverBudget(): boolean {
+    return this.budget.isSpent && this.has('store-guards');
+  }
+
+  get user(): string {
+    return this.identity?.user ?? '';
+  }
+
+  charge(bytes: number): void {
+    this.budget.charge(bytes);
+  }
+
+  has(feature: Feature): boolean {
+    return this.features.has(feature);
+  }
+
   authorize(access: 'read' | 'write', key: ByteString, end: ByteString = ''): void {
     const { rules } = this.#state;
     if (!rules.enabled) return;
@@ -79,16 +107,16 @@ export class MachineView implements NativeView {
   }
 
   requireLease(lease: string): void {
-    if (lease !== this.liveLease?.text) this.liveLease = this.#findLease(lease);
-    if (this.#state.rules.enabled) this.#state.access(this.identity).lease(this.liveLease.id);
-  }
-
-  #findLease(lease: string): LiveLease {
+    if (this.liveLeases.has(lease)) return;
     const id = leaseId(lease);
     if (this.#state.model.lease(id) === undefined) {
       throw new QuorateError('lease-not-found', `session lease ${lease} expired or was revoked`);
     }
-    return { text: lease, id };
+    if (this.#state.rules.enabled) {
+      this.charge(rangeScanBytes);
+      this.#state.access(this.identity, this.features).lease(id);
+    }
+    this.liveLeases.add(lease);
   }
 
   requireSpace(completion = false): void {
@@ -116,6 +144,26 @@ export class MachineView implements NativeView {
     return this.#state.model.keys(toBytes(from), toBytes(to), limit).map((key) => latin1(key));
   }
 
+  hasAtMost(prefix: ByteString, count: number): boolean {
+    let scan = this.scans.get(prefix);
+    if (scan === undefined) {
+      if (this.budget.isSpent) return false;
+      const { model } = this.#state;
+      const range = [toBytes(prefix), toBytes(endOf(prefix))] as const;
+      const limit = Math.min(count + 1, scannedKeysMax);
+      const keys = model.keys(...range, limit);
+      for (const key of keys) this.charge(keyChangeBytes + key.length);
+      scan = { found: keys.length, limit };
+      if (keys.length === scannedKeysMax) {
+        // Counting reads up to two buckets of keys.
+        this.charge(256 * (keyChangeBytes + prefix.length));
+        scan = { found: model.countKeys(...range), limit: Number.POSITIVE_INFINITY };
+      }
+      this.scans.set(prefix, scan);
+    }
+    return scan.found < scan.limit && scan.found <= count;
+  }
+
   put(key: ByteString, value: Uint8Array, lifetime?: Lifetime): void {
     const lease = lifetime?.lease === undefined ? 0n : leaseId(lifetime.lease);
     this.#changes.push({ key: toBytes(key), value, lease });
@@ -128,6 +176,7 @@ export class MachineView implements NativeView {
     this.#changes.push({ key: toBytes(key), rangeEnd: toBytes(end) });
     if (end === '') return this.#writing(key);
     this.#written = undefined;
+    this.charge(rangeScanBytes);
     this.promote(this.locks.within([[key, end]]));
   }
 
@@ -146,6 +195,14 @@ export class MachineView implements NativeView {
   grantLease(lease: string, ttlSeconds: number): void {
     this.#state.model.grantLease(leaseId(lease), ttlSeconds);
     this.#state.leaseGranted(leaseId(lease), ttlSeconds);
+  }
+
+  get downtime(): Downtime | undefined {
+    return this.records.get<Downtime>('#downtime');
+  }
+
+  noteDowntime(fromMs: number, toMs: number): void {
+    if (toMs > fromMs) this.records.set<Downtime>('#downtime', [fromMs, toMs]);
   }
 
   lockFast(key: ByteString, value: ByteString, lease: string): boolean {
@@ -181,6 +238,7 @@ export class MachineView implements NativeView {
     if (promoted !== undefined) changes = [...this.locks.promote([...promoted]), ...changes];
     const events = this.#state.model.change(changes);
     if (events.length === 0) return;
+    this.charge(events.length * keyChangeBytes);
     if (written !== undefined) this.cache.advance(this.revision, written);
     if (promoted !== undefined) this.locks.index.observe(events);
     this.#state.keysChanged(events);

@@ -3,23 +3,29 @@ import { latin1 } from '../../base/latin1.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, endOf } from '../byte-string.ts';
 import { openWindows, saveWindows } from '../limit.ts';
+import { windowsMax } from '../limit-windows.ts';
 import { claimTag, dueMsOf, parseItem } from '../queue/key-layout.ts';
 import { noteCrash } from '../queue/lifecycle.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
 import { counterPrefix, limitPrefix, queuePrefix, recordPrefixes } from '../record-keys.ts';
 import { decodeRecord } from '../records/record-codec.ts';
-import { durationMsMax } from '../shape.ts';
+import { durationMsMax, name as isName } from '../shape.ts';
 import type { NativeView } from '../view.ts';
 
 const keysAtOnce = 1_000;
+const keysPerShortStep = 200;
 const bytesAtOnce = 2 * 2 ** 20;
-/** Workers of release 0.2 store no policy and cannot finish now. The next claim judges the attempts. */
+/**
+ * Workers of release 0.2 store no policy and can no longer finish. The next claim checks the
+ * attempts.
+ */
 const legacyPolicy = { attempts: Number.MAX_SAFE_INTEGER, retryMs: 0, visibilityMs: 30_000 };
 
 /** Converts the keys from `cursor` on. Returns the next cursor, or undefined when nothing is left. */
 export function migrate(view: NativeView, cursor: ByteString): ByteString | undefined {
+  const keysMax = view.has('short-steps') ? keysPerShortStep : keysAtOnce;
   for (const prefix of recordPrefixes) {
-    const keys = view.keys(cursor > prefix ? cursor : prefix, endOf(prefix), keysAtOnce);
+    const keys = view.keys(cursor > prefix ? cursor : prefix, endOf(prefix), keysMax);
     const claims = new Map<ByteString, Map<string, KeyValue>>();
     let bytes = 0;
     for (const key of keys) {
@@ -49,7 +55,7 @@ function migrateLimit(view: NativeView, key: ByteString, stored: KeyValue): void
       perMs: Number.isSafeInteger(perMs) ? perMs : undefined,
     }),
   );
-  saveWindows(view, key, windows);
+  saveWindows(view, key, view.has('store-guards') ? windows.slice(0, windowsMax) : windows);
 }
 
 /** Worker keys sort after items, so they still exist when their item is converted. */
@@ -66,7 +72,8 @@ function migrateQueueKey(
   const worker = claims.get(queue)!.get(claimTag(place, stored));
   const old = parseItem(stored);
   const layout = RecordLayout.of(view, queue);
-  let { id } = old;
+  // Anyone who could write the key could also choose an id that no call can name.
+  let id = isName(old.id) || !view.has('store-guards') ? old.id : place;
   // A key that an operator copied by hand becomes a separate item.
   while (layout.find(id) !== undefined) id += '+';
   const delayMs = Math.min(Math.ceil(dueMsOf(place)) - view.nowMs, durationMsMax);

@@ -2,8 +2,11 @@
  * The messages between a store client and a member. Every transport carries the same bytes: a kind, a
  * JSON header and binary values. The log stores a command batch as it was received.
  */
+
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
+import { parseJson, stringifyJson } from '../../base/json.ts';
+import { ordinary } from '../../base/prototypes.ts';
 import * as is from '../shape.ts';
 
 export const messageKinds = {
@@ -13,12 +16,19 @@ export const messageKinds = {
   commands: 3,
   queries: 4,
   poll: 5,
+  /** Needs the feature `store-waits`. See wait-protocol.ts. */
+  waits: 6,
 } as const;
+
+/** Whether the member may hold this request until it has something to report. */
+export function isLongPoll(request: Uint8Array): boolean {
+  return request[0] === messageKinds.poll || request[0] === messageKinds.waits;
+}
 
 /** A call: the rule's name, its arguments, and how many of the message's blobs belong to it. */
 export type WireCall = readonly [name: string, args: unknown, blobs: number];
 
-const callShape = (value: unknown): value is WireCall =>
+export const callShape = (value: unknown): value is WireCall =>
   Array.isArray(value) && is.text(value[0]) && is.count(value[2]);
 
 /** The most calls in one batch, which bounds the time to apply a log entry. */
@@ -37,14 +47,29 @@ function callsShape(value: unknown): value is readonly WireCall[] {
   return true;
 }
 
-export const commandsShape = is.object({
+/** The most batches that a client has in flight. Its receipt keeps the results of as many. */
+export const batchesInFlightMax = 8;
+
+const commandsFields = {
   client: is.name,
-  /** Grows with each batch. A client has one batch in flight, and a retry repeats its number. */
+  /** Grows with each batch. A retry repeats its number. */
   sequence: is.count,
   /** A cluster time that the client saw before it first sent this batch. */
   sinceMs: is.count,
   calls: callsShape,
+};
+
+export const commandsShape = is.object({
+  ...commandsFields,
+  /**
+   * How many of the preceding batches are still in flight. If present, the batch applies only directly
+   * after all calls of the batch with the previous number. Otherwise it has no results.
+   */
+  unacknowledged: is.optional(is.between(1, batchesInFlightMax - 1)),
 });
+
+/** Before `store-pipelining`. */
+export const unpipelinedShape = is.object(commandsFields);
 
 export const queriesShape = is.object({ calls: callsShape, waitMs: is.optional(is.duration) });
 
@@ -52,6 +77,8 @@ export interface WireError {
   readonly code: ErrorCode;
   readonly message: string;
   readonly details?: Readonly<Record<string, unknown>>;
+  /** The call took effect, but its result cannot be returned. */
+  readonly maybeApplied?: true;
 }
 
 export type WireResult = readonly [value: unknown, revision: number, blobs: number] | WireError;
@@ -59,13 +86,21 @@ export type WireResult = readonly [value: unknown, revision: number, blobs: numb
 /** Cheaper than looking for `code` along an array's prototypes. */
 export const isWireError = (result: WireResult): result is WireError => !Array.isArray(result);
 
+/** The error that the caller gets for a rejected call. */
+export function errorOf({ code, message, details = {}, maybeApplied }: WireError): QuorateError {
+  return new QuorateError(code, message, {
+    details: ordinary(details),
+    maybeApplied: maybeApplied === true,
+  });
+}
+
 export interface Response {
   /** False if the cluster was restored or recreated since the client checked. Nothing was applied. */
   readonly finalized?: false;
   readonly nowMs: number;
   /**
    * Absent if a command batch is too old to be checked for duplicates. Shorter than the request if the
-   * remaining queries did not fit.
+   * remaining calls did not fit: they did not run, and the client sends them again.
    */
   readonly results?: readonly WireResult[];
 }
@@ -75,6 +110,8 @@ export interface Status {
   readonly mode: 'upgrading' | 'finalizable' | 'native';
   readonly nowMs: number;
   readonly requestBytesMax: number;
+  /** The features that every member supports. Release 0.3 does not report them. */
+  readonly features?: readonly string[];
   /** Existing data is still being converted. */
   readonly migrating: boolean;
   /** Why the cluster rejects writes. */
@@ -105,7 +142,7 @@ export function encodeResponse(
   header: Response | Status,
   blobs?: readonly Uint8Array[],
 ): Uint8Array {
-  return encodeMessage(messageKinds.response, JSON.stringify(header), blobs);
+  return encodeMessage(messageKinds.response, stringifyJson(header), blobs);
 }
 
 /** The blobs are views of `bytes`. @throws QuorateError `malformed-message` */
@@ -118,8 +155,10 @@ export function decodeMessage<Header>(
   reader.byte();
   let header: unknown;
   try {
-    header = JSON.parse(reader.text());
+    header = parseJson(reader.text());
   } catch (cause) {
+    // Anything else, such as a failed allocation, says nothing about the message.
+    if (!(cause instanceof SyntaxError || cause instanceof QuorateError)) throw cause;
     throw new QuorateError('malformed-message', 'a store message has no JSON header', { cause });
   }
   if (shape !== undefined && !shape(header)) {

@@ -1,10 +1,16 @@
 /** All rules by their name on the wire and in the log. A new name needs a cluster feature. */
 import { QuorateError } from '../../base/errors.ts';
+import { allFeatures, type Feature, type Features } from '../../base/features.ts';
+import { sortableLength } from '../byte-string.ts';
 import { addToCounter, getCounter, setCounter } from '../counter.ts';
-import { onKeyTimer } from '../key-expiry.ts';
+import { countHits } from '../hit-count.ts';
+import { onKeyTimer, onLongKeyTimer } from '../key-expiry.ts';
 import { deleteRange, getKey, pushItem, putKey, write } from '../keys.ts';
 import { onLimitTimer, resetLimit, takeLimit } from '../limit.ts';
 import { acquireLock, openSession, releaseLock } from '../lock.ts';
+import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
+import { cancelOrphan } from '../queue/child-links.ts';
+import { onNoticesTimer, subscribeHook } from '../queue/hooks.ts';
 import {
   claimStatus,
   getItem,
@@ -14,9 +20,17 @@ import {
   queueStats,
   whenFinished,
 } from '../queue/inspect.ts';
-import { cancelItem, configureQueue, discardItem, retryItem } from '../queue/manage.ts';
+import { cancelItem, configureQueue, discardItem, purgeItems, retryItem } from '../queue/manage.ts';
 import { RecordLayout } from '../queue/record-layout.ts';
-import { readSteps, recordStep, resumeItem, sendEvent, suspendItem } from '../queue/steps.ts';
+import {
+  readSteps,
+  recordStep,
+  resumeItem,
+  sendEvent,
+  suspendItem,
+  whenStepEnds,
+} from '../queue/steps.ts';
+import { onTicketTimer } from '../queue/tickets.ts';
 import {
   claimItems,
   completeItem,
@@ -25,21 +39,25 @@ import {
   releaseItem,
   reportProgress,
   whenReady,
+  whenRegularReady,
 } from '../queue/work.ts';
+import { checkWorkflows, failStep, invokeChild, startStep } from '../queue/workflow-steps.ts';
 import { type TimerKind, timerKinds } from '../records/timers.ts';
-import { lastOffset, onTopicTimer, publish, readTopic } from '../topic.ts';
+import { followTopic, lastOffset, onTopicTimer, publish, readTopic } from '../topic.ts';
 import type { AnyRule, NativeView } from '../view.ts';
 import type { WireCall } from './protocol.ts';
 
 const rules: readonly (readonly AnyRule[])[] = [
   [getKey, putKey, pushItem, write, deleteRange],
-  [getCounter, addToCounter, setCounter, takeLimit, resetLimit],
+  [getCounter, addToCounter, setCounter, takeLimit, resetLimit, countHits],
   [acquireLock, releaseLock, openSession],
   [claimItems, completeItem, failItem, releaseItem, reportProgress, whenReady],
   [configureQueue, retryItem, discardItem, cancelItem],
+  [purgeItems, subscribeHook, awaitItems, stopAwaiting, whenRegularReady],
   [queueStats, listQueues, getItem, listItems, itemOutcomes, whenFinished, claimStatus],
   [recordStep, suspendItem, resumeItem, sendEvent, readSteps],
-  [publish, lastOffset, readTopic],
+  [checkWorkflows, startStep, failStep, invokeChild, whenStepEnds],
+  [publish, lastOffset, readTopic, followTopic],
 ];
 
 export const rulesByName: ReadonlyMap<string, AnyRule> = new Map(
@@ -50,21 +68,35 @@ export const timerHandlers: Readonly<
   Record<TimerKind, (view: NativeView, subject: string) => void>
 > = {
   [timerKinds.key]: onKeyTimer,
+  [timerKinds.longKey]: onLongKeyTimer,
   [timerKinds.limit]: onLimitTimer,
   [timerKinds.item]: onItemTimer,
+  [timerKinds.dueItem]: (view, subject) => onItemTimer(view, subject.slice(sortableLength)),
+  [timerKinds.orphan]: (view, subject) =>
+    cancelOrphan(RecordLayout.of(view, subject.split('/', 1)[0]!), subject),
   [timerKinds.claims]: (view, queue) => RecordLayout.of(view, queue).onClaimsTimer(),
   [timerKinds.queue]: (view, queue) => RecordLayout.of(view, queue).onTimer(),
   [timerKinds.topic]: onTopicTimer,
+  [timerKinds.ticket]: onTicketTimer,
+  [timerKinds.notices]: onNoticesTimer,
 };
 
-/** @throws QuorateError `unknown-command`, `malformed-message` */
-export function ruleFor([name, args]: WireCall, query: boolean): AnyRule {
+/**
+ * A call that needs an inactive feature fails exactly as it does on a member that lacks the feature.
+ * @throws QuorateError `unknown-command`, `malformed-message`
+ */
+export function ruleFor(
+  [name, args]: WireCall,
+  query: boolean,
+  features: Features = allFeatures,
+): AnyRule {
   const rule = rulesByName.get(name);
-  if (rule === undefined || (rule.query === true) !== query) {
+  const isActive = (feature?: Feature): boolean => feature === undefined || features.has(feature);
+  if (rule === undefined || (rule.query === true) !== query || !isActive(rule.since)) {
     const text = `this member has no store operation "${name.slice(0, 64)}": upgrade the members`;
     throw new QuorateError('unknown-command', text);
   }
-  if (rule.args(args)) return rule;
+  if (rule.args(args) && isActive(rule.needs?.(args))) return rule;
   throw new QuorateError(
     'malformed-message',
     `the store operation "${name}" has invalid arguments`,

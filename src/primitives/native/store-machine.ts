@@ -2,34 +2,35 @@
  * The store's part of the replicated state machine. It applies batches of commands, fires timers on
  * cluster time and answers queries. Each command of a batch has its own outcome and revision.
  */
+
 import { QuorateError } from '../../base/errors.ts';
+import { allFeatures, type Features } from '../../base/features.ts';
 import { latin1 } from '../../base/latin1.ts';
+import { withAdditions, withoutAdditions } from '../../base/prototypes.ts';
 import type { AuthIdentity } from '../../mvcc/auth-store.ts';
 import type { TxnOperation } from '../../mvcc/request.ts';
-import { type ByteString, fromText } from '../byte-string.ts';
+import type { ByteString } from '../byte-string.ts';
+import { sessionKeys } from '../queue/claims.ts';
 import { onSessionEnd } from '../queue/work.ts';
 import { rejectRecordKey } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
-import type { AnyRule } from '../view.ts';
+import { type AppliedBatch, BatchRunner } from './batch-runner.ts';
+import { sizeOf } from './entry-budget.ts';
 import { type FastLocks, promoteAfterMs } from './fast-locks.ts';
 import type { KeyRange } from './lock-access.ts';
 import { type KeyState, MachineView, spaceLevels } from './machine-view.ts';
 import { migrate } from './migration.ts';
-import {
-  commandsShape,
-  decodeMessage,
-  encodeResponse,
-  type WireCall,
-  type WireError,
-  type WireResult,
-} from './protocol.ts';
-import { receiptOf, receiptRetentionMs, saveReceipt } from './receipts.ts';
+import { encodeResponse, isWireError, type WireCall, type WireResult } from './protocol.ts';
+import { isRejection, isRuleBug, unexpectedFailure, wireError } from './rejections.ts';
 import { ruleFor, rulesByName, timerHandlers } from './rule-table.ts';
 
-/** In the order of their numbers in the log. `activate` finalizes only a store that was never used. */
-export const storeActions = ['commands', 'tick', 'activate', 'finalize'] as const;
+/**
+ * In the order of their numbers in the log. `activate` finalizes only a store that was never used.
+ * `resume` is a tick after the whole cluster was stopped.
+ */
+export const storeActions = ['commands', 'tick', 'activate', 'finalize', 'resume'] as const;
 
-/** Of commands and records together. Each log entry has it, and so does the state. */
+/** The format version of commands and records. Each log entry and the state carry it. */
 export const nativeVersion = 1;
 
 /** @throws QuorateError `version-mismatch`, which must stop the member: it would misread the data */
@@ -52,9 +53,9 @@ export interface StoreCommand {
   readonly batch: Uint8Array;
 }
 
-export interface AppliedBatch {
-  readonly calls: readonly WireCall[];
+interface QueryResults {
   readonly results: readonly WireResult[];
+  readonly blobs: readonly Uint8Array[];
 }
 
 /** Exists once the store is finalized. */
@@ -69,6 +70,11 @@ interface Format {
 
 const formatKey = '#format';
 const timersAtOnce = 1_000;
+/**
+ * With `short-steps`, an entry fires fewer timers, and more if its batch is large enough to set
+ * many. The leader logs ticks for the rest. Changing a number needs a new feature.
+ */
+const shortStep = { timers: 128, batchBytesPerTimer: 32, changesPerTimer: 6 };
 const responseBytesMax = 2 ** 20;
 const noBlobs: readonly Uint8Array[] = [];
 const ownPrefix = new TextEncoder().encode('quorate/');
@@ -78,18 +84,18 @@ export class StoreMachine {
   readonly locks: FastLocks;
   /** Called after each entry that may have changed time or state. */
   onApplied: (notified: ReadonlySet<string>) => void = () => {};
-  /** Called for an unexpected exception, which fails one command instead of stopping every member. */
+  /** Called for an unexpected exception that does not stop the member. */
   onBug: (error: unknown) => void = () => {};
   readonly #state: KeyState;
   readonly #view: MachineView;
-  /** The latest call of a batch, so that its repetitions are not validated again. */
-  #checked: { readonly call: WireCall; readonly rule: AnyRule } | undefined;
+  readonly #batches: BatchRunner;
 
   constructor(state: KeyState, records: Records) {
     this.#state = state;
     this.records = records;
     this.#view = new MachineView(state, records);
     this.locks = this.#view.locks;
+    this.#batches = new BatchRunner(this.#view, (error) => this.#tolerate(error));
   }
 
   /** Undefined until the store is finalized. */
@@ -113,15 +119,21 @@ export class StoreMachine {
    * @returns undefined if there is no batch, or if it is too old to be applied
    * @throws QuorateError if the whole batch is rejected
    */
-  apply(command: StoreCommand, identity: AuthIdentity | undefined): AppliedBatch | undefined {
+  apply(
+    command: StoreCommand,
+    identity: AuthIdentity | undefined,
+    features: Features,
+  ): AppliedBatch | undefined {
     const { action, nowMs } = command;
+    this.#view.features = features;
     const { model, rules } = this.#state;
     model.refuseIfCorrupt();
     if (action === 'commands') rules.checkUser(identity);
     if (action === 'finalize') rules.checkAdmin(identity);
     if (this.format === undefined) {
       if (action === 'commands') throw notFinalized();
-      if (action === 'tick' || (action === 'activate' && !this.isUnused)) return undefined;
+      if (action === 'tick' || action === 'resume' || (action === 'activate' && !this.isUnused))
+        return undefined;
       this.records.set<Format>(formatKey, {
         version: nativeVersion,
         nowMs,
@@ -129,13 +141,17 @@ export class StoreMachine {
         migrating: '',
       });
     }
+    if (action === 'resume') this.#view.noteDowntime(this.format!.nowMs, nowMs);
     return this.#change(nowMs, command.space, (format) => {
       if (format.migrating !== undefined) {
         format.migrating = migrate(this.#view, format.migrating);
         this.#view.commit();
       }
-      this.#fireTimers();
-      return action === 'commands' ? this.#applyBatch(command.batch, identity) : undefined;
+      this.#fireTimers(command.batch.length);
+      if (action !== 'commands') return undefined;
+      this.#requireReady();
+      this.#view.identity = identity;
+      return this.#batches.apply(command.batch);
     });
   }
 
@@ -151,14 +167,20 @@ export class StoreMachine {
     this.locks.index.clear();
   }
 
-  leaseEnded(id: bigint): void {
+  leaseEnded(id: bigint, features: Features): void {
     if (this.format === undefined) return;
+    this.#view.features = features;
     const lease = id.toString(16);
     this.#change(0, spaceLevels.free, () => {
       for (const holder of this.locks.all())
         if (holder.lease === lease) this.locks.release(holder.key, holder.token);
       this.#guarded(() => onSessionEnd(this.#view, lease));
     });
+  }
+
+  /** The keys that stand for a session's queue work when access to its lease is checked. */
+  sessionKeys(id: bigint, user: string | undefined): ByteString[] {
+    return this.format === undefined ? [] : sessionKeys(this.#view, id.toString(16), user);
   }
 
   /** Gives the fast-path holders in these ranges their keys, for a command that knows only keys. */
@@ -188,17 +210,29 @@ export class StoreMachine {
   /** Builds the response to an applied batch. */
   respond(applied: AppliedBatch | undefined, nowMs: number): Uint8Array {
     if (applied === undefined) return encodeResponse({ nowMs });
+    return withoutAdditions(() => this.#respond(applied, nowMs));
+  }
+
+  #respond(applied: AppliedBatch, nowMs: number): Uint8Array {
     const view = this.#view;
     view.nowMs = nowMs;
+    view.features = allFeatures;
+    view.budget.renew();
+    if (view.scans.size > 0) view.scans.clear();
     const blobs: Uint8Array[] = [];
     const results = applied.results.map((result, at): WireResult => {
       const [name, args] = applied.calls[at]!;
       const rule = rulesByName.get(name);
-      if (rule?.respond === undefined || 'code' in result) return result;
+      if (rule?.respond === undefined || isWireError(result)) return result;
       view.attached = [];
-      const value = rule.respond(view, args, result[0]);
-      blobs.push(...view.attached);
-      return [value, result[1], view.attached.length];
+      try {
+        const value = rule.respond(view, args, result[0]);
+        blobs.push(...view.attached);
+        return [value, result[1], view.attached.length];
+      } catch (error) {
+        this.#report(error);
+        return { ...unexpectedFailure, maybeApplied: true };
+      }
     });
     return encodeResponse({ nowMs, results }, blobs);
   }
@@ -208,19 +242,32 @@ export class StoreMachine {
     calls: readonly WireCall[],
     identity: AuthIdentity | undefined,
     nowMs: number,
-  ): { readonly results: readonly WireResult[]; readonly blobs: readonly Uint8Array[] } {
+  ): QueryResults {
+    return withoutAdditions(() => this.#query(calls, identity, nowMs));
+  }
+
+  #query(
+    calls: readonly WireCall[],
+    identity: AuthIdentity | undefined,
+    nowMs: number,
+  ): QueryResults {
     this.#state.model.refuseIfDamaged();
     this.#state.rules.checkUser(identity);
     this.#requireReady();
-    this.records.trim();
+    this.records.trim(true);
     const view = this.#view;
     view.identity = identity;
     view.nowMs = nowMs;
+    view.features = allFeatures;
     const results: WireResult[] = [];
     const blobs: Uint8Array[] = [];
     let bytes = 0;
+    let previous: WireCall | undefined;
+    view.budget.renew();
     for (const call of calls) {
       view.attached = [];
+      if (call === previous) view.charge(sizeOf(call));
+      previous = call;
       try {
         const value = ruleFor(call, true).run(view, call[1], noBlobs);
         results.push([value, view.revision, view.attached.length]);
@@ -229,11 +276,12 @@ export class StoreMachine {
           bytes += blob.length;
         }
         // Results and steps are part of the header. The hot `get` returns only two numbers there.
-        if (call[0] !== 'get') bytes += JSON.stringify(value).length;
+        if (call[0] !== 'get') bytes += sizeOf(value);
       } catch (error) {
-        results.push(this.#wireError(error));
+        if (!(error instanceof QuorateError)) this.#report(error);
+        results.push(error instanceof QuorateError ? wireError(error) : unexpectedFailure);
       }
-      if (bytes > responseBytesMax) break;
+      if (bytes > responseBytesMax || view.isOverBudget) break;
     }
     return { results, blobs };
   }
@@ -244,24 +292,34 @@ export class StoreMachine {
     const changesBefore = this.records.changes;
     format.nowMs = Math.max(format.nowMs, nowMs);
     view.nowMs = format.nowMs;
-    view.liveLease = undefined;
+    if (view.liveLeases.size > 0) view.liveLeases.clear();
+    view.budget.renew();
     view.space = Math.max(space, this.#state.model.isFull ? spaceLevels.full : spaceLevels.free);
     try {
       return change(format);
     } finally {
       format.changes += this.records.changes - changesBefore;
       // Freed space counts only once it reaches the store.
-      if (view.isFull) this.records.save();
+      if (view.isFull) this.records.saveSome();
       this.records.trim();
       const { notified } = view;
       if (notified.size > 0) view.notified = new Set();
-      this.onApplied(notified);
+      withAdditions(() => this.onApplied(notified));
     }
   }
 
-  #fireTimers(): void {
+  #fireTimers(batchBytes: number): void {
     const view = this.#view;
-    for (let left = timersAtOnce; left > 0; left--) {
+    let left = timersAtOnce;
+    let changesMax = Number.POSITIVE_INFINITY;
+    if (view.has('short-steps')) {
+      left = Math.min(
+        left,
+        shortStep.timers + Math.floor(batchBytes / shortStep.batchBytesPerTimer),
+      );
+      changesMax = this.records.changes + left * shortStep.changesPerTimer;
+    }
+    for (; left > 0 && this.records.changes < changesMax && !view.isOverBudget; left--) {
       const timer = view.timers.takeDue(view.nowMs);
       if (timer === undefined) break;
       this.#guarded(() => timerHandlers[timer.kind](view, timer.subject));
@@ -273,47 +331,8 @@ export class StoreMachine {
     view.commit();
   }
 
-  #applyBatch(batch: Uint8Array, identity: AuthIdentity | undefined): AppliedBatch | undefined {
-    this.#requireReady();
-    const view = this.#view;
-    const { header, blobs } = decodeMessage(batch, commandsShape);
-    const { client, sequence, sinceMs, calls } = header;
-    const user = fromText(identity?.user ?? '');
-    const receipt = receiptOf(view, client);
-    if (receipt !== undefined && sequence <= receipt.sequence) {
-      // A response reads current state, so only the same user with the same request may repeat it.
-      const isRetry =
-        sequence === receipt.sequence &&
-        receipt.user === user &&
-        receipt.results.length === calls.length;
-      return isRetry ? { calls, results: receipt.results } : undefined;
-    }
-    if (view.nowMs - sinceMs > receiptRetentionMs) return undefined;
-    view.identity = identity;
-    let blob = 0;
-    const results: WireResult[] = [];
-    for (const call of calls) {
-      const own = call[2] === 0 ? noBlobs : blobs.slice(blob, blob + call[2]);
-      blob += call[2];
-      results.push(this.#applyCall(call, own));
-    }
-    this.#checked = undefined;
-    saveReceipt(view, client, { sequence, user, atMs: view.nowMs, results });
-    return { calls, results };
-  }
-
-  #applyCall(call: WireCall, blobs: readonly Uint8Array[]): WireResult {
-    const view = this.#view;
-    let value: unknown;
-    try {
-      if (this.#checked?.call !== call) this.#checked = { call, rule: ruleFor(call, false) };
-      value = this.#checked.rule.run(view, call[1], blobs);
-    } catch (error) {
-      view.rollback();
-      return this.#wireError(error);
-    }
-    view.commit();
-    return [value, view.revision, 0];
+  #report(error: unknown): void {
+    withAdditions(() => this.onBug(error));
   }
 
   #requireReady(): void {
@@ -330,19 +349,15 @@ export class StoreMachine {
     try {
       change();
     } catch (error) {
-      this.onBug(error);
+      if (isRejection(error)) this.#report(error);
+      else this.#tolerate(error);
     }
   }
 
-  #wireError(error: unknown): WireError {
-    if (error instanceof QuorateError) {
-      return { code: error.code, message: error.message, details: error.details };
-    }
-    this.onBug(error);
-    return {
-      code: 'peer-failed',
-      message: "a store operation failed unexpectedly: see the member's log",
-    };
+  /** Rethrows, which stops the member, unless the entry may come from release 0.3 and hit a bug there. */
+  #tolerate(error: unknown): void {
+    if (this.#view.has('store-guards') || !isRuleBug(error)) throw error;
+    this.#report(error);
   }
 }
 

@@ -1,11 +1,14 @@
 /**
- * What ends a claim that its worker does not end: the visibility timeout, and the end of its session.
- * Most claims last milliseconds, so both are tracked per queue, and items are looked up only when needed.
+ * Ends claims that their worker does not end: by the visibility timeout, or when the session ends.
+ * Most claims last milliseconds, so both are tracked per queue, and items are looked up only when
+ * needed.
  */
 import { type ByteString, sortable } from '../byte-string.ts';
+import { queuePrefix } from '../record-keys.ts';
 import { SortedSet } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
 import type { NativeView } from '../view.ts';
+import { ownerOf } from './notices.ts';
 import type { Claim, QueueState } from './queue-state.ts';
 
 /** Entries: `lease/queue`, for each session with running items in the queue. */
@@ -56,4 +59,34 @@ export function* queuesOf(view: NativeView, lease: string): Generator<ByteString
   const prefix = `${lease}/`;
   for (let entry = set.first(prefix); entry?.startsWith(prefix); entry = set.first(entry))
     yield entry.slice(prefix.length);
+}
+
+/** The first claim of a session, which protects it from other users while its workers are idle. */
+interface WorkerSession {
+  readonly user: string;
+  readonly queue: ByteString;
+}
+
+const workerKey = (lease: string): ByteString => `#worker/${lease}`;
+
+export function noteWorker(view: NativeView, lease: string, queue: ByteString): void {
+  if (!view.checksAccess || !view.has('store-guards')) return;
+  if (view.records.get(workerKey(lease)) === undefined)
+    view.records.set<WorkerSession>(workerKey(lease), { user: view.user, queue });
+}
+
+export function forgetWorker({ records }: NativeView, lease: string): void {
+  if (records.get(workerKey(lease)) !== undefined) records.delete(workerKey(lease));
+}
+
+/** The worker keys that a session would have on plain etcd. Using its lease needs access to them. */
+export function sessionKeys(
+  view: NativeView,
+  lease: string,
+  user: string | undefined,
+): ByteString[] {
+  const queues = [...queuesOf(view, lease)];
+  const first = view.records.get<WorkerSession>(workerKey(lease));
+  if (first !== undefined && first.user !== user) queues.push(first.queue);
+  return queues.map((queue) => `${queuePrefix}${ownerOf(queue)}/worker/${lease}`);
 }

@@ -5,18 +5,14 @@ import { type ByteString, endOf, leadingNumber } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import * as is from '../shape.ts';
 import { type OptimisticView, rule, type View } from '../view.ts';
+import { type Step, stepsOf } from './journal.ts';
 import { dueMsOf, parseItem, placeAt } from './key-layout.ts';
 import { claimRefShape, type Item, type ItemState, itemStates } from './lifecycle.ts';
+import { ownerOf } from './notices.ts';
 import { authorizeQueue, openNativeQueue } from './open-queue.ts';
-import {
-  emptyQueue,
-  idOfEntry,
-  isFinished,
-  type QueueState,
-  type RecordItem,
-} from './queue-state.ts';
+import { emptyQueue, isFinished, type QueueState, type RecordItem } from './queue-state.ts';
 import { queueNames, RecordLayout } from './record-layout.ts';
-import { type Step, stepsOf } from './steps.ts';
+import { type SavedOutcome, savedOutcome } from './tickets.ts';
 
 export interface Stats extends Pick<QueueState, 'counts' | 'totals' | 'settings'> {
   /** How long the oldest waiting item has been due. */
@@ -67,7 +63,7 @@ export const listQueues = rule({
     }
     for (let cursor = after ?? ''; ; ) {
       const names = queueNames(view).slice(cursor, pageItemsMax);
-      const readable = names.filter((name) => mayRead(view, name));
+      const readable = names.filter((name) => ownerOf(name) === name && mayRead(view, name));
       if (readable.length > 0 || names.length === 0) return readable;
       cursor = names.at(-1)!;
     }
@@ -104,18 +100,20 @@ export const listItems = rule({
     const entries = layout.entries(state, limit + 1, cursor, reverse);
     const items: Described[] = [];
     let bytes = 0;
-    for (const entry of entries) {
-      const item = layout.get(state, idOfEntry(entry))!;
-      items.push(describe(layout, item));
-      bytes += item.bytes;
-      const isFull = bytes > pageBytesMax || items.length === limit;
-      if (isFull && items.length < entries.length) return { items, cursor: entry };
+    for (const [at, entry] of entries.entries()) {
+      const item = layout.at(state, entry);
+      if (item !== undefined) items.push(describe(layout, item));
+      bytes += item?.bytes ?? 0;
+      const isFull = bytes > pageBytesMax || at + 1 === limit;
+      if (isFull && at + 1 < entries.length) return { items, cursor: entry };
     }
     return { items };
   },
 });
 
-export interface Outcome extends Pick<RecordItem, 'id' | 'result' | 'error'> {
+export interface Outcome extends Omit<SavedOutcome, 'state'> {
+  readonly id: ByteString;
+  readonly ticket?: number | undefined;
   /** Absent if there is no such item. */
   readonly state?: ItemState | undefined;
 }
@@ -124,17 +122,31 @@ export interface Outcome extends Pick<RecordItem, 'id' | 'result' | 'error'> {
 export const itemOutcomes = rule({
   name: 'outcomes',
   query: true,
-  args: is.object({ queue: is.name, ids: is.list(is.name) }),
-  run(view, { queue, ids }): { outcomes: Outcome[]; finished: number | null } {
+  args: is.object({
+    queue: is.name,
+    ids: is.list(is.name),
+    /** For each id, its ticket or 0. */
+    tickets: is.optional(is.list(is.count)),
+  }),
+  needs: ({ tickets }) => (tickets === undefined ? undefined : 'queue-controls'),
+  run(view, { queue, ids, tickets }): { outcomes: Outcome[]; finished: number | null } {
     const layout = openNativeQueue(view, 'read', queue, 'result()');
     const outcomes: Outcome[] = [];
     let bytes = 0;
-    for (const id of ids) {
+    for (const [at, id] of ids.entries()) {
       if (bytes > pageBytesMax) return { outcomes, finished: null };
-      const item = layout.find(id);
+      const ticket = tickets?.[at];
+      const item =
+        (ticket ? savedOutcome(layout.view, queue, ticket) : undefined) ?? layout.find(id);
       if (item !== undefined && !isFinished(item.state)) continue;
-      outcomes.push({ id, state: item?.state, result: item?.result, error: item?.error });
-      bytes += item?.result?.length ?? 0;
+      const [result, error, stack, errorDetails] = [
+        item?.result,
+        item?.error,
+        item?.stack,
+        item?.errorDetails,
+      ];
+      outcomes.push({ id, ticket, state: item?.state, result, error, stack, errorDetails });
+      for (const text of [id, result, error, stack, errorDetails]) bytes += text?.length ?? 0;
     }
     return { outcomes, finished: finishedTotal(layout) };
   },
@@ -161,7 +173,7 @@ export const claimStatus = rule({
   run(view, { queue, claim }): 'held' | 'cancelled' | 'lost' {
     const layout = openNativeQueue(view, 'read', queue, 'cancel()');
     if (layout.claimed(claim) !== undefined) return 'held';
-    return (layout.find(claim.id)?.state ?? 'cancelled') === 'cancelled' ? 'cancelled' : 'lost';
+    return layout.wasCancelled(claim) ? 'cancelled' : 'lost';
   },
 });
 

@@ -1,4 +1,5 @@
 /** Up to 16 queue items in one record. This is a data format. */
+import { isolate } from '../../base/prototypes.ts';
 import type { ByteString } from '../byte-string.ts';
 import { Composite } from '../records/records.ts';
 import { itemStates } from './lifecycle.ts';
@@ -45,6 +46,10 @@ export class Pack extends Composite {
     return true;
   }
 
+  override isolate(): void {
+    isolate(this.slots);
+  }
+
   toJSON(): StoredPack {
     const baseMs = this.slots.find(isItem)?.pushedMs ?? 0;
     return [
@@ -61,7 +66,7 @@ const isBrief = (slot: Slot | Brief): slot is Brief => Array.isArray(slot);
 function abbreviate(item: RecordItem, baseMs: number): RecordItem | Brief {
   const { attempts, sequence, bytes, startedMs, by } = item;
   let fields = 0;
-  for (const name in item) if (item[name as keyof RecordItem] !== undefined) fields++;
+  for (const value of Object.values(item)) if (value !== undefined) fields++;
   const state = itemStates.indexOf(item.state);
   const pushed = item.pushedMs - baseMs;
   const since = item.sinceMs - baseMs;

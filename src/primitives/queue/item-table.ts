@@ -30,6 +30,9 @@ export class ItemTable {
   /** The pack used last. Reusing its key saves building and hashing a string per access. */
   #stem: ByteString | undefined;
   #packKey = '';
+  /** The same cache for the last used id that is not packed. */
+  #ownId: ByteString | undefined;
+  #ownKey = '';
 
   constructor(records: Records, prefix: ByteString) {
     this.#records = records;
@@ -38,18 +41,18 @@ export class ItemTable {
 
   get(id: ByteString): RecordItem | undefined {
     const slot = this.#slot(id);
-    return slot === 'apart' ? this.#records.get(this.#prefix + id) : (slot ?? undefined);
+    return slot === 'apart' ? this.#records.get(this.#keyOf(id)) : (slot ?? undefined);
   }
 
   /** The item must exist. */
   body(id: ByteString): Uint8Array | undefined {
-    if (this.#slot(id) === 'apart') return this.#records.body(this.#prefix + id);
+    if (this.#slot(id) === 'apart') return this.#records.body(this.#keyOf(id));
     return this.#pack()!.parts[digitOf(id)];
   }
 
   /** Marks an existing item as modified. */
   touch(id: ByteString, addedBytes = 0): void {
-    this.#records.edit(this.#slot(id) === 'apart' ? this.#prefix + id : this.#packKey, addedBytes);
+    this.#records.edit(this.#slot(id) === 'apart' ? this.#keyOf(id) : this.#packKey, addedBytes);
   }
 
   /** Adds an item that does not exist. A borrowed body is a view of the log entry, and is copied. */
@@ -58,8 +61,8 @@ export class ItemTable {
     const isPacked = this.#select(id);
     const isApart = !isPacked || bytes > packedBytesMax;
     if (isApart) {
-      this.#records.set(this.#prefix + id, item, isBorrowed ? body?.slice() : body);
-      this.#records.edit(this.#prefix + id, item.result?.length);
+      this.#records.set(this.#keyOf(id), item, isBorrowed ? body?.slice() : body);
+      this.#records.edit(this.#keyOf(id), item.result?.length);
     }
     if (!isPacked) return;
     const pack = this.#pack() ?? this.#records.set(this.#packKey, new Pack(this.#stem!));
@@ -70,12 +73,16 @@ export class ItemTable {
 
   /** The item must exist. */
   delete(id: ByteString): void {
-    if (this.#slot(id) === 'apart') this.#records.delete(this.#prefix + id);
+    if (this.#slot(id) === 'apart') this.#records.delete(this.#keyOf(id));
     if (!this.#select(id)) return;
     const pack = this.#records.edit<Pack>(this.#packKey);
     pack.slots[digitOf(id)] = null;
     pack.parts[digitOf(id)] = undefined;
     if (pack.isEmpty) this.#records.delete(this.#packKey);
+  }
+
+  #keyOf(id: ByteString): ByteString {
+    return id === this.#ownId ? this.#ownKey : this.#prefix + id;
   }
 
   #slot(id: ByteString): Slot {
@@ -86,7 +93,12 @@ export class ItemTable {
   #select(id: ByteString): boolean {
     const stem = this.#stem;
     if (stem?.length === id.length - 1 && id.startsWith(stem)) return digitOf(id) >= 0;
-    if (!packedId.test(id)) return false;
+    if (id === this.#ownId) return false;
+    if (!packedId.test(id)) {
+      this.#ownId = id;
+      this.#ownKey = this.#prefix + id;
+      return false;
+    }
     this.#stem = id.slice(0, -1);
     this.#packKey = packMark + this.#prefix + this.#stem;
     return true;

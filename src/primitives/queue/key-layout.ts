@@ -27,7 +27,7 @@ export interface KeyItem extends Item {
   /** The last segment of `key`: the due time and a unique suffix. */
   readonly place: ByteString;
   readonly body: Uint8Array;
-  /** Stored while the item is claimed. Without a worker key it is the trace of a crash. */
+  /** Stored while the item is claimed. Without a worker key, it indicates a crash. */
   readonly running: RetryPolicy | undefined;
   workerKey?: ByteString;
 }
@@ -36,7 +36,9 @@ const dueDigits = 15;
 /** etcd allows 128 operations in a transaction, and a claim takes two. */
 const claimsMax = 48;
 const errorLengthMax = 1_000;
-/** Room for the error text, at six bytes per escaped character, and for a claim's other operations. */
+/**
+ * Space for the error text, at six bytes per escaped character, and for a claim's other operations.
+ */
 const headerBytesMax = 7 * errorLengthMax;
 const largeBodyBytes = 32 * 1024;
 

@@ -1,9 +1,11 @@
 /**
- * The life of a queue item: when an attempt counts, how long a retry waits and when an item is
- * dead-lettered. Both storage layouts follow these rules; they differ only in where items are kept.
+ * The lifecycle of a queue item: when an attempt counts, how long a retry waits and when an item is
+ * dead-lettered. Both storage layouts follow these rules; they differ only in where items are
+ * stored.
  */
 import type { ByteString } from '../byte-string.ts';
 import * as is from '../shape.ts';
+import { storedError } from './item-texts.ts';
 
 export const itemStates = [
   'waiting',
@@ -22,6 +24,7 @@ export const policyShape = is.object({
   attempts: is.count,
   retryMs: is.duration,
   visibilityMs: is.duration,
+  isWorkflow: is.optional(is.flag),
 });
 export type RetryPolicy = is.Infer<typeof policyShape>;
 
@@ -33,6 +36,10 @@ export interface Item {
   crashes?: number | undefined;
   error?: string | undefined;
   stack?: string | undefined;
+  /** JSON: the error's name, `code`, `cause` and `errors`. */
+  errorDetails?: string | undefined;
+  /** Overrides the attempts of the worker's policy. */
+  attemptsMax?: number | undefined;
 }
 
 /** An item that a worker now holds. */
@@ -49,6 +56,7 @@ export interface Grant {
 
 export interface GrantDetails {
   readonly attempt: number;
+  readonly attemptsMax?: number | undefined;
   /** The index of the attached payload. */
   readonly blob: number;
   /** The rest of the visibility timeout. */
@@ -65,6 +73,8 @@ export const claimShape = is.object({
   policy: policyShape,
   /** The highest {@link isolationOf} that the worker can provide now. */
   isolation: is.between(0, 2),
+  /** The worker shares its time between suspects and regular items. Otherwise suspects go first. */
+  takesTurns: is.optional(is.flag),
   /** The key layout skips items that were due before this time. */
   fromMs: is.optional(is.count),
 });
@@ -97,20 +107,40 @@ export interface QueueLayout<Stored extends Item = Item> {
 export interface Failure {
   readonly error?: string | undefined;
   readonly stack?: string | undefined;
+  readonly errorDetails?: string | undefined;
   /** Skips the remaining attempts. */
   readonly permanent?: boolean | undefined;
   /** The share of the backoff to skip, drawn by the worker because rules have no randomness. */
   readonly jitter?: number | undefined;
 }
 
+export const crashMessage = 'the worker process died or lost its session while running this item';
 const backoffMsMax = 3_600_000;
 
-/**
- * An item that was running during a crash may have caused it. It retries alone in its worker (1), and
- * after a second crash also apart from such items of other queues (2).
- */
+/** How far an item is kept from others. The numbers are part of the claim command, and are ordered. */
+export const isolations = {
+  none: 0,
+  /** It runs alone in its worker. */
+  worker: 1,
+  /** It also runs apart from such items of the process's other queues. */
+  process: 2,
+} as const;
+
+/** An item that was running during a crash may have caused it, so each crash isolates it further. */
 export function isolationOf({ crashes = 0 }: Item): number {
-  return Math.min(crashes, 2);
+  return Math.min(crashes, isolations.process);
+}
+
+export function hasAttemptsLeft(item: Item, policy: RetryPolicy): boolean {
+  return item.attempts < (item.attemptsMax ?? policy.attempts);
+}
+
+/** Replaces the item's last failure, or clears it if `failure` is undefined. */
+export function setFailure(item: Item, failure?: Failure): void {
+  item.error = storedError(failure?.error);
+  item.stack = storedError(failure?.stack);
+  // Most items never get the field.
+  if (item.errorDetails !== failure?.errorDetails) item.errorDetails = failure?.errorDetails;
 }
 
 /** The handler threw or timed out. Returns whether the item was dead-lettered. */
@@ -118,25 +148,28 @@ export function failAttempt(
   layout: QueueLayout,
   item: Item,
   policy: RetryPolicy,
-  { error, stack, permanent = false, jitter = 0 }: Failure,
+  failure: Failure,
 ): boolean {
-  item.error = error;
-  item.stack = stack;
+  const { permanent = false, jitter = 0 } = failure;
+  setFailure(item, failure);
   item.crashes = undefined;
-  if (permanent || item.attempts >= policy.attempts) {
+  if (permanent || !hasAttemptsLeft(item, policy)) {
     layout.fail(item);
     return true;
   }
-  const backoffMs = Math.min(policy.retryMs * (1 << Math.min(item.attempts - 1, 30)), backoffMsMax);
-  layout.requeue(item, Math.ceil(backoffMs * (1 - Math.min(Math.max(jitter, 0), 1))));
+  layout.requeue(item, backoffMsOf(policy.retryMs, item.attempts, jitter));
   return false;
+}
+
+export function backoffMsOf(retryMs: number, attempts: number, jitter = 0): number {
+  const backoffMs = Math.min(retryMs * (1 << Math.min(attempts - 1, 30)), backoffMsMax);
+  return Math.ceil(backoffMs * (1 - Math.min(Math.max(jitter, 0), 1)));
 }
 
 /** The worker's session ended. The next claim retries the item or dead-letters it. */
 export function noteCrash(item: Item): void {
   item.crashes = (item.crashes ?? 0) + 1;
-  item.error = 'the worker process died or lost its session while running this item';
-  item.stack = undefined;
+  setFailure(item, { error: crashMessage });
 }
 
 /** A shutdown, a postponement or a suspension uses no attempt. */

@@ -1,11 +1,15 @@
-/** The rules for managing a queue from any process: settings, retry, discard and cancel. */
+/** The rules for managing a queue from any process: settings, retry, discard, cancel and purge. */
 import { checkFence, fenceShape } from '../fence.ts';
 import * as is from '../shape.ts';
-import { rule } from '../view.ts';
+import { native, rule } from '../view.ts';
+import { itemStates } from './lifecycle.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
-import { settingsShape } from './queue-state.ts';
+import { isFinished, type RecordItem, settingsShape } from './queue-state.ts';
+import { RecordLayout } from './record-layout.ts';
+import { checkRewind, resetAttempts, rewind } from './rewind.ts';
 
-const itemShape = is.object({ queue: is.name, id: is.name, holding: is.optional(fenceShape) });
+const itemFields = { queue: is.name, id: is.name, holding: is.optional(fenceShape) };
+const itemShape = is.object(itemFields);
 
 /** Changes the given settings and keeps the others. */
 export const configureQueue = rule({
@@ -23,27 +27,32 @@ export const configureQueue = rule({
 /** Gives a failed item all its attempts again. */
 export const retryItem = rule({
   name: 'retry',
-  args: itemShape,
-  run(view, { queue, id, holding }): boolean {
+  args: is.object({ ...itemFields, from: is.optional(is.text) }),
+  needs: ({ from }) => (from === undefined ? undefined : 'workflows'),
+  run(view, { queue, id, holding, from }): boolean {
+    if (from !== undefined) native(view, 'the retry option `from`');
     const layout = openQueue(view, queue);
     checkFence(view, holding);
     const item = layout.failed(id);
     if (item === undefined) return false;
-    item.attempts = 0;
-    item.error = undefined;
-    item.stack = undefined;
+    const rewinds = layout instanceof RecordLayout && view.has('workflows');
+    if (rewinds) checkRewind(layout, item as RecordItem, from);
+    resetAttempts(item);
     layout.requeue(item, 0);
+    if (rewinds) rewind(layout, item as RecordItem, from);
     return true;
   },
 });
 
+/** Deletes a finished item, which frees its id. */
 export const discardItem = rule({
   name: 'discard',
   args: itemShape,
   run(view, { queue, id, holding }): boolean {
     const layout = openQueue(view, queue);
     checkFence(view, holding);
-    const item = layout.failed(id);
+    const freesAny = layout instanceof RecordLayout && view.has('queue-controls');
+    const item = layout.failed(id) ?? (freesAny ? layout.get('completed', id) : undefined);
     if (item !== undefined) layout.remove(item);
     return item !== undefined;
   },
@@ -59,5 +68,48 @@ export const cancelItem = rule({
     const item = layout.get('waiting', id);
     if (item !== undefined) layout.move(item, 'cancelled');
     return item !== undefined;
+  },
+});
+
+export const purgeableStates = itemStates.filter((state) => state !== 'running');
+const purgedPerCall = 250;
+
+export interface Purged {
+  readonly count: number;
+  /** Continues the purge; absent at its end. */
+  readonly until?: string | undefined;
+}
+
+/**
+ * Deletes the oldest items in a state, up to the index entry `until`. By default that is the newest, so a
+ * purge ends even while items keep arriving. Unfinished items are cancelled first.
+ */
+export const purgeItems = rule({
+  name: 'purge',
+  since: 'queue-controls',
+  args: is.object({
+    queue: is.name,
+    state: is.oneOf(purgeableStates),
+    until: is.optional(is.text),
+    holding: is.optional(fenceShape),
+  }),
+  run(view, { queue, state, until: given, holding }): Purged {
+    const layout = openNativeQueue(view, 'write', queue, 'purge()');
+    checkFence(view, holding);
+    const until = given ?? layout.entries(state, 1, undefined, true)[0] ?? '';
+    for (let count = 0; ; count++) {
+      const [entry] = layout.entries(state, 1);
+      if (entry === undefined || entry > until) return { count };
+      if (count === purgedPerCall || (count > 0 && layout.view.isOverBudget))
+        return { count, until };
+      const item = isFinished(state) ? undefined : layout.at(state, entry);
+      if (isFinished(state)) layout.removeEntry(state, entry);
+      else if (item === undefined) layout.removeStaleEntry(state, entry);
+      else {
+        layout.move(item, 'cancelled');
+        const retained = layout.get('cancelled', item.id);
+        if (retained !== undefined) layout.remove(retained);
+      }
+    }
   },
 });

@@ -4,12 +4,13 @@ import { queuePrefix } from '../record-keys.ts';
 import { native, type View } from '../view.ts';
 import { KeyLayout } from './key-layout.ts';
 import type { QueueLayout } from './lifecycle.ts';
+import { ownerOf } from './notices.ts';
 import { RecordLayout } from './record-layout.ts';
 
 /** Changing a queue reveals its content, so `write` needs both permissions. */
 export function authorizeQueue(view: View, access: 'read' | 'write', queue: ByteString): void {
   if (!view.checksAccess) return;
-  const prefix = `${queuePrefix}${queue}/`;
+  const prefix = `${queuePrefix}${view.has('queue-controls') ? ownerOf(queue) : queue}/`;
   const end = endOf(prefix);
   view.authorize('read', prefix, end);
   if (access === 'write') view.authorize('write', prefix, end);

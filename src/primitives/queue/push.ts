@@ -1,34 +1,120 @@
 /** Adds an item to a queue, as one of the changes of a write. */
+import { QuorateError } from '../../base/errors.ts';
+import type { Feature } from '../../base/features.ts';
+import { toText } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import * as is from '../shape.ts';
 import { native, type View } from '../view.ts';
 import { KeyLayout } from './key-layout.ts';
+import type { QueueLayout } from './lifecycle.ts';
+import { hasOwnRetention, isFinished, type NewItem, type RecordItem } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
 import { priorityMax } from './start-order.ts';
+import { setSuccessor, takeSuccessor } from './successors.ts';
+import { dropUnclaimed, mergeTickets } from './tickets.ts';
 
 export const pushShape = is.object({
   queue: is.name,
   id: is.name,
-  /** The caller chose the id, so an item with it may exist. Generated ids are unique. */
+  /** The caller chose the id, so an item with it may exist. The library generates unique ids. */
   chosen: is.optional(is.flag),
   delayMs: is.optional(is.duration),
   priority: is.optional(is.between(-priorityMax, priorityMax)),
   group: is.optional(is.name),
   trace: is.optional(is.text),
+  /** By default, a push of a known id does nothing. */
+  ifExists: is.optional(is.oneOf(['replace', 'throw'])),
+  attemptsMax: is.optional(is.between(1, Number.MAX_SAFE_INTEGER)),
 });
 export type Push = is.Infer<typeof pushShape>;
 
-export function checkPush(view: View, { queue, id, chosen, priority, group }: Push): void {
+export function featureOfPush({ ifExists, attemptsMax }: Push): Feature | undefined {
+  return ifExists === undefined && attemptsMax === undefined ? undefined : 'queue-controls';
+}
+
+export function checkPush(view: View, item: Push): void {
+  const { queue, id, chosen, priority, group, ifExists, attemptsMax } = item;
   if (view.checksAccess) view.authorize('write', `${queuePrefix}${queue}/waiting/${id}`);
+  if (ifExists !== undefined) native(view, 'the push option `ifExists`');
+  if (attemptsMax !== undefined) native(view, 'the push option `attempts`');
   if (chosen) native(view, 'the push option `id`');
   if (priority) native(view, 'the push option `priority`');
   if (group !== undefined) native(view, 'the push option `group`');
+}
+
+/** Also finds an id that an earlier one of the same pushes uses. @throws QuorateError `item-exists` */
+export function rejectDuplicates(view: View, pushes: readonly Push[]): void {
+  if (!view.native || !pushes.some(({ ifExists }) => ifExists === 'throw')) return;
+  const pushed = new Set<string>();
+  for (const { queue, id, ifExists } of pushes) {
+    const isRepeated = pushed.has(`${queue}/${id}`);
+    pushed.add(`${queue}/${id}`);
+    if (ifExists !== 'throw') continue;
+    if (!isRepeated && RecordLayout.of(view, queue).find(id) === undefined) continue;
+    throw new QuorateError(
+      'item-exists',
+      `queue "${toText(queue)}" already has an item "${toText(id)}": use another id, discard the item, or pass ifExists: 'replace'`,
+    );
+  }
 }
 
 export function push(view: View, item: Push, body: Uint8Array): void {
   // A generated id starts with the due time, which is all that the key layout needs.
   if (!view.native) return new KeyLayout(view, item.queue).insert(item.id, body);
   const layout = RecordLayout.of(view, item.queue);
-  const known = item.chosen ? layout.find(item.id) : layout.get('waiting', item.id);
+  // Two items with one id would corrupt the indexes, and any client can claim that its id is generated.
+  const checksAll = item.chosen || view.has('store-guards');
+  const known = checksAll ? layout.find(item.id) : layout.get('waiting', item.id);
+  if (
+    known === undefined &&
+    item.chosen &&
+    view.has('queue-controls') &&
+    hasOwnRetention(layout.state)
+  )
+    dropUnclaimed(view, item.queue, item.id);
   if (known === undefined) layout.insert(item, body, item.delayMs ?? 0);
+  else if (item.ifExists === 'replace') replace(layout, known, item, body, item.delayMs ?? 0);
+}
+
+/**
+ * Call it when an attempt has ended. A push would replace an item that waits for its retry, so one that
+ * came during the attempt does too. It could otherwise wait forever behind a payload that always fails.
+ */
+export function yieldToSuccessor(layout: QueueLayout, item: RecordItem): void {
+  if (!(layout instanceof RecordLayout) || item.state !== 'delayed' || isInProgress(item)) return;
+  const { view, name } = layout;
+  const next = takeSuccessor(view, name, item);
+  if (next === undefined) return;
+  item.tickets = mergeTickets(view, name, item, next);
+  replace(layout, item, next, next.body, Math.max(0, next.dueMs - view.nowMs));
+}
+
+function replace(
+  layout: RecordLayout,
+  known: RecordItem,
+  item: NewItem,
+  body: Uint8Array,
+  delayMs: number,
+): void {
+  const { view, name } = layout;
+  if (isInProgress(known)) {
+    setSuccessor(view, name, known, item, body, delayMs);
+    return layout.touch(known);
+  }
+  // Callers and parents that wait for an item that will never finish get the result of its replacement.
+  const tickets = isFinished(known.state)
+    ? undefined
+    : mergeTickets(view, name, known, takeSuccessor(view, name, known));
+  const { parents } = known;
+  if (parents !== undefined) known.parents = undefined;
+  layout.remove(known);
+  const replacement = layout.insert(item, body, delayMs);
+  if (tickets !== undefined) replacement.tickets = tickets;
+  if (parents !== undefined) replacement.parents = parents;
+}
+
+/** Dropping a run between two of its steps would leave its work half done. */
+function isInProgress({ state, hasSteps, startedMs }: RecordItem): boolean {
+  if (state === 'running' || state === 'sleeping') return true;
+  return !isFinished(state) && hasSteps === true && startedMs !== undefined;
 }

@@ -1,6 +1,7 @@
 /** What a native queue stores about itself and about each item. This is a data format. */
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import * as is from '../shape.ts';
+import { storedError, storedTrace } from './item-texts.ts';
 import type { Item, ItemState, RetryPolicy } from './lifecycle.ts';
 
 const retentionShape = is.object({ count: is.count, ageMs: is.duration, bytes: is.count });
@@ -48,6 +49,8 @@ export interface QueueState {
   /** Items that started from `sinceMs` on get their own timers when the first of them could time out. */
   untimed?: { readonly sinceMs: number; timerMs: number | undefined } | undefined;
   timerMs?: number | undefined;
+  /** The latest claims that ended with a cancellation. Their ids may be in use again. */
+  cancelledTokens?: number[];
 }
 
 export interface Claim {
@@ -80,18 +83,40 @@ export interface RecordItem extends Item {
   progress?: string | undefined;
   result?: string | undefined;
   hasSteps?: boolean | undefined;
+  hasSuccessor?: boolean | undefined;
+  /** It waits apart from the regular items, because it was running during a crash. */
+  isSuspect?: boolean | undefined;
+  /** The tickets of the callers that wait for its result. */
+  tickets?: number[] | undefined;
+  /** The part of `bytes` that is in the pages of its journal, which most commands do not read. */
+  pagedBytes?: number | undefined;
+  /** The step whose error failed it. */
+  failedStep?: string | undefined;
+  /** JSON, for its parents. It is set only while the item fails. */
+  failure?: string | undefined;
+  hasChildren?: boolean | undefined;
+  parents?: ParentLink[] | undefined;
 }
 
-export type NewItem = Pick<RecordItem, 'id' | 'priority' | 'group' | 'trace'>;
+/** A step of another item that waits for this one. */
+export interface ParentLink {
+  readonly queue: ByteString;
+  readonly id: ByteString;
+  readonly step: { readonly name: string; readonly occurrence: number };
+  /** That step pushed this item, so this item is cancelled when the step no longer needs it. */
+  readonly isOwner: boolean;
+}
+
+export type NewItem = Pick<RecordItem, 'id' | 'priority' | 'group' | 'trace' | 'attemptsMax'>;
 
 /** A waiting item. It has the fields that most items get, so that V8 sees one shape. */
 export function newItem(
-  { id, priority, group, trace }: NewItem,
+  { id, priority, group, trace, attemptsMax }: NewItem,
   sequence: number,
   pushedMs: number,
   bytes: number,
 ): RecordItem {
-  return {
+  const item: RecordItem = {
     id,
     attempts: 0,
     state: 'waiting',
@@ -101,7 +126,7 @@ export function newItem(
     bytes,
     priority,
     group,
-    trace,
+    trace: storedTrace(trace),
     startedMs: undefined,
     by: undefined,
     claim: undefined,
@@ -110,6 +135,19 @@ export function newItem(
     error: undefined,
     stack: undefined,
   };
+  if (attemptsMax !== undefined) item.attemptsMax = attemptsMax;
+  return item;
+}
+
+/** The approximate size of an item's payload and steps, and of the texts that a claim returns. */
+export function weightOf({ bytes, trace, error }: RecordItem): number {
+  // A replica that ran release 0.3 may hold longer texts, and all replicas must count the same.
+  return bytes + (storedTrace(trace)?.length ?? 0) + (storedError(error)?.length ?? 0);
+}
+
+/** Only such a queue can remove an item as it finishes. A setting is never unset. */
+export function hasOwnRetention({ settings }: Readonly<QueueState>): boolean {
+  return settings.keepCompleted !== undefined || settings.keepFailed !== undefined;
 }
 
 export function emptyQueue(): QueueState {

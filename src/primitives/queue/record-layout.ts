@@ -2,14 +2,17 @@
  * Queue items as records with indexes, inside the state machine. Every state change goes through
  * `move`, which keeps counts, indexes, timers and claims consistent.
  */
-import { type ByteString, leadingNumber } from '../byte-string.ts';
+import { type ByteString, leadingNumber, sortable } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
 import { SortedSet } from '../records/sorted-set.ts';
 import { timerKinds } from '../records/timers.ts';
 import { durationMsMax } from '../shape.ts';
 import type { NativeView } from '../view.ts';
+import { onItemFinished, onItemRemoved } from './child-links.ts';
 import { addClaim, removeClaim, takeUntimed } from './claims.ts';
 import { ItemTable } from './item-table.ts';
+import { storedInstance } from './item-texts.ts';
+import { deleteJournal } from './journal.ts';
 import {
   type ClaimRef,
   type ClaimRequest,
@@ -17,7 +20,9 @@ import {
   type ItemState,
   itemStates,
   type QueueLayout,
+  setFailure,
 } from './lifecycle.ts';
+import { addNotice, noticeQueueOf, ownerOf, subscriptionKey } from './notices.ts';
 import {
   type Claim,
   defaultRetention,
@@ -25,19 +30,23 @@ import {
   entryOf,
   type FinishedState,
   finishedStates,
+  hasOwnRetention,
   idOfEntry,
   isFinished,
-  journalKey,
   type NewItem,
   newItem,
   type QueueSettings,
   type QueueState,
   type RecordItem,
+  weightOf,
 } from './queue-state.ts';
 import { isFresh, StartOrder } from './start-order.ts';
 import { countStart, throttledUntil } from './start-rate.ts';
+import { takeSuccessor } from './successors.ts';
+import { keepUnclaimed, mergeTickets, saveOutcome } from './tickets.ts';
 
 const purgedAtOnce = 500;
+const cancelledTokensMax = 32;
 
 /** The names of all queues. */
 export const queueNames = (view: NativeView): SortedSet => new SortedSet(view.records, '#queues');
@@ -62,7 +71,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
       new ItemTable(view.records, `${queuePrefix}${name}/${folder}/`);
     this.#tables = { waiting: table('waiting'), done: table('done'), failed: table('failed') };
     this.#channels = { ready: `ready/${name}`, finished: `finished/${name}` };
-    this.#order = new StartOrder(view.records, name);
+    this.#order = new StartOrder(view, name);
   }
 
   static of(view: NativeView, name: ByteString): RecordLayout {
@@ -72,6 +81,10 @@ export class RecordLayout implements QueueLayout<RecordItem> {
       lastUsed.set(view, layout);
     }
     return layout;
+  }
+
+  sibling(name: ByteString): RecordLayout {
+    return name === this.name ? this : RecordLayout.of(this.view, name);
   }
 
   get state(): Readonly<QueueState> {
@@ -99,12 +112,20 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   find(id: ByteString): RecordItem | undefined {
-    return this.get('waiting', id) ?? this.get('completed', id) ?? this.get('failed', id);
+    const { completed, cancelled, failed } = this.state.counts;
+    return (
+      this.get('waiting', id) ??
+      (completed + cancelled > 0 ? this.get('completed', id) : undefined) ??
+      (failed > 0 ? this.get('failed', id) : undefined)
+    );
   }
 
-  /** Looks only where items in that state are stored. All unfinished states share one place. */
+  /** Searches only where items in that state are stored. All unfinished states share one place. */
   get(state: ItemState, id: ByteString): RecordItem | undefined {
-    return this.#table(state).get(id);
+    const item = this.#table(state).get(id);
+    if (item !== undefined)
+      this.view.charge(id.length + Math.max(0, weightOf(item) - (item.pagedBytes ?? 0)));
+    return item;
   }
 
   /** Absent for an item that finished while the store was full. */
@@ -121,7 +142,19 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   running(after = ''): RecordItem[] {
     return this.#index('running')
       .slice(after, Number.POSITIVE_INFINITY)
-      .map((entry) => this.get('running', idOfEntry(entry))!);
+      .flatMap((entry) => {
+        const item = this.at('running', entry);
+        // Without the feature, a stale entry fails the call as it did in release 0.3.
+        return (
+          item ?? (this.view.has('store-guards') ? [] : this.get('running', idOfEntry(entry))!)
+        );
+      });
+  }
+
+  /** The item of an index entry. Release 0.3 let a push reuse an id, which could leave entries without one. */
+  at(state: ItemState, entry: string): RecordItem | undefined {
+    const item = this.get(state, idOfEntry(entry));
+    return item?.state === state && entryOf(item) === entry ? item : undefined;
   }
 
   configure(settings: QueueSettings): void {
@@ -146,22 +179,40 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   next(): RecordItem | undefined {
-    const queue = this.state;
-    const { paused = false, concurrency = Number.POSITIVE_INFINITY } = queue.settings;
-    if (paused || queue.counts.running >= concurrency) return undefined;
-    if (throttledUntil(queue, this.view.nowMs) !== undefined) return undefined;
-    const id = this.#order.nextId();
+    const suspect = this.firstSuspect();
+    return suspect !== undefined && this.mayStart(suspect) ? suspect : this.nextRegular();
+  }
+
+  /** The item that should start next, leaving out the suspects. */
+  nextRegular(): RecordItem | undefined {
+    const id = this.#hasRoom() ? this.#order.nextId() : undefined;
     return id === undefined ? undefined : this.get('waiting', id);
   }
 
+  firstSuspect(): RecordItem | undefined {
+    const id = this.#order.firstSuspectId();
+    return id === undefined ? undefined : this.get('waiting', id);
+  }
+
+  mayStart(suspect: RecordItem): boolean {
+    return this.#hasRoom() && this.#order.admitsSuspect(this.state, suspect.group);
+  }
+
+  #hasRoom(): boolean {
+    const queue = this.state;
+    const { paused = false, concurrency = Number.POSITIVE_INFINITY } = queue.settings;
+    if (paused || queue.counts.running >= concurrency) return false;
+    return throttledUntil(queue, this.view.nowMs) === undefined;
+  }
+
   sizeOf(item: RecordItem): number {
-    return item.bytes;
+    return this.view.has('store-guards') ? weightOf(item) : item.bytes;
   }
 
   start(item: RecordItem, { lease, by, policy }: ClaimRequest): Grant {
     // Tokens of the key layout were revisions, and a restore can bump the revision. Both keep growing.
     const token = this.view.revision + this.view.records.increment('#tokens');
-    item.by = by;
+    item.by = storedInstance(by);
     this.assign(item, { lease, token, policy });
     const queue = this.#edit();
     countStart(queue, this.view.nowMs);
@@ -189,6 +240,16 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     this.#setTimer(item, item.claim!.policy.visibilityMs);
   }
 
+  /** Restarts a visibility timeout that spans the cluster's downtime. Returns whether time is left. */
+  renewAfterDowntime(item: RecordItem): boolean {
+    const resumedMs = this.view.downtime?.[1] ?? 0;
+    const leftMs = resumedMs + item.claim!.policy.visibilityMs - this.view.nowMs;
+    if (resumedMs === 0 || leftMs <= 0) return false;
+    this.touch(item);
+    this.#setTimer(item, leftMs);
+    return true;
+  }
+
   /** Gives each untimed item its own timer, which may be due already. */
   onClaimsTimer(): void {
     for (const item of this.running(takeUntimed(this.#edit()))) {
@@ -202,11 +263,16 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     else this.move(item, 'waiting');
   }
 
+  /** Makes an item due. It starts after those that were due before, except within its group. */
+  wake(item: RecordItem): void {
+    const takesNewTurn = item.group === undefined && this.view.has('queue-due-order');
+    this.move(item, 'waiting', undefined, takesNewTurn);
+  }
+
   complete(item: RecordItem, result: string | undefined): void {
     item.result = result;
     item.bytes += result?.length ?? 0;
-    item.error = undefined;
-    item.stack = undefined;
+    setFailure(item);
     this.move(item, 'completed');
   }
 
@@ -218,29 +284,100 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return this.get('failed', id);
   }
 
-  /** Deletes a finished item. */
+  /** Whether a claim that is no longer valid ended with a cancellation. */
+  wasCancelled({ id, token }: ClaimRef): boolean {
+    if (this.state.cancelledTokens?.includes(token)) return true;
+    return (this.find(id)?.state ?? 'cancelled') === 'cancelled';
+  }
+
+  /** Deletes the finished item that an index entry stands for. */
+  removeEntry(state: FinishedState, entry: string): void {
+    const item = this.get(state, idOfEntry(entry));
+    if (!this.view.has('store-guards') || (item?.state === state && entryOf(item) === entry))
+      return this.remove(item!);
+    // Release 0.3 let a push reuse a finished item's id, which left this entry behind.
+    this.#index(state).delete(entry);
+    // Retention edited the state already, and an extra change would alter the budget of released entries.
+    (this.view.has('queue-controls') ? this.#edit() : this.state).counts[state]--;
+  }
+
+  /** Deletes an entry of an unfinished state for which {@link RecordLayout.at} finds no item. */
+  removeStaleEntry(state: ItemState, entry: string): void {
+    const queue = this.#edit();
+    this.#index(state).delete(entry);
+    if (state === 'waiting') this.#order.fresh.delete(entry);
+    queue.counts[state]--;
+    this.#order.refresh(queue);
+  }
+
+  /** Deletes an item. If it is unfinished, the caller has taken over its successor and tickets. */
   remove(item: RecordItem): void {
-    this.#leave(this.#edit(), item);
+    const queue = this.#edit();
+    this.#leave(queue, item);
+    if (!isFinished(item.state)) {
+      this.#setTimer(item);
+      this.#order.refresh(queue, item.group);
+    } else if (item.tickets !== undefined) saveOutcome(this.view, this.name, item);
+    onItemRemoved(this, item);
     this.#table(item.state).delete(item.id);
-    if (item.hasSteps) this.view.records.delete(journalKey(this.name, item.id));
+    deleteJournal(this, item);
   }
 
   /** @param timeoutMs when the item's timer fires in the new state */
-  move(item: RecordItem, state: ItemState, timeoutMs?: number): void {
+  move(item: RecordItem, state: ItemState, timeoutMs?: number, takesNewTurn = false): void {
     const { nowMs, isFull } = this.view;
     const queue = this.#edit();
     const from = this.#table(item.state);
+    if (state === 'cancelled' && item.claim !== undefined && this.view.has('queue-controls')) {
+      const tokens = [...(queue.cancelledTokens ?? []), item.claim.token];
+      queue.cancelledTokens = tokens.slice(-cancelledTokensMax);
+    }
+    const body = isFinished(item.state) || isFinished(state) ? from.body(item.id) : undefined;
     this.#leave(queue, item);
-    if (isFinished(item.state)) item.sequence = ++queue.sequence;
+    // The timer's entry includes the sequence.
+    if (takesNewTurn) this.#setTimer(item);
+    if (takesNewTurn || isFinished(item.state)) item.sequence = ++queue.sequence;
     if (isFinished(item.state) || isFinished(state)) {
       // Draining a queue must free space in a full store. Failed items still need their payload.
       const dropsBody = isFull && (state === 'completed' || state === 'cancelled');
-      this.#table(state).add(item, dropsBody ? undefined : from.body(item.id));
+      this.#table(state).add(item, dropsBody ? undefined : body);
       from.delete(item.id);
     } else from.touch(item.id);
     item.state = state;
     item.sinceMs = nowMs;
     this.#enter(queue, item, timeoutMs);
+    if (isFinished(state)) this.#finish(queue, item, state, body);
+  }
+
+  /** The follow-up work when an item reaches a final state. It may delete the item. */
+  #finish(queue: QueueState, item: RecordItem, state: FinishedState, body?: Uint8Array): void {
+    const { view, name } = this;
+    queue.totals[state]++;
+    queue.retainedBytes[state] += item.bytes;
+    view.notify(this.#channels.finished);
+    if (state !== 'completed') {
+      const notices = noticeQueueOf(name, state);
+      if (view.records.get(subscriptionKey(notices)) !== undefined)
+        addNotice(RecordLayout.of(view, notices), item, body);
+    }
+    const next = takeSuccessor(view, name, item);
+    // Before the children are cancelled, because retention may then remove this item.
+    if (next !== undefined && state === 'cancelled')
+      item.tickets = mergeTickets(view, name, item, next);
+    onItemFinished(this, item);
+    if (next !== undefined && state !== 'cancelled') {
+      this.remove(item);
+      this.insert(next, next.body, Math.max(0, next.dueMs - view.nowMs)).tickets = next.tickets;
+    }
+    this.#purge(queue, state);
+    const isUnclaimed = queue.counts[state] === 0 && next === undefined && !item.tickets;
+    if (
+      isUnclaimed &&
+      view.has('queue-controls') &&
+      ownerOf(name) === name &&
+      hasOwnRetention(queue)
+    )
+      keepUnclaimed(view, name, item);
   }
 
   onTimer(): void {
@@ -267,16 +404,13 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   #enter(queue: QueueState, item: RecordItem, timeoutMs: number | undefined): void {
     const { state } = item;
     queue.counts[state]++;
+    if (item.crashes && state === 'waiting' && this.view.has('queue-controls'))
+      item.isSuspect = true;
     if (!isFresh(item)) this.#index(state).add(entryOf(item));
     this.#order.count(queue, item, 1);
     this.#order.refresh(queue, item.group);
     if (timeoutMs !== undefined || item.timerMs !== undefined) this.#setTimer(item, timeoutMs);
     this.view.notify(this.#channels.ready);
-    if (!isFinished(state)) return;
-    queue.totals[state]++;
-    queue.retainedBytes[state] += item.bytes;
-    this.view.notify(this.#channels.finished);
-    this.#purge(queue, state);
   }
 
   #leave(queue: QueueState, item: RecordItem): void {
@@ -284,6 +418,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     queue.counts[state]--;
     if (!isFresh(item)) this.#index(state).delete(entryOf(item));
     this.#order.count(queue, item, -1);
+    if (item.isSuspect) item.isSuspect = undefined;
     if (isFinished(state)) queue.retainedBytes[state] -= item.bytes;
     if (claim === undefined) return;
     item.claim = undefined;
@@ -294,9 +429,17 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   #setTimer(item: RecordItem, timeoutMs = Number.POSITIVE_INFINITY): void {
     const { timers, nowMs } = this.view;
     const subject = `${this.name}/${item.id}`;
-    if (item.timerMs !== undefined) timers.delete(item.timerMs, timerKinds.item, subject);
+    // Items that are due in the same millisecond then wake in push order, whatever their ids.
+    const isOrdered = this.view.has('queue-due-order');
+    if (item.timerMs !== undefined) {
+      timers.delete(item.timerMs, timerKinds.item, subject);
+      if (isOrdered)
+        timers.delete(item.timerMs, timerKinds.dueItem, sortable(item.sequence) + subject);
+    }
     item.timerMs = timeoutMs <= durationMsMax ? nowMs + timeoutMs : undefined;
-    if (item.timerMs !== undefined) timers.add(item.timerMs, timerKinds.item, subject);
+    if (item.timerMs === undefined) return;
+    if (!isOrdered || item.state === 'running') timers.add(item.timerMs, timerKinds.item, subject);
+    else timers.add(item.timerMs, timerKinds.dueItem, sortable(item.sequence) + subject);
   }
 
   /** Removes finished items beyond the retention. Failed items have none unless it is configured. */
@@ -305,13 +448,17 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     const keep = state === 'failed' ? keepFailed : keepCompleted;
     if (keep === undefined) return;
     const { nowMs } = this.view;
+    // By default, an item can still be read exactly a day after it finished.
+    const inclusiveMs = keep === defaultRetention && this.view.has('store-downtime') ? 1 : 0;
     for (let left = purgedAtOnce; queue.counts[state] > 0; left--) {
       if (left === 0) return this.#arm(queue, nowMs + 1);
       const oldest = this.#index(state).first()!;
-      const endsMs = leadingNumber(oldest) + keep.ageMs;
+      const endsMs = leadingNumber(oldest) + keep.ageMs + inclusiveMs;
       const fits = queue.counts[state] <= keep.count && queue.retainedBytes[state] <= keep.bytes;
       if (fits && endsMs > nowMs) return this.#arm(queue, Math.max(endsMs, nowMs + 1_000));
-      this.remove(this.get(state, idOfEntry(oldest))!);
+      // One removal is always allowed, so that retention keeps up with the items that finish.
+      if (left < purgedAtOnce && this.view.isOverBudget) return this.#arm(queue, nowMs + 1);
+      this.removeEntry(state, oldest);
     }
   }
 

@@ -1,18 +1,24 @@
 /**
  * Which waiting item starts next: the lowest priority number first, groups in turn among equals, and
- * push order within a group. Items without a group form one more group, which has no limit.
+ * push order within a group. Items without a group form one more group, which has no limit and in which
+ * an item takes a new place when its delay, backoff or sleep ends.
  *
  * Only groups that may start an item are in the rotation, so a claim never skips over blocked ones.
+ * Crash suspects wait in a line of their own: see `suspect-turns.ts`.
  */
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import type { Records } from '../records/records.ts';
 import { SortedSet } from '../records/sorted-set.ts';
+import type { NativeView } from '../view.ts';
 import { entryOf, type QueueState, type RecordItem } from './queue-state.ts';
+import { turnsKey } from './suspect-turns.ts';
 
 interface Group {
   running: number;
   /** Items that have started and wait for a retry. They keep an ordered group's only slot. */
   retrying: number;
+  /** Its suspects, which keep one slot between them. */
+  suspects?: number;
   turn: number;
   /** Its entry in the rotation. */
   entry?: string | undefined;
@@ -20,14 +26,24 @@ interface Group {
 
 export const priorityMax = 2 ** 31 - 1;
 
+/** Groups change their entries all over the index, and each change rewrites a page. */
+const groupedLeafKeysMax = 16;
+
 const noPriority = sortable(priorityMax);
 
 /**
  * Whether the item has no group or priority and has waited since its push. Such items start in the
  * order in which they are listed, so one index serves both purposes.
  */
-export function isFresh({ state, group, priority, sinceMs, pushedMs }: RecordItem): boolean {
-  return state === 'waiting' && sinceMs === pushedMs && group === undefined && !priority;
+export function isFresh(item: RecordItem): boolean {
+  const { state, group, priority, sinceMs, pushedMs } = item;
+  return (
+    state === 'waiting' &&
+    sinceMs === pushedMs &&
+    group === undefined &&
+    !priority &&
+    !item.isSuspect
+  );
 }
 
 export class StartOrder {
@@ -39,16 +55,36 @@ export class StartOrder {
   readonly #ready: SortedSet;
   /** Entries: priority of the group's first item, turn, group. */
   readonly #rotation: SortedSet;
-  /** The groups that have retrying items. */
+  /** The groups that have retrying items or suspects. */
   readonly #retrying: SortedSet;
+  /** Entries: priority, sequence, id. */
+  readonly #suspects: SortedSet;
+  readonly #turnsKey: ByteString;
+  readonly #view: NativeView;
+  /** The group used last. Reusing its key saves building and hashing a string per access. */
+  #last: { readonly name: ByteString; readonly key: ByteString } | undefined;
 
-  constructor(records: Records, queue: ByteString) {
+  constructor(view: NativeView, queue: ByteString) {
+    const { records } = view;
+    this.#view = view;
     this.#records = records;
     this.#groupPrefix = `#group/${queue}/`;
     this.fresh = new SortedSet(records, `#fresh/${queue}`);
     this.#ready = new SortedSet(records, `#ready/${queue}`);
     this.#rotation = new SortedSet(records, `#rotation/${queue}`);
     this.#retrying = new SortedSet(records, `#retrying/${queue}`);
+    this.#suspects = new SortedSet(records, `#suspects/${queue}`);
+    this.#turnsKey = turnsKey(queue);
+  }
+
+  firstSuspectId(): ByteString | undefined {
+    return this.#suspects.first()?.slice(2 * sortableLength);
+  }
+
+  /** Whether the group has capacity for one of its suspects. */
+  admitsSuspect({ settings }: Readonly<QueueState>, name: ByteString | undefined): boolean {
+    if (name === undefined || settings.groupConcurrency === undefined) return true;
+    return this.#records.get<Group>(this.#groupPrefix + name)!.running < settings.groupConcurrency;
   }
 
   nextId(): ByteString | undefined {
@@ -68,9 +104,18 @@ export class StartOrder {
     if (isFresh(item)) {
       if (change === 1) this.fresh.add(entryOf(item));
       else this.fresh.delete(entryOf(item));
+    } else if (item.isSuspect) {
+      const entry = sortable(priority + priorityMax) + sortable(item.sequence) + item.id;
+      if (change === 1) this.#suspects.add(entry);
+      else this.#suspects.delete(entry);
+      if (this.#suspects.isEmpty) this.#records.delete(this.#turnsKey);
+      const group = this.#edit(queue, name);
+      group.suspects = (group.suspects ?? 0) + change;
+      this.#noteRetrying(name, group);
     } else if (state === 'waiting') {
       const entry = `${name}/${sortable(priority + priorityMax)}${sortable(item.sequence)}${item.id}`;
-      if (change === 1) this.#ready.add(entry);
+      const isScattered = name !== '' && this.#view.has('short-steps');
+      if (change === 1) this.#ready.add(entry, isScattered ? groupedLeafKeysMax : undefined);
       else this.#ready.delete(entry);
     } else if (state === 'running') {
       const group = this.#edit(queue, name);
@@ -80,14 +125,19 @@ export class StartOrder {
     } else if (state === 'delayed' && item.startedMs !== undefined) {
       const group = this.#edit(queue, name);
       group.retrying += change;
-      if (group.retrying > 0) this.#retrying.add(name);
-      else this.#retrying.delete(name);
+      this.#noteRetrying(name, group);
     }
+  }
+
+  #noteRetrying(name: ByteString, { retrying, suspects = 0 }: Group): void {
+    if (retrying + suspects > 0) this.#retrying.add(name);
+    else this.#retrying.delete(name);
   }
 
   /** Applies a changed `groupConcurrency` to the groups that wait for a retry. */
   refreshRetrying(queue: QueueState): void {
-    for (const name of this.#retrying.slice('', queue.counts.delayed)) this.refresh(queue, name);
+    const { delayed, waiting } = queue.counts;
+    for (const name of this.#retrying.slice('', delayed + waiting)) this.refresh(queue, name);
   }
 
   /** Puts the group into the rotation or takes it out. */
@@ -95,7 +145,8 @@ export class StartOrder {
     const group = this.#edit(queue, name);
     const priority = this.#firstPriority(name);
     const limit = name === '' ? undefined : queue.settings.groupConcurrency;
-    const used = group.running + (limit === 1 ? group.retrying : 0);
+    const reserved = group.suspects ? 1 : 0;
+    const used = group.running + reserved + (limit === 1 ? group.retrying : 0);
     const entry =
       priority !== undefined && (limit === undefined || used < limit)
         ? priority + sortable(group.turn) + name
@@ -105,7 +156,7 @@ export class StartOrder {
       if (group.entry !== undefined) this.#rotation.delete(group.entry);
       group.entry = entry;
     }
-    if (priority === undefined && group.running + group.retrying === 0) {
+    if (priority === undefined && group.running + group.retrying + reserved === 0) {
       this.#records.delete(this.#groupPrefix + name);
       queue.groups--;
     }
@@ -126,7 +177,8 @@ export class StartOrder {
   }
 
   #edit(queue: QueueState, name: ByteString): Group {
-    const key = this.#groupPrefix + name;
+    if (this.#last?.name !== name) this.#last = { name, key: this.#groupPrefix + name };
+    const { key } = this.#last;
     const known = this.#records.edit<Group | undefined>(key);
     if (known !== undefined) return known;
     queue.groups++;

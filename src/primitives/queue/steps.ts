@@ -1,60 +1,48 @@
 /**
- * The rules of durable steps. An item's journal holds the results of its steps, its sleeps and waits,
- * and events that arrived early. A handler that runs again reads the journal instead of repeating work.
+ * The rules of durable steps. A handler that runs again reads the item's journal instead of repeating
+ * work.
  */
-import { QuorateError } from '../../base/errors.ts';
-import { toText } from '../byte-string.ts';
-import { applyChanges, changesShape } from '../changes.ts';
+import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
 import { checkFence, fenceShape } from '../fence.ts';
 import * as is from '../shape.ts';
 import { rule } from '../view.ts';
+import { deliverEvent, eventFields, eventSize, targetOf } from './events.ts';
+import { storedInstance } from './item-texts.ts';
+import {
+  checkRoom,
+  editJournal,
+  endStep,
+  findStep,
+  type Journal,
+  journalOf,
+  keyOf,
+  pageOut,
+  type Step,
+  stepRefShape,
+  stepsChannel,
+  stepsMax,
+  stepsOf,
+  wakeHandler,
+} from './journal.ts';
 import { claimRefShape, refundAttempt } from './lifecycle.ts';
 import { openNativeQueue } from './open-queue.ts';
-import { journalKey, type RecordItem } from './queue-state.ts';
+import type { RecordItem } from './queue-state.ts';
 import type { RecordLayout } from './record-layout.ts';
 import { requireClaim } from './work.ts';
-
-export const stepsMax = 1_000;
-/** Measured in characters of JSON. */
-export const stepResultSizeMax = 256 * 1024;
-export const journalSizeMax = 2 * 2 ** 20;
-
-const stepRefShape = is.object({
-  kind: is.oneOf(['step', 'sleep', 'wait']),
-  name: is.text,
-  /** Counts uses of the same kind and name, from 0. */
-  occurrence: is.count,
-});
-export type StepRef = is.Infer<typeof stepRefShape>;
-
-export interface Step extends StepRef {
-  readonly startedMs: number;
-  readonly by?: string | undefined;
-  /** When a sleep ends or a wait times out. */
-  readonly wakeMs?: number | undefined;
-  endedMs?: number;
-  /** The order in which steps ended, so that a replayed race has the same winner. */
-  order?: number;
-  /** JSON. */
-  result?: string | undefined;
-}
-
-interface Journal {
-  readonly steps: Step[];
-  readonly events: { readonly name: string; readonly value: string }[];
-  ended: number;
-  size: number;
-  /** How long an idle handler waits before it suspends. See {@link resumeItem}. */
-  lingerMs?: number;
-}
 
 /** What a handler needs to continue. */
 export interface Recorded {
   readonly steps: readonly Step[];
   readonly lingerMs?: number | undefined;
+  /** The order of the step that ended last. */
+  readonly ended?: number | undefined;
+  /** The previous run crashed, and no step has been charged for it. */
+  readonly hasCrashed?: boolean | undefined;
 }
 
 const feature = 'durable steps';
+const ifGiven = (...values: unknown[]) =>
+  values.some((value) => value !== undefined) ? 'workflows' : undefined;
 
 /** Records a step's result with its writes, or starts a sleep or wait. Repeating it changes nothing. */
 export const recordStep = rule({
@@ -67,42 +55,54 @@ export const recordStep = rule({
     durationMs: is.optional(is.duration),
     result: is.optional(is.text),
     changes: is.optional(changesShape),
+    /** The order of the latest failure that the handler had seen when it made this call. */
+    caught: is.optional(is.count),
+    /** The occurrences of the waits whose place this one takes, oldest first. */
+    supersedes: is.optional(is.list(is.count)),
   }),
-  run(view, { queue, claim, step: ref, durationMs, result, changes }, blobs): Step {
+  needs: ({ caught, supersedes, changes }) =>
+    featureOfChanges(changes) ?? ifGiven(caught, supersedes),
+  run(view, args, blobs): Step {
+    const { queue, claim, step: ref, durationMs, result } = args;
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = requireClaim(layout, claim);
     const { nowMs } = view;
-    const known = findStep(stepsOf(layout, item), ref);
-    if (known !== undefined) {
-      editJournal(layout, item, 0);
+    const known = findStep(layout, item, ref);
+    if (known !== undefined && (known.kind !== 'step' || known.endedMs !== undefined)) {
+      const journal = editJournal(layout, item);
       layout.renew(item);
-      return { ...known };
+      if (known.kind === 'wait' && known.endedMs === undefined && args.supersedes !== undefined)
+        startWait(layout, item, journal, known, args.supersedes);
+      return copyOf(known);
     }
-    const size = ref.name.length + (result?.length ?? 0);
-    checkRoom(layout, item, 'steps', size);
+    const size = (result?.length ?? 0) + (known ? -(known.failure?.length ?? 0) : ref.name.length);
+    checkRoom(layout, item, known ? undefined : 'steps', size);
     view.requireSpace(true);
-    applyChanges(view, changes, blobs, true);
+    applyChanges(view, args.changes, blobs, true);
     const journal = editJournal(layout, item, size);
     layout.renew(item);
+    noteProgress(journal, args.caught);
     if (ref.kind === 'step') {
-      const step: Step = { ...ref, startedMs: nowMs - (durationMs ?? 0), by: item.by };
-      journal.steps.push(step);
-      end(journal, step, nowMs, result);
+      const step: Step = known ?? { ...ref, startedMs: nowMs - (durationMs ?? 0) };
+      step.by = item.by && storedInstance(item.by);
+      if (known === undefined) journal.steps.push(step);
+      else Object.assign(step, { failure: undefined, retryAtMs: undefined, token: undefined });
+      endStep(journal, step, nowMs, result);
+      pageOut(layout, item, journal);
       // The caller has the result already.
-      return { ...step, result: undefined };
+      return { ...copyOf(step), result: undefined };
     }
     const wakeMs = durationMs === undefined ? undefined : nowMs + durationMs;
     const step: Step = { ...ref, startedMs: nowMs, wakeMs };
     journal.steps.push(step);
-    const early =
-      ref.kind === 'wait' ? journal.events.findIndex(({ name }) => name === ref.name) : -1;
-    if (early >= 0) end(journal, step, nowMs, journal.events.splice(early, 1)[0]!.value);
-    else if (durationMs === 0) end(journal, step, nowMs, undefined);
+    if (ref.kind === 'wait') startWait(layout, item, journal, step, args.supersedes ?? []);
+    if (step.endedMs === undefined && durationMs === 0) endStep(journal, step, nowMs, undefined);
+    pageOut(layout, item, journal);
     return { ...step };
   },
 });
 
-/** Frees the worker until one of the pending sleeps or waits ends. */
+/** Frees the worker until one of the pending calls can continue. */
 export const suspendItem = rule({
   name: 'suspend',
   args: is.object({ queue: is.name, claim: claimRefShape, pending: is.list(stepRefShape) }),
@@ -110,23 +110,34 @@ export const suspendItem = rule({
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = layout.claimed(claim);
     if (item === undefined) return null;
-    const { steps } = editJournal(layout, item, 0);
+    const journal = editJournal(layout, item);
     let wakeMs = Number.POSITIVE_INFINITY;
+    let backsOff = false;
+    const byRef =
+      pending.length > 8
+        ? new Map(stepsOf(layout, item).map((step) => [keyOf(step), step]))
+        : undefined;
     for (const ref of pending) {
-      const step = findStep(steps, ref);
-      wakeMs = Math.min(wakeMs, step?.endedMs ?? step?.wakeMs ?? wakeMs);
+      const step = byRef === undefined ? findStep(layout, item, ref) : byRef.get(keyOf(ref));
+      if (step === undefined || step.superseded) continue;
+      wakeMs = Math.min(wakeMs, step.endedMs ?? step.wakeMs ?? step.retryAtMs ?? wakeMs);
+      backsOff ||= step.retryAtMs !== undefined;
     }
     refundAttempt(item);
     item.crashes = undefined;
-    if (wakeMs <= view.nowMs) layout.move(item, 'waiting');
-    else layout.move(item, 'sleeping', wakeMs - view.nowMs);
+    noteProgress(journal, undefined);
+    // Like any item that waits for a retry, a delayed one keeps its place in an ordered group.
+    if (wakeMs > view.nowMs)
+      layout.move(item, backsOff ? 'delayed' : 'sleeping', wakeMs - view.nowMs);
+    else layout.wake(item);
+    journal.backoffMs = backsOff ? item.timerMs : undefined;
     return null;
   },
 });
 
 /**
- * Undoes a suspension that came too early: the handler went on, so it had been awaiting something
- * other than its pending sleeps and waits. Its later runs get `lingerMs` to do so.
+ * Undoes a premature suspension: the handler continued, so it had been awaiting something other
+ * than its pending sleeps and waits. Its later runs wait `lingerMs` before they suspend.
  */
 export const resumeItem = rule({
   name: 'resume',
@@ -135,9 +146,9 @@ export const resumeItem = rule({
     const layout = openNativeQueue(view, 'write', queue, feature);
     const item = layout.get('waiting', id);
     if (item === undefined) return null;
-    const journal = editJournal(layout, item, 0);
+    const journal = editJournal(layout, item);
     journal.lingerMs = Math.max(journal.lingerMs ?? 0, lingerMs);
-    if (item.state === 'sleeping') layout.move(item, 'waiting');
+    wakeHandler(layout, item, journal);
     return null;
   },
 });
@@ -145,30 +156,16 @@ export const resumeItem = rule({
 /** Delivers or stores an event. Returns false if the item is unknown, completed or cancelled. */
 export const sendEvent = rule({
   name: 'send',
-  args: is.object({
-    queue: is.name,
-    id: is.name,
-    name: is.text,
-    value: is.text,
-    holding: is.optional(fenceShape),
-  }),
-  run(view, { queue, id, name, value, holding }): boolean {
-    const layout = openNativeQueue(view, 'write', queue, 'send()');
-    checkFence(view, holding);
-    const item = layout.get('waiting', id) ?? layout.failed(id);
-    if (item === undefined) return false;
-    const size = name.length + value.length;
-    checkRoom(layout, item, 'events', size);
+  args: is.object({ ...eventFields, holding: is.optional(fenceShape) }),
+  needs: ({ idempotencyKey }) => ifGiven(idempotencyKey),
+  run(view, event): boolean {
+    const target = targetOf(view, event);
+    checkFence(view, event.holding);
+    const { layout, item, isRepeat } = target;
+    if (item === undefined || isRepeat) return isRepeat;
+    checkRoom(layout, item, 'events', eventSize(event));
     view.requireSpace();
-    const journal = editJournal(layout, item, size);
-    const waiting = journal.steps.find(
-      (step) => step.kind === 'wait' && step.name === name && step.endedMs === undefined,
-    );
-    if (waiting === undefined) journal.events.push({ name, value });
-    else {
-      end(journal, waiting, view.nowMs, value);
-      if (item.state === 'sleeping') layout.move(item, 'waiting');
-    }
+    deliverEvent(view, event, target);
     return true;
   },
 });
@@ -176,68 +173,71 @@ export const sendEvent = rule({
 export const readSteps = rule({
   name: 'steps',
   query: true,
-  args: is.object({ queue: is.name, claim: claimRefShape }),
-  run(view, { queue, claim }): Recorded {
+  args: is.object({
+    queue: is.name,
+    claim: claimRefShape,
+    /** Leaves out the steps that ended up to this order. */
+    after: is.optional(is.count),
+  }),
+  needs: ({ after }) => ifGiven(after),
+  run(view, { queue, claim, after }): Recorded {
     const layout = openNativeQueue(view, 'read', queue, feature);
-    const journal = journalOf(layout, requireClaim(layout, claim));
-    return { steps: journal?.steps ?? [], lingerMs: journal?.lingerMs };
+    const item = requireClaim(layout, claim);
+    const { lingerMs, ended, lost } = journalOf(layout, item) ?? {};
+    const steps = stepsOf(layout, item, after || undefined).filter(({ order, failure }) =>
+      // A worker of release 0.3 would take a failure for a step that returned nothing.
+      after === undefined ? failure === undefined : order === undefined || order > after,
+    );
+    return { steps, lingerMs, ended, hasCrashed: lost?.isSettled === false };
   },
 });
 
-export function stepsOf(layout: RecordLayout, item: RecordItem): readonly Step[] {
-  return journalOf(layout, item)?.steps ?? [];
+/** Waits until a step has ended after the given order, or the claim has ended. */
+export const whenStepEnds = rule({
+  name: 'step-ended',
+  since: 'workflows',
+  query: true,
+  args: is.object({ queue: is.name, claim: claimRefShape, after: is.count }),
+  channel: ({ queue, claim }) => stepsChannel(queue, claim.id),
+  run(view, { queue, claim, after }): true | null {
+    const layout = openNativeQueue(view, 'read', queue, feature);
+    const item = layout.claimed(claim);
+    return item === undefined || (journalOf(layout, item)?.ended ?? 0) > after || null;
+  },
+});
+
+/** A result shares no object with a record. */
+export function copyOf(step: Step): Step {
+  const { by, child } = step;
+  return { ...step, by: by && storedInstance(by), child: child && { ...child } };
 }
 
-function journalOf({ view, name }: RecordLayout, item: RecordItem): Journal | undefined {
-  return item.hasSteps ? view.records.get(journalKey(name, item.id)) : undefined;
+export function noteProgress(journal: Journal, caught: number | undefined): void {
+  if (journal.lost !== undefined) journal.lost.isSettled = true;
+  if (caught !== undefined)
+    journal.caught = Math.max(journal.caught ?? 0, Math.min(caught, journal.ended));
 }
 
-function findStep(steps: readonly Step[], { kind, name, occurrence }: StepRef): Step | undefined {
-  return steps.find(
-    (step) => step.occurrence === occurrence && step.name === name && step.kind === kind,
-  );
-}
-
-/** @throws QuorateError `step-limit` */
-function checkRoom(
+/** Retires the superseded waits, takes back their events, and gives the wait the oldest stored one. */
+function startWait(
   layout: RecordLayout,
   item: RecordItem,
-  list: 'steps' | 'events',
-  size: number,
+  journal: Journal,
+  wait: Step,
+  supersedes: readonly number[],
 ): void {
-  const journal = journalOf(layout, item);
-  const id = toText(item.id);
-  if ((journal?.[list].length ?? 0) >= stepsMax) {
-    const text = `item "${id}" already has the maximum of ${stepsMax} ${list}: continue in a new item`;
-    throw new QuorateError('step-limit', text);
+  const { kind, name } = wait;
+  const { nowMs } = layout.view;
+  for (const occurrence of [...new Set(supersedes)].slice(-stepsMax).reverse()) {
+    if (occurrence >= wait.occurrence) continue;
+    const earlier = findStep(layout, item, { kind, name, occurrence }, true);
+    if (earlier === undefined || earlier.superseded) continue;
+    if (earlier.result !== undefined) journal.events.unshift({ name, value: earlier.result });
+    earlier.superseded = true;
+    earlier.endedMs ??= nowMs;
+    earlier.order = undefined;
+    earlier.result = undefined;
   }
-  if ((journal?.size ?? 0) + size > journalSizeMax) {
-    const text = `the step results and events of item "${id}" would exceed ${journalSizeMax} characters of JSON: store large data under a key and pass the key`;
-    throw new QuorateError('step-limit', text);
-  }
-}
-
-/** Opens the journal for a change, after ending the sleeps and waits whose time is up. */
-function editJournal(layout: RecordLayout, item: RecordItem, addedSize: number): Journal {
-  const { records, nowMs } = layout.view;
-  const key = journalKey(layout.name, item.id);
-  if (!item.hasSteps) records.set<Journal>(key, { steps: [], events: [], ended: 0, size: 0 });
-  item.hasSteps = true;
-  // A failed item's size is part of the retained total, and must stay what was added to it.
-  if (item.state !== 'failed') item.bytes += addedSize;
-  layout.touch(item);
-  const journal = records.edit<Journal>(key, addedSize);
-  journal.size += addedSize;
-  const due = journal.steps.filter(
-    ({ endedMs, wakeMs }) => endedMs === undefined && wakeMs !== undefined && wakeMs <= nowMs,
-  );
-  for (const step of due.sort((a, b) => a.wakeMs! - b.wakeMs!))
-    end(journal, step, step.wakeMs!, undefined);
-  return journal;
-}
-
-function end(journal: Journal, step: Step, atMs: number, result: string | undefined): void {
-  step.endedMs = atMs;
-  step.order = ++journal.ended;
-  step.result = result;
+  const early = journal.events.findIndex((event) => event.name === name);
+  if (early >= 0) endStep(journal, wait, nowMs, journal.events.splice(early, 1)[0]!.value);
 }

@@ -1,26 +1,39 @@
 /** The rules that workers use: claim items, report progress and end an attempt. */
 import { QuorateError } from '../../base/errors.ts';
 import { type ByteString, toText } from '../byte-string.ts';
-import { applyChanges, changesShape } from '../changes.ts';
+import { applyChanges, changesShape, featureOfChanges } from '../changes.ts';
 import * as is from '../shape.ts';
 import { type NativeView, rule } from '../view.ts';
-import { queuesOf } from './claims.ts';
+import { forgetWorker, noteWorker, queuesOf } from './claims.ts';
+import {
+  checkLength,
+  diagnosticLengthMax,
+  progressLengthMax,
+  resultLengthMax,
+  storedError,
+} from './item-texts.ts';
+import { editJournal, failureSizeMax } from './journal.ts';
 import { KeyLayout } from './key-layout.ts';
 import {
   type ClaimRef,
+  type ClaimRequest,
   claimRefShape,
   claimShape,
   failAttempt,
   type Grant,
+  hasAttemptsLeft,
   isolationOf,
+  isolations,
   noteCrash,
   policyShape,
   refundAttempt,
   timeoutMessage,
 } from './lifecycle.ts';
 import { openNativeQueue, openQueue } from './open-queue.ts';
+import { yieldToSuccessor } from './push.ts';
 import type { RecordItem } from './queue-state.ts';
 import { RecordLayout, timeoutOf } from './record-layout.ts';
+import { takeTurn } from './suspect-turns.ts';
 
 export interface Claimed {
   grants: Grant[];
@@ -30,6 +43,10 @@ export interface Claimed {
   isolation: number;
   /** Nothing else may start now. */
   drained: boolean;
+  /** Set if suspects are waiting and the worker takes turns: the isolation that the first one needs. */
+  suspects?: number | undefined;
+  /** The worker gets no regular items for now, so that a suspect can start. */
+  heldBack?: boolean;
   /** Key layout: when the first item, and the next unclaimed item, are due. */
   firstDueMs?: number | undefined;
   nextDueMs?: number | undefined;
@@ -37,35 +54,44 @@ export interface Claimed {
   cancelled?: number;
 }
 
+const timeoutDetails = '{"name":"QuorateError","code":"timeout"}';
 /** A claim takes one item of any size, or several up to this size. */
 const claimBytesMax = 512 * 1024;
 
 export const claimItems = rule({
   name: 'claim',
   args: claimShape,
+  needs({ policy, takesTurns }) {
+    if (policy.isWorkflow !== undefined) return 'workflows';
+    return takesTurns === undefined ? undefined : 'queue-controls';
+  },
   run(view, request): Claimed {
     const layout = openQueue(view, request.queue);
     view.requireLease(request.lease);
-    const claimed: Claimed = { grants: [], failed: [], isolation: 0, drained: false };
+    if (view.native) noteWorker(view, request.lease, request.queue);
+    const claimed: Claimed = { grants: [], failed: [], isolation: isolations.none, drained: false };
     for (let taken = 0, bytes = 0; taken < request.max; taken++) {
-      const item = layout.next(request);
+      const item =
+        request.takesTurns && layout instanceof RecordLayout
+          ? nextInTurn(layout, request, claimed)
+          : layout.next(request);
       claimed.drained = item === undefined;
       if (item === undefined) break;
       bytes += layout.sizeOf(item);
       if (taken > 0 && bytes > claimBytesMax) break;
-      if (item.attempts >= request.policy.attempts) {
+      if (!hasAttemptsLeft(item, request.policy)) {
         if (item.error === undefined) noteCrash(item);
         layout.fail(item);
-        claimed.failed.push({ id: item.id, error: item.error });
+        claimed.failed.push({ id: item.id, error: storedError(item.error) });
         continue;
       }
       const isolation = isolationOf(item);
-      if (isolation > 0 && claimed.grants.length > 0) break;
+      if (isolation > isolations.none && claimed.grants.length > 0) break;
       claimed.isolation = isolation;
       if (isolation > request.isolation) break;
       item.attempts++;
       claimed.grants.push(layout.start(item, request));
-      if (isolation > 0) break;
+      if (isolation > isolations.none) break;
     }
     if (layout instanceof KeyLayout) {
       claimed.firstDueMs = layout.firstDueMs;
@@ -79,14 +105,36 @@ export const claimItems = rule({
     const grants = claimed.grants.map(({ id, token }): Grant => {
       const item = layout.claimed({ id, token });
       if (item === undefined) return { id, token };
-      const { attempts: attempt, hasSteps, trace } = item;
+      const { attempts: attempt, attemptsMax, hasSteps, trace } = item;
       const blob = view.attach(layout.bodyOf(item)!);
       const leftMs = timeoutOf(item) - view.nowMs;
-      return { id, token, details: { attempt, blob, leftMs, hasSteps, trace } };
+      return { id, token, details: { attempt, attemptsMax, blob, leftMs, hasSteps, trace } };
     });
     return { ...claimed, grants, cancelled: layout.state.totals.cancelled };
   },
 });
+
+/** Also notes in `claimed` what the worker should wait for. */
+function nextInTurn(
+  layout: RecordLayout,
+  { lease, policy, isolation }: ClaimRequest,
+  claimed: Claimed,
+): RecordItem | undefined {
+  const suspect = layout.firstSuspect();
+  const regular = layout.nextRegular();
+  if (suspect === undefined || layout.state.settings.paused) return regular;
+  if (!hasAttemptsLeft(suspect, policy)) return suspect;
+  claimed.suspects = isolationOf(suspect);
+  if (claimed.grants.length > 0) return regular;
+  const turn = takeTurn(layout.view, layout.name, layout.state, {
+    lease,
+    isIdle: isolation >= claimed.suspects,
+    mayStart: layout.mayStart(suspect),
+    hasRegular: regular !== undefined,
+  });
+  claimed.heldBack = turn === 'wait';
+  return turn === 'suspect' ? suspect : turn === 'regular' ? regular : undefined;
+}
 
 /** Completes an item and commits the handler's writes. Returns false if the claim has ended. */
 export const completeItem = rule({
@@ -97,10 +145,12 @@ export const completeItem = rule({
     result: is.optional(is.text),
     changes: is.optional(changesShape),
   }),
+  needs: ({ changes }) => featureOfChanges(changes),
   run(view, { queue, claim, result, changes }, blobs): boolean {
     const layout = openQueue(view, queue);
     const item = layout.claimed(claim);
     if (item === undefined) return false;
+    checkLength(view, result, resultLengthMax);
     applyChanges(view, changes, blobs, true);
     layout.complete(item, result);
     return true;
@@ -116,13 +166,37 @@ export const failItem = rule({
     policy: policyShape,
     error: is.text,
     stack: is.optional(is.text),
+    errorDetails: is.optional(
+      (json): json is string => is.text(json) && json.length <= diagnosticLengthMax,
+    ),
     permanent: is.optional(is.flag),
     jitter: is.optional(is.finite),
+    /** The step that threw the error. */
+    step: is.optional(is.text),
+    /** JSON: what the item's parents throw. */
+    failure: is.optional(is.text),
   }),
-  run(view, failure): boolean {
-    const layout = openQueue(view, failure.queue);
-    const item = layout.claimed(failure.claim);
-    return item !== undefined && failAttempt(layout, item, failure.policy, failure);
+  needs({ policy, step, failure, errorDetails }) {
+    if ((policy.isWorkflow ?? step ?? failure) !== undefined) return 'workflows';
+    return errorDetails === undefined ? undefined : 'queue-controls';
+  },
+  run(view, args): boolean {
+    const layout = openQueue(view, args.queue);
+    const item = layout.claimed(args.claim) as RecordItem | undefined;
+    if (item === undefined) return false;
+    if (args.failure === undefined) {
+      const hasFailed = failAttempt(layout, item, args.policy, args);
+      yieldToSuccessor(layout, item);
+      return hasFailed;
+    }
+    checkLength(view, args.failure, failureSizeMax);
+    item.failure = args.failure;
+    item.failedStep = storedError(args.step);
+    const hasFailed = failAttempt(layout, item, args.policy, args);
+    item.failure = undefined;
+    if (!hasFailed) item.failedStep = undefined;
+    yieldToSuccessor(layout, item);
+    return hasFailed;
   },
 });
 
@@ -137,6 +211,7 @@ export const releaseItem = rule({
     refundAttempt(item);
     if (delayMs > 0) item.crashes = undefined;
     layout.requeue(item, delayMs);
+    yieldToSuccessor(layout, item as RecordItem);
     return null;
   },
 });
@@ -147,6 +222,7 @@ export const reportProgress = rule({
   run(view, { queue, claim, progress }): null {
     const layout = openNativeQueue(view, 'write', queue, 'run.progress()');
     const item = requireClaim(layout, claim);
+    checkLength(view, progress, progressLengthMax);
     item.progress = progress ?? item.progress;
     layout.renew(item);
     return null;
@@ -164,6 +240,17 @@ export const whenReady = rule({
     openNativeQueue(view, 'read', queue, 'long polls').next() === undefined ? null : true,
 });
 
+/** Like {@link whenReady}, for a worker whose turn it is not to run a suspect. */
+export const whenRegularReady = rule({
+  ...whenReady,
+  name: 'queue-regular-ready',
+  // Otherwise it would hide a suspect from the idle workers that wait behind it.
+  wakesOne: false,
+  since: 'queue-controls',
+  run: (view, queue): true | null =>
+    openNativeQueue(view, 'read', queue, 'long polls').nextRegular() === undefined ? null : true,
+});
+
 /** @throws QuorateError `lock-lost` */
 export function requireClaim(layout: RecordLayout, claim: ClaimRef): RecordItem {
   const item = layout.claimed(claim);
@@ -171,28 +258,46 @@ export function requireClaim(layout: RecordLayout, claim: ClaimRef): RecordItem 
   throw new QuorateError(
     'lock-lost',
     `this worker no longer holds item "${toText(claim.id)}": it was cancelled, timed out or lost with the session`,
-    { details: { cancelled: (layout.find(claim.id)?.state ?? 'cancelled') === 'cancelled' } },
+    { details: { cancelled: layout.wasCancelled(claim) } },
   );
 }
 
 /** A delay, a sleep or a visibility timeout has ended. */
 export function onItemTimer(view: NativeView, subject: ByteString): void {
-  const [queue, id] = subject.split('/');
+  const [queue, ...id] = subject.split('/');
   const layout = RecordLayout.of(view, queue!);
-  const item = layout.get('waiting', id!)!;
-  if (item.claim === undefined) return layout.move(item, 'waiting');
+  // Release 0.3 could migrate an item whose id has a slash.
+  const item = layout.get('waiting', view.has('store-guards') ? id.join('/') : id[0]!)!;
+  // It could also overwrite an item with another of the same id, which left the timer behind.
+  if (item === undefined && view.has('store-guards')) return;
+  if (item.claim === undefined) return layout.wake(item);
+  if (layout.renewAfterDowntime(item)) return;
   const { policy } = item.claim;
-  failAttempt(layout, item, policy, { error: timeoutMessage(policy) });
+  const errorDetails = view.has('queue-controls') ? timeoutDetails : undefined;
+  failAttempt(layout, item, policy, { error: timeoutMessage(policy), errorDetails });
+  yieldToSuccessor(layout, item);
 }
 
 /** Returns the items of an expired or revoked session to their queues. */
 export function onSessionEnd(view: NativeView, lease: string): void {
+  forgetWorker(view, lease);
   for (const queue of queuesOf(view, lease)) {
     const layout = RecordLayout.of(view, queue);
     for (const item of layout.running()) {
       if (item.claim!.lease !== lease) continue;
+      if (item.claim!.policy.isWorkflow) noteLostRun(layout, item);
       noteCrash(item);
       layout.requeue(item, 0);
     }
   }
+}
+
+/**
+ * The next run counts the crash against the step that was running. Only a crash that follows another,
+ * with no step in between, uses an attempt of the item.
+ */
+function noteLostRun(layout: RecordLayout, item: RecordItem): void {
+  const journal = editJournal(layout, item);
+  if (journal.lost?.isSettled !== false) refundAttempt(item);
+  journal.lost = { token: item.claim!.token, isSettled: false };
 }

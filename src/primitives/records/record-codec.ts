@@ -1,5 +1,8 @@
 /** A record's bytes: a line of JSON, optionally followed by a newline and a binary body. */
+
 import { ByteSlab } from '../../base/byte-slab.ts';
+import { stringifyJson } from '../../base/json.ts';
+import { isolate } from '../../base/prototypes.ts';
 
 const newline = 10;
 const encoder = new TextEncoder();
@@ -13,7 +16,7 @@ export function encodeRecord(
   value: unknown,
   body?: Uint8Array | readonly (Uint8Array | undefined)[],
 ): Uint8Array {
-  const json = JSON.stringify(value);
+  const json = stringifyJson(value);
   const line =
     3 * json.length <= scratch.length
       ? scratch.subarray(0, encoder.encodeInto(json, scratch).written)
@@ -38,8 +41,9 @@ export function decodeRecord(bytes: Uint8Array): { value: unknown; body: Uint8Ar
   const line = decoder.decode(end < 0 ? bytes : bytes.subarray(0, end));
   const body = end < 0 ? undefined : bytes.subarray(end + 1);
   try {
-    return { value: JSON.parse(line), body };
-  } catch {
+    return { value: isolate(JSON.parse(line)), body };
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
     return { value: line, body };
   }
 }

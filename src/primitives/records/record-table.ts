@@ -1,10 +1,12 @@
 /**
- * Records in the ordered store, beside the revisioned keys. This is a data format.
+ * Records in the ordered store, next to the revisioned keys. This is a data format.
  *
- * A row's key is a prefix byte and the record's key. A key too long for the store is cut and gets a
- * checksum of the rest; that row holds a list of (rest, value) pairs, so collisions are harmless.
+ * A row's key is a prefix byte and the record's key. A key too long for the store is truncated and
+ * gets a checksum of the rest; that row holds a list of (rest, value) pairs, so collisions are
+ * harmless.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
+import { ByteSlab } from '../../base/byte-slab.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { recordPrefix } from '../../mvcc/layout.ts';
@@ -13,6 +15,8 @@ import type { StoreEditor } from '../../storage/staged-layer.ts';
 import { type ByteString, sortable, toBytes } from '../byte-string.ts';
 
 const shortKeyBytesMax = 1_800;
+/** The layer holds thousands of row keys, and one with its own buffer is three objects to collect. */
+const slab = new ByteSlab();
 
 export function readRow(store: StoreView, key: ByteString): Uint8Array | undefined {
   const row = store.get(rowKey(key));
@@ -51,7 +55,8 @@ export function* scanRows(
 }
 
 function prefixed(key: ByteString): Uint8Array {
-  const bytes = toBytes(key, 1);
+  const bytes = slab.take(1 + key.length);
+  for (let at = 0; at < key.length; at++) bytes[1 + at] = key.charCodeAt(at);
   bytes[0] = recordPrefix;
   return bytes;
 }

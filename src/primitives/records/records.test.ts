@@ -82,3 +82,26 @@ it('encodes long text, and decodes lines that are not JSON', () => {
   expect(decodeRecord(encodeRecord(value))).toEqual({ value });
   expect(decodeRecord(Uint8Array.of(10, 1))).toEqual({ value: '', body: Uint8Array.of(1) });
 });
+
+it.each([
+  ['changes', 400_000, 1e9],
+  ['a full cache', 800_000, 400_000],
+])('writes back %s in slices that outpace new changes', (_, dirtyBytes, generationBytes) => {
+  const { store, records } = open(dirtyBytes, generationBytes);
+  const put = vi.spyOn(store, 'put');
+  let most = 0;
+  for (let round = 0; round < 1_000; round++) {
+    for (let at = 0; at < 10; at++) records.set(`${round}/${at}`, round);
+    records.increment('hot');
+    const before = put.mock.calls.length;
+    records.trim();
+    most = Math.max(most, put.mock.calls.length - before);
+  }
+  expect(most).toBeLessThan(100);
+  expect(put.mock.calls.length).toBeGreaterThan(7_000);
+  expect(put.mock.calls.length).toBeLessThan(10_050);
+  while (records.saveSome());
+  records.reset();
+  for (let round = 0; round < 1_000; round++) expect(records.get(`${round}/9`)).toBe(round);
+  expect(records.get('hot')).toBe(1_000);
+});

@@ -4,7 +4,11 @@
  * Records are cached as objects and written back in bulk, so a counter that changes a thousand times
  * between two flushes is encoded once. Replicas flush and evict at different times, so a value must
  * mean the same after a JSON round trip, and every change goes through `set` or `edit`.
+ *
+ * Write-back runs in slices, oldest change first. The store may hold any mix of old and new records
+ * in between, so it may be flushed or snapshotted only right after `save`.
  */
+import { arePrototypesExtended, isolate } from '../../base/prototypes.ts';
 import type { LayeredStore } from '../../storage/layered-store.ts';
 import type { ByteString } from '../byte-string.ts';
 import { decodeRecord, encodeRecord } from './record-codec.ts';
@@ -31,22 +35,42 @@ export interface RecordLimits {
 
 const defaultLimits: RecordLimits = { dirtyBytes: 3 * 2 ** 20, generationBytes: 8 * 2 ** 20 };
 const overheadBytes = 160;
+/** The smallest slice is this fraction of `dirtyBytes`: by default 8 KiB, or about 40 records. */
+const slicesMax = 384;
+/** A slice also writes this multiple of the growth since the last one, so write-back always ends. */
+const paceFactor = 3;
 
 /** A value that keeps its body in parts, so that it can change one without copying the others. */
 export abstract class Composite {
   readonly parts: (Uint8Array | undefined)[] = [];
+  /** Applies `isolate` to the objects that it holds. */
+  abstract isolate(): void;
+}
+
+/** On every access, because a cached record may be older than an addition to `Object.prototype`. */
+function isolated<Value>(value: Value): Value {
+  if (!arePrototypesExtended()) return value;
+  if (value instanceof Composite) value.isolate();
+  return isolate(value);
 }
 
 export class Records {
   /** Counts changes. Replicas that applied the same commands count the same. */
   changes = 0;
+  /** Counts the records written back. It differs between replicas. */
+  writes = 0;
   readonly #store: LayeredStore;
   readonly #limits: RecordLimits;
   #young = new Map<ByteString, Cached>();
   #old = new Map<ByteString, Cached>();
   #youngBytes = 0;
   #dirty: Cached[] = [];
+  /** How many records at the start of `#dirty` are written. */
+  #written = 0;
   #dirtyBytes = 0;
+  /** The bytes that became dirty since the last slice or `trim`. */
+  #grownBytes = 0;
+  #isTrimming = false;
 
   constructor(store: LayeredStore, limits: RecordLimits = defaultLimits) {
     this.#store = store;
@@ -55,7 +79,7 @@ export class Records {
 
   /** Do not modify the result without calling {@link Records.edit}. */
   get<Value>(key: ByteString): Value | undefined {
-    return this.#load(key).value as Value | undefined;
+    return isolated(this.#load(key).value) as Value | undefined;
   }
 
   body(key: ByteString): Uint8Array | undefined {
@@ -66,7 +90,7 @@ export class Records {
   edit<Value>(key: ByteString, addedBytes = 0): Value {
     const cached = this.#load(key);
     this.#changed(cached, addedBytes);
-    return cached.value as Value;
+    return isolated(cached.value) as Value;
   }
 
   /** Takes ownership of `value` and `body`. */
@@ -84,7 +108,7 @@ export class Records {
     const cached = this.#load(key);
     cached.value = value;
     cached.body = undefined;
-    return value;
+    return isolated(value);
   }
 
   delete(key: ByteString): void {
@@ -96,30 +120,41 @@ export class Records {
     return this.set(key, (this.get<number>(key) ?? 0) + 1);
   }
 
-  /** Writes all changes to the store. Call it between commands, and before a flush or snapshot. */
-  save(): void {
-    for (const cached of this.#dirty) {
-      const { key, value } = cached;
-      const body = value instanceof Composite ? value.parts : cached.body;
-      const bytes = value === undefined ? undefined : encodeRecord(value, body);
-      if (bytes !== undefined || cached.maybeStored) writeRow(this.#store, key, bytes);
-      if (bytes === undefined) this.#young.delete(key);
-      cached.dirty = false;
-      cached.maybeStored = bytes !== undefined;
-      const size = overheadBytes + key.length + (bytes?.length ?? 0);
-      this.#youngBytes += size - cached.bytes;
-      cached.bytes = size;
-    }
-    this.#dirty = [];
-    this.#dirtyBytes = 0;
-    this.#store.commit();
+  /** Whether any change has not reached the store. */
+  get isDirty(): boolean {
+    return this.#dirty.length > 0;
   }
 
-  /** Keeps memory bounded. Call it between commands. */
-  trim(): void {
+  /** Writes all changes to the store. Call it between commands, and before a flush or snapshot. */
+  save(): void {
+    this.#writeBack(Number.POSITIVE_INFINITY);
+  }
+
+  /** Writes a slice of the changes, between commands. Returns whether any are left. */
+  saveSome(): boolean {
+    this.#writeBack(this.#limits.dirtyBytes / slicesMax);
+    return this.isDirty;
+  }
+
+  /**
+   * Keeps memory bounded. Call it between commands.
+   * @param isRead any number of reads can share a turn, so they write back only what they must
+   */
+  trim(isRead = false): void {
     const isFull = this.#youngBytes > this.#limits.generationBytes;
-    if (isFull || this.#dirtyBytes > this.#limits.dirtyBytes) this.save();
-    if (!isFull) return;
+    this.#isTrimming ||= isFull || this.#dirtyBytes > this.#limits.dirtyBytes;
+    if (!this.#isTrimming) {
+      // A write-back that `saveSome` began must still outpace this growth.
+      if (this.#written === 0) this.#grownBytes = 0;
+      return;
+    }
+    // Reads can fill the cache faster than small slices end the write-back.
+    const excess = Math.max(0, this.#youngBytes / this.#limits.generationBytes - 1.25);
+    this.#writeBack(
+      this.#limits.dirtyBytes * ((isRead && excess === 0 ? 0 : 1 / slicesMax) + excess / 8),
+    );
+    // Dirty records must stay in the young generation.
+    if (this.isDirty || !isFull) return;
     this.#old = this.#young;
     this.#young = new Map();
     this.#youngBytes = 0;
@@ -129,16 +164,52 @@ export class Records {
   reset(): void {
     this.#young = new Map();
     this.#old = new Map();
-    this.#dirty = [];
     this.#youngBytes = 0;
+    this.#markClean();
+  }
+
+  #writeBack(sliceBytes: number): void {
+    const dirty = this.#dirty;
+    // A record's size is only an estimate until it is encoded, so the two are counted separately.
+    const dirtyBytesMax = this.#dirtyBytes - paceFactor * this.#grownBytes;
+    let bytes = 0;
+    while (this.#written < dirty.length && (bytes < sliceBytes || this.#dirtyBytes > dirtyBytesMax))
+      bytes += this.#write(dirty[this.#written++]!);
+    this.#grownBytes = 0;
+    if (this.#written === dirty.length) this.#markClean();
+    this.#store.commit();
+  }
+
+  /** Returns the record's size. */
+  #write(cached: Cached): number {
+    const { key, value } = cached;
+    const body = value instanceof Composite ? value.parts : cached.body;
+    const bytes = value === undefined ? undefined : encodeRecord(value, body);
+    if (bytes !== undefined || cached.maybeStored) writeRow(this.#store, key, bytes);
+    if (bytes === undefined) this.#young.delete(key);
+    this.writes++;
+    cached.dirty = false;
+    cached.maybeStored = bytes !== undefined;
+    const size = overheadBytes + key.length + (bytes?.length ?? 0);
+    this.#dirtyBytes -= cached.bytes;
+    this.#youngBytes += size - cached.bytes;
+    cached.bytes = size;
+    return size;
+  }
+
+  #markClean(): void {
+    this.#dirty = [];
+    this.#written = 0;
     this.#dirtyBytes = 0;
+    this.#grownBytes = 0;
+    this.#isTrimming = false;
   }
 
   #replace<Value>(cached: Cached, value: Value, body: Uint8Array | undefined): Value {
     this.#changed(cached, (body?.length ?? 0) - (cached.body?.length ?? 0));
     cached.value = value;
     cached.body = body;
-    return value;
+    return isolated(value);
   }
 
   #changed(cached: Cached, addedBytes: number): void {
@@ -147,7 +218,9 @@ export class Records {
       cached.dirty = true;
       this.#dirty.push(cached);
       this.#dirtyBytes += cached.bytes;
+      this.#grownBytes += cached.bytes;
     }
+    if (addedBytes > 0) this.#grownBytes += addedBytes;
     cached.bytes += addedBytes;
     this.#dirtyBytes += addedBytes;
     this.#youngBytes += addedBytes;

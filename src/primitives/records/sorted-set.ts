@@ -54,10 +54,11 @@ export class SortedSet {
     return found;
   }
 
-  add(entry: string): void {
+  /** @param leafKeysMax part of the replicated state: it decides when a page is split */
+  add(entry: string, leafKeysMax = pageKeysMax): void {
     const records = this.#records;
     const root = records.get<Page>(this.#root) ?? records.set<Page>(this.#root, { keys: [] });
-    const split = this.#insert(this.#root, root, entry);
+    const split = this.#insert(this.#root, root, entry, leafKeysMax);
     if (split === undefined) return;
     records.set<Page>(this.#root, {
       keys: [split.bound],
@@ -102,11 +103,17 @@ export class SortedSet {
     key: ByteString,
     { keys, children }: Page,
     entry: string,
+    leafKeysMax: number,
   ): { bound: string; right: ByteString } | undefined {
     const at = upperBound(keys, entry);
     let added = entry;
     if (children !== undefined) {
-      const split = this.#insert(children[at]!, this.#records.get(children[at]!)!, entry);
+      const split = this.#insert(
+        children[at]!,
+        this.#records.get(children[at]!)!,
+        entry,
+        leafKeysMax,
+      );
       if (split === undefined) return undefined;
       children.splice(at + 1, 0, split.right);
       added = split.bound;
@@ -114,9 +121,10 @@ export class SortedSet {
     this.#records.edit(key, added.length);
     if (at === keys.length) keys.push(added);
     else keys.splice(at, 0, added);
-    if (keys.length <= pageKeysMax) return undefined;
+    const keysMax = children === undefined ? leafKeysMax : pageKeysMax;
+    if (keys.length <= keysMax) return undefined;
     // Most entries arrive in order. Splitting near the end keeps those pages nearly full.
-    const middle = at === pageKeysMax ? pageKeysMax - 8 : pageKeysMax / 2;
+    const middle = at === keysMax ? keysMax - keysMax / 8 : keysMax / 2;
     const right: Page = { keys: keys.splice(middle), children: children?.splice(middle + 1) };
     const bound = children === undefined ? right.keys[0]! : right.keys.shift()!;
     return { bound, right: this.#allocate(right) };

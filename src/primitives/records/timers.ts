@@ -6,11 +6,16 @@ import { SortedSet } from './sorted-set.ts';
 /** The letters are stored. */
 export const timerKinds = {
   key: 'k',
+  longKey: 'K',
   limit: 'l',
   item: 'i',
+  dueItem: 'd',
+  orphan: 'o',
   claims: 'c',
   queue: 'q',
   topic: 't',
+  ticket: 'w',
+  notices: 'n',
 } as const;
 export type TimerKind = (typeof timerKinds)[keyof typeof timerKinds];
 

@@ -4,14 +4,14 @@
  *     transition byte · count · (step byte · member)… · context to the end
  *
  * The empty change, which leaves a joint configuration, takes no bytes, so that no quota can
- * refuse it.
+ * reject it.
  */
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { ChangeStep, ConfigurationChange, Transition } from '../configuration.ts';
 import { emptyBytes } from '../entry.ts';
 
-// Positions in these lists are the wire's numbers: only ever append.
+// The indexes in these lists are wire values: only append to them.
 const transitions: readonly Transition[] = ['auto', 'joint-implicit', 'joint-explicit', 'forced'];
 const stepTypes: readonly ChangeStep['type'][] = [
   'add-voter',

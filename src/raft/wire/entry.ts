@@ -11,14 +11,14 @@ import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { type Entry, type EntryType, emptyBytes, type Proposal } from '../entry.ts';
 
-// The wire's numbers, which never change. 0 is left out, for zeroed bytes are no entry.
+// Wire values, which must never change. 0 is unused so that zeroed bytes are not a valid entry.
 const NORMAL = 1;
 const CONFIGURATION = 2;
 
-/** What an entry takes beside its data, at most: a byte and three numbers. */
+/** The maximum header size of an entry: one byte and three numbers. */
 const HEAD_BYTES_MAX = 25;
 
-/** The least that a proposal takes. */
+/** The minimum encoded size of a proposal. */
 const PROPOSAL_BYTES_MIN = 2;
 
 /** An entry read from bytes. */
@@ -41,18 +41,18 @@ class ReadEntry implements Entry {
     this.#end = reader.offset;
   }
 
-  /** Where an entry stands that was read, or undefined for one made here. */
+  /** Returns a decoded entry's original bytes, or undefined for a locally created entry. */
   static encoded(entry: Entry): Uint8Array | undefined {
     return #source in entry ? entry.#source.subarray(entry.#start, entry.#end) : undefined;
   }
 
-  /** Whether `next` stands right behind `entry` in the same bytes. */
+  /** Whether `next` directly follows `entry` in the same buffer. */
   static areAdjacent(entry: Entry, next: Entry): boolean {
     if (!(#source in entry) || !(#source in next)) return false;
     return entry.#source === next.#source && entry.#end === next.#start;
   }
 
-  /** The bytes from one entry to another, which were read from the same. */
+  /** Returns the bytes from `first` through `last`, which must share a buffer. */
   static span(first: Entry, last: Entry): Uint8Array | undefined {
     if (!(#source in first) || !(#source in last)) return undefined;
     return first.#source.subarray(first.#start, last.#end);
@@ -97,7 +97,7 @@ export function decodeEntries(section: Uint8Array): Entry[] {
   return entries;
 }
 
-/** Proposals, which have no place in a log yet: count · (type byte · length · data)… */
+/** Writes proposals, which have no term or index: count · (type byte · length · data)… */
 export function writeProposals(writer: ByteWriter, proposals: readonly Proposal[]): void {
   writer.number(proposals.length);
   for (const { type, data } of proposals) {

@@ -27,8 +27,8 @@ const configuration = {
 const candidacy = { lastIndex: 7, lastTerm: 299, transfer: true, priority: 1, incarnation: large };
 
 /**
- * One message of each type and what it is on the wire. The format is stable: a line may be added
- * here, never changed.
+ * One message of each type with its encoding. The format is stable: add lines here, but never
+ * change them.
  */
 const golden: { readonly [Type in MessageType]: [Message & { type: Type }, string] } = {
   append: [
@@ -81,12 +81,12 @@ const golden: { readonly [Type in MessageType]: [Message & { type: Type }, strin
 const examples = Object.values(golden).map(([message]) => message as Message);
 
 describe.each(Object.entries(golden))('%s', (_, [message, wire]) => {
-  it('has the bytes that it always had', () => {
+  it('has a stable encoding', () => {
     expect(hex(encodeMessage(message))).toBe(wire);
     expect(decodeMessage(unhex(wire))).toEqual(message);
   });
 
-  it('is refused wherever it is cut off, and with anything behind it', () => {
+  it('is rejected if truncated or followed by extra bytes', () => {
     const whole = encodeMessage(message);
     for (let length = 0; length < whole.length; length++) {
       expect(() => decodeMessage(whole.subarray(0, length))).toThrow(QuorateError);
@@ -96,7 +96,7 @@ describe.each(Object.entries(golden))('%s', (_, [message, wire]) => {
     );
   });
 
-  it('is refused, or another message, with any byte changed', () => {
+  it('is rejected or decodes differently if any byte changes', () => {
     const whole = encodeMessage(message);
     for (let at = 0; at < whole.length; at++) {
       for (const flipped of [1, 2, 4, 8, 16, 32, 64, 128, 255]) {
@@ -108,7 +108,7 @@ describe.each(Object.entries(golden))('%s', (_, [message, wire]) => {
   });
 });
 
-/** What can be read is written back as the same bytes, so that nothing is read in two ways. */
+/** Anything that decodes must re-encode to the same bytes, so that the encoding is canonical. */
 function expectMessageOrRefusal(input: Uint8Array): void {
   let message: Message;
   try {
@@ -225,7 +225,7 @@ function voteReplies<Type extends 'vote-reply' | 'pre-vote-reply'>(type: Type) {
 
 const anyMessage: fc.Arbitrary<Message> = fc.oneof(...Object.values(messages));
 
-it('reads every message that it writes, many in one buffer', () => {
+it('round-trips many messages in one buffer', () => {
   const property = fc.property(fc.array(anyMessage, { maxLength: 8 }), (all) => {
     const writer = new ByteWriter(1);
     const messageWriter = new MessageWriter();
@@ -237,11 +237,11 @@ it('reads every message that it writes, many in one buffer', () => {
   fc.assert(property, { numRuns: 300 });
 });
 
-it('makes a message or a refusal of whatever bytes', () => {
+it('decodes or rejects arbitrary bytes', () => {
   const start = fc.constantFrom(...examples).map((message) => encodeMessage(message));
   const input = fc.oneof(
     fc.uint8Array({ maxLength: 60 }),
-    // A known type with nonsense behind it.
+    // A known type followed by random bytes.
     fc
       .tuple(fc.integer({ min: 1, max: 16 }), fc.uint8Array({ maxLength: 60 }))
       .map(([type, rest]) => Uint8Array.from([type, ...rest])),
@@ -267,7 +267,7 @@ it.each([
   ['an unknown type', '00'],
   ['an unknown version of snapshots', '090102ac0202'],
   ['an unknown type of entry', '010102ac0206010504' + '00010100'],
-])('refuses %s, and takes no memory for it', (_, wire) => {
+])('rejects %s without allocating for it', (_, wire) => {
   expect(() => decodeMessage(unhex(wire))).toThrow(
     expect.objectContaining({ code: 'malformed-message' }),
   );
@@ -279,7 +279,7 @@ it('copies no data when reading, and encodes no entry twice', () => {
   if (read.type !== 'append') throw new Error(read.type);
   expect(read.entries[0]!.data.buffer).toBe(wire.buffer);
   const writer = new MessageWriter();
-  // What was read stands in one piece already; what was made here is encoded once for all.
+  // Decoded entries are already contiguous; locally created ones are encoded only once.
   expect(writer.entries(read.entries).buffer).toBe(wire.buffer);
   expect(writer.entries(entries)).toBe(writer.entries([...entries]));
   expect(hex(writer.entries(entries))).toBe(hex(writer.entries(read.entries)));

@@ -26,7 +26,7 @@ interface Codec<Type extends MessageType> {
   read(reader: ByteReader, envelope: Envelope): MessageOf<Type>;
 }
 
-/** For messages that have nothing to say but their type. */
+/** A codec for messages that have no fields besides the envelope. */
 function bare<Type extends 'timeout-now'>(number: number, type: Type): Codec<Type> {
   return { number, write() {}, read: (_, envelope) => ({ type, ...envelope }) as MessageOf<Type> };
 }
@@ -186,18 +186,18 @@ const codecs: { readonly [Type in MessageType]: Codec<Type> } = {
   },
 };
 
-/** Stands before the type byte of a message whose sender must not be counted. */
+/** Precedes the type byte if the sender is suspect; see recovering.ts. */
 const SUSPECT = 17;
 
-/** Tables by type name and by number; the compiler cannot see through either index. */
+/** Erases the message type, which the compiler cannot track through a table lookup. */
 type AnyCodec = Codec<MessageType>;
 const byNumber: (AnyCodec | undefined)[] = [];
 for (const codec of Object.values(codecs)) byNumber[codec.number] = codec as unknown as AnyCodec;
 
-/** Sections that are remembered: followers of one group differ little in what they are sent. */
+/** The cache size. It is small because a group's followers mostly receive the same entries. */
 const SECTIONS_MAX = 4;
 
-/** Encoded runs of entries, the latest few. */
+/** A cache of the most recently encoded runs of entries. */
 class Sections {
   readonly #latest: { readonly first: Entry; readonly last: Entry; readonly bytes: Uint8Array }[] =
     [];
@@ -206,7 +206,7 @@ class Sections {
     const first = entries[0];
     const last = entries[entries.length - 1];
     if (first === undefined || last === undefined) return encodeEntries(entries);
-    // Two entries of one log have the same ones between them (log matching, §5.3).
+    // Equal first and last entries imply equal entries in between (log matching, §5.3).
     const known = this.#latest.find((section) => section.first === first && section.last === last);
     if (known !== undefined) return known.bytes;
     const bytes = encodeEntries(entries);

@@ -10,12 +10,12 @@ const head = {
 };
 const wire = '0103ac0203010203' + '00' + '01808080808020' + '00' + '00';
 
-it('has the bytes that it always had', () => {
+it('has a stable encoding', () => {
   expect(Buffer.from(encodeSnapshotHead(head)).toString('hex')).toBe(wire);
   expect(decodeSnapshotHead(Uint8Array.from(Buffer.from(wire, 'hex')))).toEqual(head);
 });
 
-it('is refused cut off, with anything behind it, and in a version not known', () => {
+it('rejects truncated input, trailing bytes and unknown versions', () => {
   const whole = encodeSnapshotHead(head);
   for (let length = 0; length < whole.length; length++) {
     expect(() => decodeSnapshotHead(whole.subarray(0, length))).toThrow(QuorateError);

@@ -19,7 +19,7 @@ export interface FrontRules {
   readonly origins: readonly string[];
 }
 
-/** Why a request must not be answered; undefined if it may be. */
+/** The reason to reject a request, or undefined if it is allowed. */
 export function refusalOf({ request }: HttpExchange, rules: FrontRules): string | undefined {
   const { headers, authority, path } = request;
   const origin = single(headers.origin);
@@ -36,7 +36,7 @@ export function refusalOf({ request }: HttpExchange, rules: FrontRules): string 
   return undefined;
 }
 
-/** gRPC's clients name whatever they like, and no page can pass for one. */
+/** gRPC clients may send any host name, and a web page cannot impersonate one. */
 function speaksGrpc({ version, headers }: HttpExchange['request']): boolean {
   return (
     version === 2 && (single(headers['content-type'])?.startsWith('application/grpc') ?? false)
@@ -45,7 +45,7 @@ function speaksGrpc({ version, headers }: HttpExchange['request']): boolean {
 
 function isKnownOrigin(origin: string, authority: string, rules: FrontRules): boolean {
   if (rules.origins.includes('*') || rules.origins.includes(origin)) return true;
-  // A page that this server gave out itself.
+  // A same-origin request.
   const match = /^https?:\/\/(.+)$/.exec(origin);
   return match !== null && match[1] === authority && isKnownAuthority(authority, rules);
 }
@@ -70,7 +70,7 @@ function single(value: HttpHeaders[string]): string | undefined {
   return typeof value === 'string' ? value : value?.join(', ');
 }
 
-/** Fields of every answer that is not gRPC. */
+/** Headers of every non-gRPC response. */
 export const answerHeaders = {
   'x-content-type-options': 'nosniff',
   'cache-control': 'no-store',
@@ -79,10 +79,12 @@ export const answerHeaders = {
 
 const encoder = new TextEncoder();
 
-/** A body that nobody wants is read so far, so that its client hears the answer behind it. */
+/** The most bytes of an unused body to drain, so that the client can read the response. */
 const unwantedBytesMax = 65_536;
 
-/** Answers a request whose body says nothing: once it is whole, and so known to be a sound one. */
+/**
+ * Discards the request body, and responds once the request is complete and thus known to be valid.
+ */
 export function answerWhenWhole(exchange: HttpExchange, answer: () => void): void {
   let bytes = 0;
   let answered = false;
@@ -102,7 +104,7 @@ export function answerWhenWhole(exchange: HttpExchange, answer: () => void): voi
   });
 }
 
-/** Answers with a text. */
+/** Sends a text response. */
 export function answerText(
   exchange: HttpExchange,
   status: number,

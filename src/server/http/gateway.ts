@@ -23,15 +23,15 @@ import { RequestBody } from './request-body.ts';
 
 type AnyMessage = MessageShape<DescMessage>;
 
-/** What the gateway shares among its calls. */
+/** State shared by all gateway calls. */
 export interface GatewayHost {
-  /** The most that the body of a request may have. */
+  /** The maximum size of a request body. */
   readonly bodyBytesMax: number;
   readonly statusOfError: (error: unknown) => Status;
   readonly clock: Pick<Clock, 'after' | 'endOfTurn'>;
-  /** What bodies take that are not whole yet, on all connections. */
+  /** The memory budget for incomplete request bodies, across all connections. */
   readonly unfinished: MemoryBudget;
-  /** What large answers take that have not left yet. */
+  /** The memory budget for large unsent responses. */
   readonly unsent: MemoryBudget;
 }
 
@@ -58,14 +58,15 @@ const httpStatuses: Readonly<Record<number, number>> = {
 const json = { 'content-type': 'application/json', 'x-content-type-options': 'nosniff' } as const;
 const encoder = new TextEncoder();
 
-/** Answers one exchange by calling a method. */
+/** Handles an HTTP request by calling a service method. */
 export function answerByGateway(
   exchange: HttpExchange,
   served: ServedMethod,
   host: GatewayHost,
 ): void {
   const { headers } = exchange.request;
-  // Pages cannot set fields of a WebSocket: they offer their token as a protocol, `Bearer, TOKEN`.
+  // Browsers cannot set WebSocket headers, so they send the token as a subprotocol: `Bearer,
+  // TOKEN`.
   const offered = /^Bearer\s*,\s*(.+)$/.exec(String(headers['sec-websocket-protocol'] ?? ''));
   const metadata = metadataOf(headers);
   if (offered !== null) metadata.authorization = `Bearer ${offered[1]}`;
@@ -74,7 +75,7 @@ export function answerByGateway(
   new GatewayCall(socket ?? exchange, served, facts).start();
 }
 
-/** Fields of HTTP that matter to methods; `Grpc-Metadata-…` is how others are passed on. */
+/** Converts HTTP headers to call metadata. Custom metadata uses the `Grpc-Metadata-` prefix. */
 function metadataOf(headers: HttpHeaders): Record<string, string> {
   const metadata: Record<string, string> = Object.create(null);
   const { authorization, token } = headers;
@@ -88,10 +89,10 @@ function metadataOf(headers: HttpHeaders): Record<string, string> {
   return metadata;
 }
 
-/** What the gateway knows of one call beside its exchange. */
+/** The context of one gateway call. */
 interface CallFacts extends GatewayHost {
   readonly metadata: Metadata;
-  /** Whether requests come as messages of a WebSocket, one after the other. */
+  /** Whether requests arrive as WebSocket messages. */
   readonly isSocket: boolean;
 }
 
@@ -99,7 +100,7 @@ class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
   readonly path: string;
   readonly metadata: Metadata;
   readonly remote: Address;
-  /** The client's certificate never counts here: its name is no user's of the gateway. */
+  /** The gateway never authenticates users by client certificate. */
   readonly certificate = null;
   readonly #exchange: HttpExchange;
   readonly #served: ServedMethod;
@@ -123,9 +124,9 @@ class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
     const { origin } = exchange.request.headers;
     this.#headers = {
       ...json,
-      // Proxies such as nginx would hold back what a stream tells until there is much of it.
+      // Otherwise proxies such as nginx would buffer streamed responses.
       ...(served.kind === 'stream' ? { 'x-accel-buffering': 'no' } : {}),
-      // Foreign origins do not get here: this one is known.
+      // Disallowed origins were rejected earlier.
       ...(origin === undefined ? {} : { 'access-control-allow-origin': origin, vary: 'origin' }),
     };
     this.#body = new RequestBody({
@@ -166,7 +167,7 @@ class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
     });
   }
 
-  /** Large answers have no room, and this one has been on its way for longest. */
+  /** The budget for large responses is exceeded, and this one has been stalled longest. */
   onEvicted(): void {
     this.#exchange.reset('calm');
   }
@@ -233,7 +234,7 @@ class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
     try {
       this.#handler ??= served.handler(this);
       for (const request of requests) this.#handler.received(request);
-      // The body is whole, and yet the client listens on: a watch lives on its answers.
+      // The request body has ended, but a watch keeps streaming responses.
       const isOver = !this.#host.isSocket && this.path.endsWith('/LeaseKeepAlive');
       if (takesOne || isOver) this.#handler.ended();
     } catch (error) {
@@ -241,7 +242,7 @@ class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
     }
   }
 
-  /** One request, or a line for each where the method takes several. */
+  /** Parses one request, or one per line for a client-streaming method. */
   #requests(): AnyMessage[] {
     const text = this.#body.text();
     const { input, methodKind } = this.#served.description;
@@ -251,7 +252,7 @@ class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
       return lines.map((line) => messageFromText(input, line));
     } catch (error) {
       if (lines.length < 2) throw error;
-      // One request, written over several lines.
+      // A single request that spans several lines.
       return [messageFromText(input, text)];
     }
   }
@@ -265,12 +266,12 @@ class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
   }
 }
 
-/** A refusal: `code` and `message`, and `error`, which clients of etcd before 3.6 look at. */
+/** An error body: `code` and `message`, plus `error` for clients of etcd before 3.6. */
 export function refusalText({ code, message }: Status): string {
   return JSON.stringify({ error: message, code, message });
 }
 
-/** How a stream ends that has begun to answer; `grpc_code` and `http_code` are the older names. */
+/** The last line of a stream that fails midway. `grpc_code` and `http_code` are legacy names. */
 function lastLine({ code, message }: Status): string {
   const older = { grpc_code: code, http_code: httpStatuses[code] ?? 500 };
   return `${JSON.stringify({ error: { ...older, code, message } })}\n`;

@@ -5,13 +5,13 @@ export class Histogram {
   readonly #counts: Float64Array;
   #sumMs = 0;
 
-  /** @param boundsMs upper ends of the buckets, ascending */
+  /** @param boundsMs the buckets' upper bounds, ascending */
   constructor(boundsMs: readonly number[]) {
     this.#boundsMs = boundsMs;
     this.#counts = new Float64Array(boundsMs.length + 1);
   }
 
-  /** Bounds that double from the first one on. */
+  /** Creates a histogram with exponential buckets, each twice the previous one. */
   static doubling(firstMs: number, count: number): Histogram {
     return new Histogram(Array.from({ length: count }, (_, power) => firstMs * 2 ** power));
   }
@@ -23,7 +23,7 @@ export class Histogram {
     this.#sumMs += tookMs;
   }
 
-  /** @param labels as they are written, `name="value"` with commas between; may be empty */
+  /** @param labels comma-separated `name="value"` pairs; may be empty */
   lines(name: string, labels = ''): string[] {
     const of = labels === '' ? '' : `{${labels}}`;
     const before = labels === '' ? '' : `${labels},`;
@@ -32,7 +32,7 @@ export class Histogram {
     for (const [at, each] of this.#counts.entries()) {
       count += each;
       const bound = this.#boundsMs[at];
-      // Rid of what binary fractions add.
+      // Rounds away floating-point noise.
       const le = bound === undefined ? '+Inf' : String(Number((bound / 1_000).toPrecision(12)));
       lines.push(`${name}_bucket{${before}le="${le}"} ${count}`);
     }
@@ -41,7 +41,7 @@ export class Histogram {
   }
 }
 
-/** What comes before the lines of one metric. */
+/** The `HELP` and `TYPE` lines of a metric. */
 export function headLines(
   name: string,
   kind: 'counter' | 'gauge' | 'histogram',

@@ -36,7 +36,7 @@ function one(field: DescField, depth: number): fc.Arbitrary<unknown> {
   return scalars[field.scalar!]!;
 }
 
-/** Any message of a kind, to some depth. */
+/** Generates arbitrary messages of a schema, to a limited depth. */
 function messages(schema: DescMessage, depth = 0): fc.Arbitrary<MessageShape<DescMessage>> {
   const of = (field: DescField): fc.Arbitrary<unknown> =>
     field.fieldKind === 'list'
@@ -68,7 +68,7 @@ const answers = new Map(
   services.flatMap(({ methods }) => methods.map(({ output }) => [output.name, output] as const)),
 );
 
-test.each([...answers])('%s is written as the library writes it', (_name, schema) => {
+test.each([...answers])('serializes %s like the protobuf library', (_name, schema) => {
   fc.assert(
     fc.property(messages(schema), (message) => {
       const wanted = toJson(schema, message, { useProtoFieldName: true });
@@ -78,7 +78,7 @@ test.each([...answers])('%s is written as the library writes it', (_name, schema
   );
 });
 
-test('a range whose pairs are bytes is written in pieces, without objects for all of them', () => {
+test('streams a pre-encoded range in chunks, without decoding all pairs at once', () => {
   const model = fresh();
   for (let i = 0; i < 1_500; i++) model.apply(put(`key/${i}`, 'x'.repeat(100)));
   const found = model.range(get('key/', { prefix: true }));

@@ -16,24 +16,24 @@ import { pairsIn } from '../../etcd/convert/encode.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { JsonBytes } from './json-bytes.ts';
 
-/** About so many bytes are given out at a time. */
+/** The approximate size of each output chunk. */
 const pieceBytes = 65_536;
 
 type Fields = Readonly<Record<string, unknown>>;
 type Write = (out: JsonBytes, value: unknown) => void;
 
-/** One field of a message, made ready to be written again and again. */
+/** A message field, precompiled for repeated serialization. */
 interface Part {
   readonly label: string;
-  /** Undefined where it is left out. */
+  /** Returns undefined if the field is omitted. */
   readonly valueIn: (message: Fields) => unknown;
   readonly isList: boolean;
-  /** Its messages, where they may have many elements themselves. */
+  /** The field's message type, if that can itself contain lists. */
   readonly long: DescMessage | undefined;
   readonly write: Write;
 }
 
-/** The text of a message, in pieces, with something before and behind it. */
+/** Yields a message's JSON in chunks, between a prefix and a suffix. */
 export function* jsonOf<Message extends DescMessage>(
   schema: Message,
   message: MessageShape<Message>,
@@ -77,7 +77,7 @@ function* inPieces(
   out.ascii(mark === '{' ? '{}' : '}');
 }
 
-/** A message without lists, at once. */
+/** Writes a message that has no lists in one step. */
 function writeShort(out: JsonBytes, parts: readonly Part[], message: Fields): void {
   let mark = '{';
   for (const { valueIn, label, write } of parts) {
@@ -113,7 +113,7 @@ function partOf(field: DescField): Part {
   };
 }
 
-/** Whether a message has a list, or one in it has; one that is in itself has come up before. */
+/** Whether a message contains a list at any depth. `outer` detects recursive types. */
 function hasLists(schema: DescMessage, outer: readonly DescMessage[] = []): boolean {
   return schema.fields.some(({ fieldKind, message }) => {
     if (fieldKind === 'list') return true;
@@ -133,7 +133,7 @@ function reader(field: DescField): Part['valueIn'] {
       return chosen.case === localName ? chosen.value : undefined;
     };
   }
-  // The pairs of a large range are bytes, of which objects are made one by one.
+  // A large range holds its pairs encoded, so they are decoded one at a time.
   if (field === pb.RangeResponseSchema.field.kvs) {
     return (message) => pairsIn(message) ?? message[localName];
   }

@@ -7,24 +7,24 @@ const [quote, padding] = [0x22, 0x3d];
 export class JsonBytes {
   #bytes = new Uint8Array(0);
   #at = 0;
-  /** What is made room for at first. */
+  /** The initial buffer size. */
   #usualBytes = 256;
 
   get length(): number {
     return this.#at;
   }
 
-  /** What was written, the taker's own from now on. */
+  /** Returns the written bytes and transfers ownership to the caller. */
   take(): Uint8Array {
     const taken = this.#bytes.subarray(0, this.#at);
-    // What comes next, if anything, is likely to be as long.
+    // The next chunk is likely to have a similar size.
     this.#usualBytes = this.#bytes.length;
     this.#bytes = new Uint8Array(0);
     this.#at = 0;
     return taken;
   }
 
-  /** A text of ASCII alone. */
+  /** Writes an ASCII-only string. */
   ascii(text: string): void {
     this.#reserve(text.length);
     for (let at = 0; at < text.length; at++) this.#bytes[this.#at++] = text.charCodeAt(at);
@@ -35,7 +35,7 @@ export class JsonBytes {
     this.#at += encoder.encodeInto(text, this.#bytes.subarray(this.#at)).written;
   }
 
-  /** Bytes in base64 (RFC 4648, section 4), in quotation marks. */
+  /** Writes bytes as a quoted base64 string (RFC 4648, section 4). */
   base64(value: Uint8Array): void {
     const { length } = value;
     this.#reserve(2 + 4 * Math.ceil(length / 3));

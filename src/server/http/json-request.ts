@@ -6,10 +6,10 @@ import { type DescMessage, fromJson, type JsonValue, type MessageShape } from '@
 import { parse } from 'lossless-json';
 import { QuorateError } from '../../base/errors.ts';
 
-/** How deep JSON may be nested: transactions in transactions, with room to spare. */
+/** The maximum JSON nesting depth, with headroom for nested transactions. */
 const depthMax = 512;
 
-/** A message from JSON; an empty text is an empty message. Throws `malformed-message`. */
+/** Parses a message from JSON. Empty text is an empty message. Throws `malformed-message`. */
 export function messageFromText<Message extends DescMessage>(
   schema: Message,
   text: string,
@@ -23,7 +23,7 @@ export function messageFromText<Message extends DescMessage>(
   }
 }
 
-/** Whole numbers beyond 2^53 become strings, which is how protobuf's JSON wants to have them. */
+/** Parses integers beyond 2^53 as strings, as protobuf's JSON mapping expects. */
 function readJson(text: string): JsonValue {
   const numberOf = (digits: string): number | string => {
     const value = Number(digits);
@@ -34,7 +34,7 @@ function readJson(text: string): JsonValue {
   return parse(text, undefined, { parseNumber: numberOf }) as JsonValue;
 }
 
-/** The parsers recurse, and must not be led into the depths of the stack. */
+/** Measures nesting first, because the parsers recurse and could overflow the stack. */
 function depthOf(text: string): number {
   let depth = 0;
   let deepest = 0;

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { Histogram } from './histogram.ts';
 import { PeerLinks } from './metric-sources.ts';
 
-test('durations are told as a histogram whose buckets hold all that is below them', () => {
+test('reports durations as a histogram with cumulative buckets', () => {
   const durations = Histogram.doubling(0.1, 3);
   for (const tookMs of [0.1, 0.15, 0.3, 50]) durations.add(tookMs);
   expect(durations.lines('x', 'a="b"')).toEqual([
@@ -16,7 +16,7 @@ test('durations are told as a histogram whose buckets hold all that is below the
   expect(new Histogram([1]).lines('y')[0]).toBe('y_bucket{le="0.001"} 0');
 });
 
-test('a member that is not reached fails once a second, one that is there has round trips', () => {
+test('records a failure per second for an unreachable peer, and round trips for a connected one', () => {
   let nowMs = 500;
   const peer = { receivedBytes: 3, sentBytes: 4 };
   const links = new PeerLinks(

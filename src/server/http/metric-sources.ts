@@ -12,7 +12,7 @@ export interface MetricSources {
   readonly peers?: PeerLinks;
 }
 
-/** How long the disk takes, under etcd's names for its log and its database. */
+/** Disk latency histograms, under etcd's metric names for its WAL and backend. */
 export class DiskTimes implements DiskWatch {
   readonly #log = Histogram.doubling(1, 14);
   readonly #store = Histogram.doubling(1, 14);
@@ -42,8 +42,8 @@ const peerNames = {
 } as const;
 
 /**
- * The links to the other members, as they are found whenever somebody asks: each time adds a round trip
- * for those that are there, and for the others a failure for each second since the time before.
+ * Peer connection metrics, sampled at each scrape: one round trip for each connected peer, and for
+ * each disconnected peer one failure per second since the previous scrape.
  */
 export class PeerLinks {
   readonly #peers: () => readonly PeerFigures[];

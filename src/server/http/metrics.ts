@@ -1,6 +1,6 @@
 /**
- * `/metrics`: Prometheus's text, under etcd's names where the meaning is the same, so that its
- * dashboards and alerts work.
+ * The Prometheus `/metrics` endpoint. It uses etcd's metric names where the meaning is the same, so
+ * that etcd dashboards and alerts work.
  */
 
 import { clusterVersion, etcdVersion } from '../../base/etcd-version.ts';
@@ -13,7 +13,7 @@ import { headLines } from './histogram.ts';
 import type { MetricSources } from './metric-sources.ts';
 import { RpcCounts } from './rpc-counts.ts';
 
-/** Names as etcd has them, with the figure that each shows. */
+/** etcd's gauge names, each with its help text and value. */
 const gauges: readonly (readonly [string, string, (figures: KvFigures) => number])[] = [
   ['etcd_server_has_leader', 'Whether or not a leader exists.', (f) => Number(f.hasLeader)],
   ['etcd_server_is_leader', 'Whether or not this member is a leader.', (f) => Number(f.isLeader)],
@@ -22,7 +22,7 @@ const gauges: readonly (readonly [string, string, (figures: KvFigures) => number
     'Whether or not this member is a learner.',
     (f) => Number(f.isLearner),
   ],
-  // Gauges in etcd too, despite their names: both are places in the log.
+  // These are gauges in etcd too, despite their names: both are log indexes.
   [
     'etcd_server_proposals_committed_total',
     'Index of the last committed entry.',
@@ -40,7 +40,7 @@ const gauges: readonly (readonly [string, string, (figures: KvFigures) => number
     (f) => toldQuota(f.dbSizeQuotaBytes),
   ],
   ['etcd_mvcc_db_total_size_in_bytes', 'Size of the store in bytes.', (f) => f.dbSizeBytes],
-  // The same as etcd called it before 3.4, which older dashboards ask for.
+  // The name used before etcd 3.4, which older dashboards query.
   [
     'etcd_debugging_mvcc_db_total_size_in_bytes',
     'Size of the store in bytes.',
@@ -95,7 +95,7 @@ const processGauges: readonly (readonly [
   ['process_max_fds', 'Maximum number of open file descriptors.', (f) => f.openFilesMax],
 ];
 
-/** Counts what a server does, and writes it down when asked. */
+/** Collects a server's metrics and formats them when scraped. */
 export class ServerMetrics {
   readonly #registry = new Registry();
   readonly #rpcs = new RpcCounts();
@@ -122,7 +122,7 @@ export class ServerMetrics {
         help,
         registers,
         collect() {
-          // What is counted below only grows; so does this.
+          // The source value is monotonic, so this counter is too.
           this.reset();
           this.inc(figure(kv.figures));
         },
@@ -153,7 +153,7 @@ export class ServerMetrics {
     for (const { path, type } of grpc.methods) this.#rpcs.known(path, type);
   }
 
-  /** A call has ended. Counted here, and put into words only when somebody asks. */
+  /** Records a finished call. Formatting is deferred until the next scrape. */
   ended(call: EndedCall): void {
     this.#rpcs.ended(call);
   }

@@ -5,13 +5,13 @@
 import type { Clock } from '../../ports/clock.ts';
 import type { HttpExchange } from '../../ports/http.ts';
 
-/** Some milliseconds of work. */
+/** Amounts to a few milliseconds of work. */
 const piecesATurn = 16;
 
 export class Outflow {
   readonly #exchange: Pick<HttpExchange, 'write' | 'end'>;
   readonly #clock: Pick<Clock, 'after' | 'endOfTurn'>;
-  /** Called when all has left after `write` had said that there was too much. */
+  /** Called when the queue drains after `write` returned false. */
   readonly #drained: () => void;
   readonly #parts: Iterator<Uint8Array, void>[] = [];
   #state: 'flowing' | 'full' | 'resting' = 'flowing';
@@ -30,7 +30,7 @@ export class Outflow {
     this.#drained = drained;
   }
 
-  /** Sends what is made of these; false where it is better to wait for `drained`. */
+  /** Queues chunks for sending. Returns false if the caller should wait for `drained`. */
   write(pieces: Iterable<Uint8Array, void>): boolean {
     if (this.#closed || this.#ended) return false;
     this.#parts.push(pieces[Symbol.iterator]());
@@ -39,20 +39,20 @@ export class Outflow {
     return !this.#awaited;
   }
 
-  /** Ends the answer behind all of that. */
+  /** Ends the response after the queued chunks. */
   end(): void {
     this.#ended = true;
     this.#flow();
   }
 
-  /** The client has taken what was written. */
+  /** Called when the transport's write buffer has drained. */
   exchangeDrained(): void {
     if (this.#state !== 'full') return;
     this.#state = 'flowing';
     this.#flow();
   }
 
-  /** Nobody listens any more. */
+  /** Called when the client is gone. */
   close(): void {
     this.#closed = true;
     this.#parts.length = 0;
@@ -61,7 +61,7 @@ export class Outflow {
   #flow(): void {
     if (this.#state !== 'flowing' || this.#closed) return;
     while (this.#parts.length > 0) {
-      // Also where the system takes all at once, and nothing has to be waited for.
+      // Yield even if the socket accepts everything without backpressure.
       if (this.#piecesThisTurn >= piecesATurn) return this.#rest();
       const { done, value } = this.#parts[0]!.next();
       if (done === true) {
@@ -83,7 +83,7 @@ export class Outflow {
     }
   }
 
-  /** Others have their turn. */
+  /** Yields to the event loop. */
   #rest(): void {
     this.#state = 'resting';
     this.#clock.after(0, () => {

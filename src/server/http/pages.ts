@@ -10,14 +10,14 @@ import type { Kv } from '../../kv/api.ts';
 import type { HttpExchange } from '../../ports/http.ts';
 import { answerText, answerWhenWhole } from './front.ts';
 
-/** What the pages stand on. */
+/** Dependencies of the status endpoints. */
 export interface PagesHost {
   readonly kv: Kv;
-  /** The text of `/metrics`, and its type. */
+  /** Returns the body and content type of `/metrics`. */
   readonly metrics: () => Promise<{ readonly text: string; readonly type: string }>;
 }
 
-/** A check by its name; it says what is wrong, or nothing. */
+/** A named health check, which returns a description of the problem, if any. */
 type Check = readonly [name: string, run: (kv: Kv, query: URLSearchParams) => Promise<string>];
 
 const dataCorruption: Check = [
@@ -52,7 +52,7 @@ const healthReasons: Readonly<Record<Awaited<ReturnType<Kv['health']>>, string>>
 
 const alarmNames = { 'no-space': 'NOSPACE', corrupt: 'CORRUPT' } as const;
 
-/** Answers a page; false if there is none of that path. */
+/** Serves a status endpoint. Returns false if the path matches none. */
 export function answerPage(
   exchange: HttpExchange,
   host: PagesHost,
@@ -141,7 +141,7 @@ async function answerChecks(
     readonly page: string;
     readonly checks: readonly Check[];
     readonly query: URLSearchParams;
-    /** `/readyz/NAME` asks for one of them. */
+    /** The check selected by `/readyz/NAME`. */
     readonly single: string;
   },
 ): Promise<void> {

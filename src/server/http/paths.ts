@@ -1,6 +1,6 @@
 /**
- * The JSON gateway's paths: etcd's own mapping of HTTP to gRPC, all of them by POST. The older
- * prefixes `/v3beta` and `/v3alpha` are taken too, as etcd took them up to 3.4.
+ * The JSON gateway's routes: etcd's mapping of HTTP POST paths to gRPC methods. The legacy prefixes
+ * `/v3beta` and `/v3alpha` are also accepted, as in etcd up to 3.4.
  */
 const kv = '/etcdserverpb.KV/';
 const lease = '/etcdserverpb.Lease/';
@@ -8,7 +8,7 @@ const cluster = '/etcdserverpb.Cluster/';
 const maintenance = '/etcdserverpb.Maintenance/';
 const auth = '/etcdserverpb.Auth/';
 
-/** The gRPC method behind each path. */
+/** The gRPC method for each path. */
 export const gatewayPaths: Readonly<Record<string, string>> = {
   '/v3/kv/range': `${kv}Range`,
   '/v3/kv/put': `${kv}Put`,
@@ -63,7 +63,7 @@ export const gatewayPaths: Readonly<Record<string, string>> = {
   '/v3/election/resign': '/v3electionpb.Election/Resign',
 };
 
-/** The gRPC method that a path of the gateway leads to. */
+/** Looks up the gRPC method for a gateway path. */
 export function gatewayMethod(path: string): string | undefined {
   const current = path.replace(/^\/v3(?:alpha|beta)\//, '/v3/');
   return Object.hasOwn(gatewayPaths, current) ? gatewayPaths[current] : undefined;

@@ -18,7 +18,7 @@ export class RequestBody {
   constructor(init: {
     readonly bytesMax: number;
     readonly room: MemoryBudget;
-    /** There is no room for it any more, or it is too large. */
+    /** Called if the body is too large or is evicted from the memory budget. */
     readonly refuse: (why: string) => void;
   }) {
     this.#bytesMax = init.bytesMax;
@@ -48,7 +48,10 @@ export class RequestBody {
     this.#room.hold(this.#holder, this.#bytes.length);
   }
 
-  /** The text, once it is whole; nothing is held any longer. @throws QuorateError `malformed-message` */
+  /**
+   * Returns the complete body as text and releases the buffer.
+   * @throws QuorateError `malformed-message`
+   */
   text(): string {
     const whole = this.#bytes.subarray(0, this.#length);
     this.drop();

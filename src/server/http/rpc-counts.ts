@@ -3,10 +3,10 @@ import type { EndedCall, GrpcServer } from '../../grpc/server.ts';
 import { statusCodes } from '../../grpc/status.ts';
 import { Histogram, headLines } from './histogram.ts';
 
-/** Upper ends of the histogram's buckets. */
+/** The histogram buckets' upper bounds. */
 const boundsMs = [0.5, 1, 2, 5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000];
 
-/** Go's names, of which one is spelled otherwise than in the standard. */
+/** grpc-go's status names, one of which is spelled differently from the specification. */
 const codeNames: Readonly<Record<number, string>> = Object.fromEntries(
   Object.entries(statusCodes).map(([name, code]) => {
     const words = name.replace(/(^|-)(\w)/g, (_match, _dash, letter: string) =>
@@ -16,9 +16,9 @@ const codeNames: Readonly<Record<number, string>> = Object.fromEntries(
   }),
 );
 
-/** What has been counted of one method. */
+/** The counters of one method. */
 interface MethodCounts {
-  /** In the order of the alphabet, as Go's library writes them. */
+  /** Sorted alphabetically, as the Go library writes them. */
   readonly labels: string;
   readonly type: EndedCall['type'];
   readonly codes: Map<number, number>;
@@ -28,7 +28,7 @@ interface MethodCounts {
 export class RpcCounts {
   readonly #methods = new Map<string, MethodCounts>();
 
-  /** A method that is served shows from the start, so that a difference to 0 can be seen. */
+  /** Registers a method, so that its counters start at 0 and the first increase is visible. */
   known(path: string, type: EndedCall['type']): void {
     const [, service = '', method = ''] = path.split('/');
     this.#methods.set(path, {

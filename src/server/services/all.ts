@@ -1,4 +1,4 @@
-/** All services of an etcd server, together. */
+/** Assembles all services of an etcd server. */
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { Health } from '../../etcd/proto/gen/grpc/health/v1/health_pb.ts';
 import { ServerReflection } from '../../etcd/proto/gen/grpc/reflection/v1/reflection_pb.ts';
@@ -19,7 +19,7 @@ import { ServiceRegistry } from './registry.ts';
 import { storeHandlers } from './store.ts';
 import { watchHandlers } from './watch.ts';
 
-/** The services over one running key-value service. */
+/** Builds the service registry for a running key-value service. */
 export function allServices(host: ServiceHost): ServiceRegistry {
   const services = new ServiceRegistry();
   const names = (): Set<string> => new Set(services.services.map(({ typeName }) => typeName));

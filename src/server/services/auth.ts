@@ -47,7 +47,7 @@ function accessHandlers(host: ServiceHost): Pick<Auth, Extract<keyof Auth, `auth
     async authenticate({ name, password }, call) {
       const { signal } = call;
       refuseOnLearner(kv);
-      // Who asks is what is to be found out: an old token must not stand in the way.
+      // Ignore the call's credentials: an expired token must not prevent logging in.
       const token = await kv.authenticate({ name, password }, { signal });
       return create(pb.AuthenticateResponseSchema, { header: header(), token });
     },

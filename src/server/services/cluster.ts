@@ -1,6 +1,8 @@
 /** Handlers for etcd's Cluster service: listing and changing members. */
+
 import { create } from '@bufbuild/protobuf';
 import { clusterHeader } from '../../etcd/convert/responses.ts';
+import { isForced } from '../../etcd/forced-removal.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { ClusterMember } from '../../kv/api.ts';
 import { optionsOf, type ServiceHost } from './context.ts';
@@ -20,8 +22,9 @@ export function clusterHandlers(host: ServiceHost): Handlers<typeof pb.Cluster> 
       });
     },
 
-    async memberRemove({ ID }, call) {
-      const members = await kv.memberRemove(ID, await optionsOf(host, call));
+    async memberRemove(request, call) {
+      const options = { ...(await optionsOf(host, call)), force: isForced(request) };
+      const members = await kv.memberRemove(request.ID, options);
       return create(pb.MemberRemoveResponseSchema, {
         header: header(),
         members: members.map(memberOf),

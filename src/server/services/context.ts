@@ -5,17 +5,19 @@ import type { ServerCall } from '../../grpc/server-call.ts';
 import type { Caller, CallOptions, Credentials, Kv, ReadOptions } from '../../kv/api.ts';
 import type { Clock } from '../../ports/clock.ts';
 
-/** What services stand on. */
+/** Dependencies of the service handlers. */
 export interface ServiceHost {
   readonly kv: Kv;
   readonly clock: Clock;
-  /** The most that a request may have; watch responses are split there if they may be. */
+  /**
+   * The maximum request size. Also determines where watch responses are fragmented, if requested.
+   */
   readonly requestBytesMax: number;
-  /** Whether a client is the user whom its certificate names, if it shows no token. */
+  /** Whether a client without a token is authenticated by its certificate's common name. */
   readonly certificateNamesUser: boolean;
 }
 
-/** What a call brings to prove who makes it. */
+/** Extracts the caller's credentials. */
 export function credentialsOf(
   { certificateNamesUser }: Pick<ServiceHost, 'certificateNamesUser'>,
   call: ServerCall,
@@ -40,17 +42,23 @@ export function credentialsOf(
 
 const nothing: Credentials = {};
 
-/** Whether a call asks to be refused where there is no leader. */
+/** Whether the call asks to fail if there is no leader. */
 export function requiresLeader({ metadata }: ServerCall): boolean {
   return metadata.hasleader === 'true';
 }
 
-/** A learner's state may be far behind: it only serves what says so. @throws `learner-unsupported` */
+/**
+ * Rejects the call on a learner, whose state may be stale.
+ * @throws `learner-unsupported`
+ */
 export function refuseOnLearner({ isLearner }: Kv): void {
   if (isLearner) throw new QuorateError('learner-unsupported', 'this member is a learner');
 }
 
-/** Whoever requires a leader shall ask another member where there is none. @throws `no-leader` */
+/**
+ * Rejects a call that requires a leader if there is none, so the client tries another member.
+ * @throws `no-leader`
+ */
 export function refuseWithoutLeader(kv: Kv, call: ServerCall): void {
   if (requiresLeader(call) && kv.leaderId === 0n) {
     throw new QuorateError('no-leader', 'the call requires a leader, and there is none');
@@ -58,8 +66,9 @@ export function refuseWithoutLeader(kv: Kv, call: ServerCall): void {
 }
 
 /**
- * For a call of the key-value service; at once where nobody has to be asked who makes it. Throws
- * `learner-unsupported` for what learners do not serve, `no-leader`, `invalid-auth-token`.
+ * Builds the options for a key-value call, synchronously unless credentials must be verified.
+ * Throws `learner-unsupported` for calls that learners do not serve, `no-leader` or
+ * `invalid-auth-token`.
  */
 export function optionsOf(
   host: Pick<ServiceHost, 'kv' | 'certificateNamesUser'>,
@@ -75,7 +84,7 @@ export function optionsOf(
     : new CallContext(caller, call);
 }
 
-/** The call's signal is made only if somebody listens to it. */
+/** Creates the call's signal lazily. */
 class CallContext implements CallOptions {
   readonly caller: Caller | undefined;
   readonly #call: ServerCall;
@@ -90,7 +99,7 @@ class CallContext implements CallOptions {
   }
 }
 
-/** The same, for reads. */
+/** Extends call options for a read. */
 export function reading(options: CallOptions, serializable: boolean): ReadOptions {
   return new Reading(options, serializable);
 }

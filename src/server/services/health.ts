@@ -9,7 +9,7 @@ import type { Handlers } from './registry.ts';
 
 const { SERVING, SERVICE_UNKNOWN } = pb.HealthCheckResponse_ServingStatus;
 
-/** @param known the names of the services; the empty one stands for the server */
+/** @param known the service names; the empty name refers to the whole server */
 export function healthHandlers(known: () => ReadonlySet<string>): Handlers<typeof pb.Health> {
   const isKnown = (service: string): boolean => service === '' || known().has(service);
   return {
@@ -18,7 +18,7 @@ export function healthHandlers(known: () => ReadonlySet<string>): Handlers<typeo
       return create(pb.HealthCheckResponseSchema, { status: SERVING });
     },
 
-    // It changes only by the end of the stream.
+    // The status never changes while the stream is open.
     watch: (call) => ({
       received({ service }) {
         const status = isKnown(service) ? SERVING : SERVICE_UNKNOWN;

@@ -23,7 +23,7 @@ import { optionsOf, reading, type ServiceHost } from './context.ts';
 import type { Handlers } from './registry.ts';
 import { streamHandler } from './stream-handler.ts';
 
-/** A stream takes no order but that of the keys, and only whole ranges: etcd's rules, and its words. */
+/** Streams support only key order and unfiltered ranges. The rules and messages are etcd's. */
 function refuseOrders(request: pb.RangeRequest): void {
   const { sortOrder, sortTarget } = request;
   const { NONE, ASCEND } = pb.RangeRequest_SortOrder;
@@ -65,7 +65,7 @@ export function keyHandlers(host: ServiceHost): Handlers<typeof pb.KV> {
           kvs,
           more,
           count,
-          // etcd has it in the last one, earlier releases of ours in the first.
+          // etcd sends the header in the last message; our earlier releases sent it in the first.
           ...((first || count > 0n) && header !== undefined ? { header } : {}),
         });
         first = false;
@@ -73,7 +73,9 @@ export function keyHandlers(host: ServiceHost): Handlers<typeof pb.KV> {
       }
     }),
 
-    /** The most frequent of writes: not `async`, which would be a promise more for each. */
+    /**
+     * The hottest write path. It is not `async`, which would allocate an extra promise per call.
+     */
     put(request, call) {
       try {
         const found = optionsOf(host, call);

@@ -8,7 +8,7 @@ import type { StreamHandler } from '../../grpc/server-call.ts';
 import { optionsOf, type ServiceHost } from './context.ts';
 import type { Handlers } from './registry.ts';
 
-/** Keep-alives of one stream that wait for their answer; more hold the client up. */
+/** The maximum pending keep-alives per stream. Beyond it, the stream is paused. */
 const keepAlivesMax = 1_000;
 
 export function leaseHandlers(host: ServiceHost): Handlers<typeof pb.Lease> {
@@ -28,17 +28,17 @@ export function leaseHandlers(host: ServiceHost): Handlers<typeof pb.Lease> {
     },
 
     leaseKeepAlive(call): StreamHandler<pb.LeaseKeepAliveRequest> {
-      // Answered in the order in which they came, each as soon as it can be.
+      // Responses are sent in request order, each as soon as it is ready.
       let last = Promise.resolve();
       let waiting = 0;
       let ended = false;
       return {
         received({ ID: id }) {
           if (++waiting >= keepAlivesMax) call.pause();
-          // Before it is asked: who is told of a revision shall know that the lease lived at it.
+          // Read the header before renewing, so the lease is known to be alive at that revision.
           const header = headerOf(kv.header());
           const answer = (async () => kv.leaseKeepAlive(id, await optionsOf(host, call)))();
-          // It fails when its turn comes, and not before.
+          // The rejection is handled later, in request order.
           answer.catch(() => {});
           last = last.then(async () => {
             try {

@@ -14,7 +14,7 @@ import { streamHandler } from './stream-handler.ts';
 
 const alarmTypes: readonly (AlarmType | undefined)[] = [undefined, 'no-space', 'corrupt'];
 const alarmActions = ['get', 'activate', 'deactivate'] as const;
-/** What ends a snapshot: a SHA-256. */
+/** A snapshot ends with a SHA-256 checksum. */
 const checksumBytes = 32;
 const downgradeActions = ['validate', 'enable', 'cancel'] as const;
 
@@ -24,7 +24,7 @@ export function maintenanceHandlers(host: ServiceHost): Maintenance {
   return { ...memberHandlers(host), ...dataHandlers(host) };
 }
 
-/** How a member is, and what it is to do in its cluster. */
+/** Handlers for a member's status and its role in the cluster. */
 function memberHandlers(
   host: ServiceHost,
 ): Pick<Maintenance, 'alarm' | 'status' | 'moveLeader' | 'downgrade'> {
@@ -49,7 +49,7 @@ function memberHandlers(
       const status = await kv.status(options);
       const errors: string[] = [];
       if (status.errors.includes('no-leader')) errors.push('etcdserver: no leader');
-      errors.push(...status.alarms.map(textOfAlarm));
+      errors.push(...status.alarms.map(textOfAlarm), ...(status.quarantines ?? []));
       const response = create(pb.StatusResponseSchema, {
         header: headerOf(kv.header()),
         version: etcdVersion,
@@ -88,7 +88,7 @@ function memberHandlers(
   };
 }
 
-/** What a member stores: its size on disk, its hashes, all of it. */
+/** Handlers for a member's data: disk usage, hashes and snapshots. */
 function dataHandlers(
   host: ServiceHost,
 ): Pick<Maintenance, 'defragment' | 'hash' | 'hashKV' | 'snapshot'> {
@@ -116,7 +116,8 @@ function dataHandlers(
 
     snapshot: streamHandler(async function* (_request: pb.SnapshotRequest, call) {
       const { sizeBytes, chunks } = await kv.snapshot(await optionsOf(host, call, 'serve'));
-      // As in etcd, without headers, and without counting the checksum behind the database.
+      // As in etcd, responses have no header, and the remaining size excludes the trailing
+      // checksum.
       let remaining = sizeBytes - checksumBytes;
       for await (const blob of chunks) {
         remaining -= blob.length;
@@ -135,7 +136,7 @@ function alarmOf({ memberId, alarm }: Alarm): pb.AlarmMember {
   return create(pb.AlarmMemberSchema, { memberID: memberId, alarm: type });
 }
 
-/** As Go prints the message, since that is what etcd puts into the list of errors. */
+/** Formats an alarm as Go prints the message, to match etcd's list of errors. */
 function textOfAlarm({ memberId, alarm }: Alarm): string {
   return `memberID:${memberId} alarm:${alarm === 'no-space' ? 'NOSPACE' : 'CORRUPT'} `;
 }

@@ -1,6 +1,6 @@
 /**
- * Server reflection: what is served, for tools such as grpcurl. Version 1 and its predecessor
- * `v1alpha` have the same messages under other names.
+ * Server reflection, which describes the services to tools such as grpcurl. `v1` and `v1alpha` have
+ * the same messages under different names.
  *
  * Source: grpc/grpc, doc/server-reflection.md.
  */
@@ -14,7 +14,7 @@ import type { Handlers, ServiceRegistry } from './registry.ts';
 
 type Answer = v1.ServerReflectionResponse['messageResponse'];
 
-/** Handlers of version 1. */
+/** Handlers for `v1`. */
 export function reflectionHandlers(
   services: ServiceRegistry,
 ): Handlers<typeof v1.ServerReflection> {
@@ -32,7 +32,7 @@ export function reflectionHandlers(
   };
 }
 
-/** Handlers of the version before. */
+/** Handlers for `v1alpha`. */
 export function oldReflectionHandlers(
   services: ServiceRegistry,
 ): Handlers<typeof v1alpha.ServerReflection> {
@@ -40,7 +40,7 @@ export function oldReflectionHandlers(
     serverReflectionInfo: (call): StreamHandler<v1alpha.ServerReflectionRequest> => ({
       received(request) {
         const { case: kind, value } = request.messageRequest;
-        // An extension is the one request that is itself a message; nothing here has extensions.
+        // Only the extension request is a nested message. Our services have no extensions.
         const asked =
           kind === 'fileContainingExtension' ? { case: undefined } : { case: kind, value };
         const found = answerOf(services, asked as v1.ServerReflectionRequest['messageRequest']);
@@ -82,7 +82,7 @@ function answerOf(
   }
 }
 
-/** The file of a message, enumeration, service or method. */
+/** Finds the file that defines a message, enum, service or method. */
 function fileOf(registry: Registry, symbol: string): DescFile | undefined {
   const found = registry.get(symbol) ?? registry.get(symbol.slice(0, symbol.lastIndexOf('.')));
   return found === undefined ? undefined : found.file;
@@ -99,7 +99,7 @@ function allFiles(services: ServiceRegistry): DescFile[] {
   return [...files];
 }
 
-/** A file with all that it imports. */
+/** A response with a file and its transitive imports. */
 function filesAnswer(file: DescFile | undefined): Answer {
   if (file === undefined) return refusal('not-found', 'proto file or symbol not found');
   const found = new Set<DescFile>([file]);

@@ -1,7 +1,6 @@
 /**
- * The services of a server: each method once, by its generated description, with the handler that
- * serves it. gRPC, the JSON gateway and reflection all read this one table, so that none of them can
- * know a method that the others do not.
+ * A registry that maps each method's generated descriptor to its handler. gRPC, the JSON gateway
+ * and reflection all use it, so they always expose the same methods.
  */
 import type { DescMessage, DescMethod, DescService, MessageShape } from '@bufbuild/protobuf';
 import { assert } from '../../base/assert.ts';
@@ -10,7 +9,7 @@ import type { GrpcServer, StreamingHandler, UnaryHandler } from '../../grpc/serv
 
 type AnyMessage = MessageShape<DescMessage>;
 
-/** One method and who serves it. */
+/** A method and its handler. */
 export type ServedMethod = { readonly description: DescMethod } & (
   | { readonly kind: 'unary'; readonly handler: UnaryHandler<AnyMessage, AnyMessage> }
   | { readonly kind: 'stream'; readonly handler: StreamingHandler<AnyMessage, AnyMessage> }
@@ -34,7 +33,7 @@ export class ServiceRegistry {
   readonly #methods = new Map<string, ServedMethod>();
   readonly #services: DescService[] = [];
 
-  /** By path, `/package.Service/Method`. */
+  /** Keyed by path: `/package.Service/Method`. */
   get methods(): ReadonlyMap<string, ServedMethod> {
     return this.#methods;
   }
@@ -59,7 +58,7 @@ export class ServiceRegistry {
     return this;
   }
 
-  /** Serves all of them by gRPC. */
+  /** Registers all methods with a gRPC server. */
   serve(grpc: GrpcServer): void {
     for (const served of this.#methods.values()) {
       const method = methodOf(served.description);

@@ -1,4 +1,4 @@
-/** Streams answers from a generator, as fast as the client reads them. */
+/** Streams responses from a generator, with backpressure. */
 
 import { statusOfError } from '../../etcd/errors.ts';
 import type { StreamingHandler } from '../../grpc/server.ts';

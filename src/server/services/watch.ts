@@ -1,4 +1,4 @@
-/** etcd's Watch service: one stream of watches of the key-value service for each call. */
+/** Handlers for etcd's Watch service. Each call maps to one key-value watch stream. */
 
 import { exact } from '../../etcd/convert/requests.ts';
 import { WatchAnswers } from '../../etcd/convert/watch-answers.ts';
@@ -15,9 +15,9 @@ import {
 } from './context.ts';
 import type { Handlers } from './registry.ts';
 
-/** Requests that wait until it is known who asks; more hold the client up. */
+/** The maximum requests queued during authentication. Beyond it, the stream is paused. */
 const waitingMax = 1_000;
-/** How much more than a request a response may have: what surrounds the events. */
+/** How far a response may exceed the request size limit, to allow for its envelope. */
 const fragmentOverheadBytes = 512 * 1024;
 
 export function watchHandlers(host: ServiceHost): Handlers<typeof pb.Watch> {
@@ -54,7 +54,7 @@ export function watchHandlers(host: ServiceHost): Handlers<typeof pb.Watch> {
       begin().catch((error) => call.finish(statusOfError(error)));
       return {
         received: take,
-        // As in etcd, who has asked for all it wants and closes its side is told on.
+        // As in etcd, a client that half-closes the stream keeps receiving events.
         ended: () => {},
         drained: () => stream?.resume(),
         over: () => stream?.close(),
@@ -85,7 +85,7 @@ function handle(stream: WatchStream, { requestUnion }: pb.WatchRequest): void {
     case 'progressRequest':
       return stream.progress();
     default:
-      // An empty request is passed over, as etcd does.
+      // An empty request is ignored, as in etcd.
       return;
   }
 }

@@ -53,7 +53,7 @@ const settingNames: NamesOf<ServerSettings> = {
   warnings: 'list',
 };
 
-/** Nothing stands in for these. */
+/** Required settings, which have no default. */
 const needed = {
   restore: ['dataDir', 'initialCluster'],
   server: [

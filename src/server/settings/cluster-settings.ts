@@ -16,7 +16,10 @@ export interface ClusterSettings {
   readonly clusterToken: string;
 }
 
-/** @param isThere whether there is a member already. Throws `invalid-config` */
+/**
+ * @param isThere whether the data directory already holds a member
+ * @throws QuorateError `invalid-config`
+ */
 export function clusterSettings(flags: Flags, name: string, isThere: boolean): ClusterSettings {
   const advertisePeerUrls = flags.list('initial-advertise-peer-urls');
   const initialClusterState = flags.text('initial-cluster-state').toLowerCase();
@@ -43,7 +46,7 @@ function founder(text: string): ClusterSettings['initialCluster'][number] {
   return { name: text.slice(0, at), url };
 }
 
-/** It may still help to find the others, and does no harm otherwise. */
+/** A valid entry may still help to find peers; an invalid one is ignored. */
 function founderIfValid(text: string): ClusterSettings['initialCluster'] {
   try {
     return [founder(text)];
@@ -80,7 +83,7 @@ function checkBeginning(name: string, settings: ClusterSettings): void {
   }
 }
 
-/** Names and addresses that lead to one place may still be meant as two: that is not looked up here. */
+/** Compares without DNS: two names that resolve to one address may still mean different members. */
 function sameText(a: string, b: string): boolean {
   return new URL(a).href === new URL(b).href;
 }

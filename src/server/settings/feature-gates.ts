@@ -1,8 +1,8 @@
-/** `--feature-gates` of etcd: none has an effect here, but a name that etcd does not know is a mistake. */
+/** etcd's `--feature-gates`. The gates have no effect here, but unknown names are reported. */
 
 import type { Flags } from './flag-texts.ts';
 
-/** Those of etcd 3.6 and 3.7. */
+/** The gates of etcd 3.6 and 3.7. */
 const known: ReadonlySet<string> = new Set([
   'AllAlpha',
   'AllBeta',

@@ -12,13 +12,13 @@ const switchWords = new Map([
   ...['n', 'no', 'off'].map((word) => [word, 'false'] as const),
 ]);
 
-/** As in the files that shells and units read. */
+/** Matches a line of a shell or systemd environment file. */
 const variableLine = /^(export\s+)?(ETCD|QUORATE)_\w+=/;
 
 /**
- * Reads a file's content. Settings that nobody knows are passed over with a warning, as configuration
- * files outlive the versions they were written for; within the sections about TLS they are refused,
- * lest somebody believes to be protected. Throws `invalid-config`.
+ * Parses a configuration file. Unknown settings are ignored with a warning, because files outlive
+ * the version they were written for. In the TLS sections they are rejected, so that a typo cannot
+ * silently disable protection. Throws `invalid-config`.
  */
 export async function fileTexts(
   content: string,
@@ -32,7 +32,7 @@ export async function fileTexts(
     return texts;
   }
   const set = (flag: FlagName, value: unknown, what: string): void => {
-    // A setting that is named and left empty has its default.
+    // A setting with an empty value keeps its default.
     if (value !== null) texts.set(flag, textFor(flag, value, what));
   };
   if (typeof read === 'string' && variableLine.test(read)) {
@@ -61,18 +61,18 @@ export async function fileTexts(
   return texts;
 }
 
-/** Why an unknown setting about TLS does no harm. Throws `invalid-config` if it may. */
+/** Explains why an unknown TLS setting is harmless, or throws `invalid-config` if it may not be. */
 function withoutEffect(name: string, settings: Record<string, unknown>, what: string): string {
   if (ofPeers.test(name)) return `${what} belongs under peer-transport-security`;
   if (settings[name] === null || settings[name] === '') return `${what} is not a known setting`;
-  // As etcd once called it, and as old files still have it beside its new name.
+  // etcd's legacy name, which old files still have next to the new one.
   if (name === 'ca-file' && settings[name] === settings['trusted-ca-file']) {
     return `${what} is the same as trusted-ca-file`;
   }
   throw invalid(`${what} is not a known setting`);
 }
 
-/** Many call the settings for peers there as on the command line. */
+/** Peer settings are often written with their command-line names. */
 const ofPeers = /^peer-/;
 
 function flagIn(section: Readonly<Record<string, FlagName>>, name: string): FlagName | undefined {
@@ -82,16 +82,16 @@ function flagIn(section: Readonly<Record<string, FlagName>>, name: string): Flag
 }
 
 async function parsed(content: string, path: string, warnings: string[]): Promise<unknown> {
-  // Text in another encoding does no harm in a comment.
+  // Invalid encoding is harmless inside a comment.
   if (content.replace(/(^|\s)#.*/g, '').includes('\uFFFD')) {
     throw invalid(`${path} is neither UTF-8 nor UTF-16: save it as one of them`);
   }
-  // Loaded for those who have such a file: what it takes to read one would slow every start.
+  // Imported lazily, because loading the YAML parser would slow every start.
   const { parseDocument, visit } = await import('yaml');
-  // Lines may end with a carriage return alone, and spaces be such as web pages have: the parser would
-  // take both for a part of what stands beside them.
+  // Normalize bare carriage returns and non-breaking spaces (pasted from web pages). The parser
+  // would treat both as part of the adjacent value.
   const lines = content.replace(/\r\n?/g, '\n').replaceAll('\u00a0', ' ');
-  // Of a setting that is given twice the last one counts, as in etcd.
+  // If a setting is repeated, the last value wins, as in etcd.
   const options = { schema: 'failsafe', merge: true, uniqueKeys: false } as const;
   const document: Document = parseDocument(lines, options);
   for (const { code, message } of document.errors) {
@@ -123,12 +123,12 @@ function textFor(flag: FlagName, value: unknown, what: string): string {
   if (kind === 'whole') return wholeText(value);
   if (kind === 'switch') return switchWords.get(value.toLowerCase()) ?? value;
   if (kind !== 'duration') return value;
-  // Go's durations are numbers of nanoseconds where they have no unit.
+  // A Go duration without a unit is in nanoseconds.
   const number = wholeText(value);
   return /^\d+$/.test(number) ? `${number}ns` : value;
 }
 
-/** Programs that know one kind of number write whole ones as `10000.0` or `8.589934592e+09`. */
+/** Normalizes integers that generators write as floats, such as `10000.0` or `8.589934592e+09`. */
 function wholeText(text: string): string {
   const isFraction = /^[+-]?\d+(\.\d+)?(e\+?\d+)?$/i.test(text) && /[.e]/i.test(text);
   return isFraction && Number.isSafeInteger(Number(text)) ? String(Number(text)) : text;

@@ -1,22 +1,22 @@
 /**
- * etcd's flags: their kinds and defaults, and what becomes of each here. The same table reads the
- * command line, the environment (`ETCD_` or `QUORATE_` and the name in capitals) and the
- * configuration file, so that the three cannot drift apart.
+ * etcd's flags: their types, defaults and level of support. The command line, the environment
+ * (`ETCD_` or `QUORATE_` plus the upper-case name) and the configuration file all use this table,
+ * so they cannot drift apart.
  *
  * Source: etcd 3.6, server/etcdmain/config.go; shared meanings in its configuration guide.
  */
 
-/** How a flag's text is read. */
+/** How a flag's value is parsed. */
 export type FlagKind = 'text' | 'switch' | 'whole' | 'duration' | 'list';
 
-/** One flag. */
+/** The definition of a flag. */
 export interface Flag {
   readonly kind: FlagKind;
-  /** As it would be written. */
+  /** The default value, in command-line syntax. */
   readonly standard: string;
-  /** Says why the flag is taken and has no effect; undefined for those that have one. */
+  /** Why the flag is accepted but ignored. Undefined if it has an effect. */
   readonly without?: string;
-  /** Says why nothing but the default is taken: the server would do something else than is asked. */
+  /** Why only the default is accepted: the server cannot honor other values. */
   readonly refused?: string;
 }
 
@@ -25,7 +25,7 @@ const ignored = (kind: FlagKind, without: string): Flag => ({ kind, standard: ''
 const refused = (kind: FlagKind, why: string): Flag => ({ kind, standard: '', refused: why });
 
 const ownLog = 'Quorate manages its own log files and their sizes';
-/** etcd's own words, which its users know. */
+/** etcd's exact message. */
 const late = 'is deprecated in 3.6 and will be decommissioned in 3.8';
 const noV2 = 'the v2 API is not supported';
 const ownStore = "Quorate's store has its own settings";
@@ -193,14 +193,14 @@ export function isFlagName(name: string): name is FlagName {
   return Object.hasOwn(flagTable, name);
 }
 
-/** The flag that is meant: those of etcd that are no longer experimental have two names. */
+/** Resolves a flag name, including the `experimental-` aliases of flags that became stable. */
 export function flagNamed(name: string): FlagName | undefined {
   if (isFlagName(name)) return name;
   const plain = name.replace(/^experimental-/, '').replace('catch-up', 'catchup');
   return isFlagName(plain) && plain !== name ? plain : undefined;
 }
 
-/** Names of the configuration file that lie in a section, by section: etcd's form. */
+/** The nested settings of etcd's configuration file, by section. */
 export const fileSections: Readonly<Record<string, Readonly<Record<string, FlagName>>>> = {
   'client-transport-security': {
     'cert-file': 'cert-file',

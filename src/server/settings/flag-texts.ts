@@ -3,10 +3,10 @@ import { durationMs } from '../../base/duration.ts';
 import { invalid } from '../../etcd/invalid.ts';
 import { type FlagName, flagTable } from './flag-table.ts';
 
-/** Whoever knows the cluster's token may prove to be a member, where `peer-auto-tls` is given. */
+/** With `peer-auto-tls`, the cluster token is enough to authenticate as a member. */
 const secret: ReadonlySet<FlagName> = new Set(['initial-cluster-token', 'discovery-password']);
 
-/** Reads texts by the table. */
+/** Typed access to flag values, according to the flag table. */
 export class Flags {
   readonly #texts: ReadonlyMap<FlagName, string>;
 
@@ -23,7 +23,7 @@ export class Flags {
     });
   }
 
-  /** What was given, for the log; without what is secret, or may be. */
+  /** The explicitly set values for logging, without anything that may be secret. */
   given(): Record<string, string | number> {
     const entries = [...this.#texts].filter(([name]) => !secret.has(name));
     return Object.fromEntries(
@@ -35,8 +35,8 @@ export class Flags {
   }
 
   /**
-   * Refuses what the server would do otherwise than is asked. Throws `invalid-config`.
-   * @param isThere whether there is a member already: nothing has to be discovered any more
+   * Rejects flags that the server cannot honor. Throws `invalid-config`.
+   * @param isThere whether a member already exists, in which case discovery flags do not matter
    */
   refuse(isThere: boolean): void {
     for (const [name, text] of this.#texts) {
@@ -87,7 +87,7 @@ export class Flags {
   }
 }
 
-/** A whole number as Go writes it: `0x10`, `0o20`, `020` and `1_6` are all sixteen. */
+/** Parses an integer in Go syntax: `0x10`, `0o20`, `020` and `1_6` are all sixteen. */
 function wholeNumber(text: string): number | undefined {
   const forms = /^([+-]?)(?:0o?([0-7_]*[0-7])|(0x[\da-f_]*[\da-f]|0b[01_]*[01]|0|[1-9][\d_]*))$/i;
   const match = forms.exec(text);

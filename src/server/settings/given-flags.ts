@@ -7,13 +7,13 @@ import { invalid } from '../../etcd/invalid.ts';
 import { fileTexts } from './file-texts.ts';
 import { type FlagName, flagNamed, flagTable } from './flag-table.ts';
 
-/** Texts by flag, and what an operator should be told. */
+/** Raw values by flag, and warnings for the operator. */
 export interface GivenFlags {
   readonly texts: ReadonlyMap<FlagName, string>;
   readonly warnings: readonly string[];
 }
 
-/** Where settings may come from. */
+/** The sources of settings. */
 export interface FlagSources {
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -22,7 +22,7 @@ export interface FlagSources {
 
 const prefixes = ['ETCD_', 'QUORATE_'];
 
-/** Variables of etcd's other programs, which are no business of a server's. */
+/** Variables of other etcd tools, which the server ignores. */
 const foreignVariables = new Set([
   'ETCD_UNSUPPORTED_ARCH',
   'ETCD_VERIFY',
@@ -30,7 +30,7 @@ const foreignVariables = new Set([
   'ETCD_RELEASE',
 ]);
 
-/** Gathers what was given. Throws `invalid-config`. */
+/** Collects flag values from all sources. Throws `invalid-config`. */
 export async function givenFlags({ args, env, readFile }: FlagSources): Promise<GivenFlags> {
   const warnings: string[] = [];
   const fromArgs = argumentTexts(args);
@@ -77,7 +77,7 @@ function argumentTexts(args: readonly string[]): Map<FlagName, string> {
     if (text === undefined && flagTable[name].kind === 'switch') text = 'true';
     if (text === undefined) text = args[++index];
     if (text === undefined) throw invalid(`flag needs an argument: -${name}`);
-    // As with Go's flags, the last one counts.
+    // As with Go's flags, the last value wins.
     texts.set(name, text);
   }
   return texts;
@@ -97,7 +97,7 @@ function environmentTexts(
   const texts = new Map<FlagName, { text: string; variable: string }>();
   for (const [variable, value = ''] of Object.entries(env)) {
     const prefix = prefixes.find((each) => variable.startsWith(each));
-    // Files of variables may have lines that end as Windows ends them.
+    // Environment files may have CRLF line endings.
     const text = value.replace(/\r$/, '');
     if (prefix === undefined || text === '') continue;
     const name = flagNamed(variable.slice(prefix.length).toLowerCase().replaceAll('_', '-'));

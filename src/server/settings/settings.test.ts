@@ -8,7 +8,7 @@ const read = (
 ) => readSettings({ args, env, readFile: async (path) => files[path] ?? Promise.reject(path) });
 
 describe('settings', () => {
-  test("etcd's defaults", async () => {
+  test("uses etcd's defaults", async () => {
     expect(await read()).toMatchObject({
       name: 'default',
       dataDir: 'default.etcd',
@@ -47,7 +47,7 @@ describe('settings', () => {
     });
   });
 
-  test('the environment with either prefix; both in flag and environment is fatal', async () => {
+  test('reads either environment prefix, and rejects a setting given as both flag and variable', async () => {
     expect((await read([], { ETCD_MAX_TXN_OPS: '7' })).txnOperationsMax).toBe(7);
     expect((await read([], { QUORATE_MAX_TXN_OPS: '8' })).txnOperationsMax).toBe(8);
     await expect(read(['--max-txn-ops=7'], { ETCD_MAX_TXN_OPS: '7' })).rejects.toThrow(
@@ -61,7 +61,7 @@ describe('settings', () => {
     ]);
   });
 
-  test('a configuration file in YAML or JSON, with its sections; flags beside it do not count', async () => {
+  test('reads a YAML or JSON configuration file with sections, and then ignores flags', async () => {
     const yaml = `
 name: c
 initial-cluster: c=http://localhost:2380
@@ -79,7 +79,7 @@ client-transport-security:
         certificatePath: '/c.pem',
         authorityPath: '/ca.pem',
         clientCertificateRequired: true,
-        // Only --client-cert-auth makes users of certificates.
+        // Only --client-cert-auth authenticates users by certificate.
         certificateNamesUser: false,
       },
     });
@@ -93,7 +93,7 @@ client-transport-security:
       name: 'd',
       gateway: false,
     });
-    // As in etcd; but where somebody could believe to be protected it is an error.
+    // Unknown settings are ignored as in etcd, except where that could silently disable protection.
     const loose = await read(['--config-file=f'], {}, { f: 'nonsense: 1\ndata-dir:' });
     expect(loose).toMatchObject({ dataDir: 'default.etcd' });
     expect(loose.warnings).toEqual(['f: unknown setting "nonsense"']);
@@ -103,7 +103,7 @@ client-transport-security:
     await expect(read(['--config-file=f'], {}, { f: ': :' })).rejects.toThrow('f:');
   });
 
-  test('numbers, switches and durations of a file as etcd reads them', async () => {
+  test("parses a file's numbers, booleans and durations like etcd", async () => {
     const yaml = `
 x-common: &limits { max-txn-ops: 0x40 }
 <<: *limits
@@ -138,7 +138,7 @@ advertise-client-urls: ~
     });
   });
 
-  test('files as other programs and older releases of etcd have written them', async () => {
+  test('accepts files written by other tools and for older etcd releases', async () => {
     const yaml = `
 Name: a
 quota-backend-bytes: 8.589934592e+09
@@ -147,7 +147,7 @@ grpc-keepalive-interval: 7.2e+12
 log-level: WARN
 client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-file: a, allowed-cn: }
 `;
-    // Beside a file the others do not count, so they cannot contradict each other either.
+    // With a file, flags and variables are ignored, so they cannot conflict.
     const settings = await read(['--config-file=f', '--name=b'], { ETCD_NAME: 'c' }, { f: yaml });
     expect(settings).toMatchObject({
       name: 'a',
@@ -164,7 +164,7 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     await expect(read(['--quota-backend-bytes=1.5e1'])).rejects.toThrow('invalid value');
   });
 
-  test('a file with any ends of lines, and what is wrong with one', async () => {
+  test('accepts any line endings in a file, and reports invalid files', async () => {
     const name = async (content: string) =>
       (await read(['--config-file=f'], {}, { f: content })).name;
     expect(await name('# a comment\rname: a\rdata-dir: b\r')).toBe('a');
@@ -176,7 +176,7 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     await expect(name('\tname: a')).rejects.toThrow('Tabs are not allowed');
   });
 
-  test('a member that is there does not look at what its cluster began with', async () => {
+  test('an existing member ignores the initial cluster settings', async () => {
     const holdsMember = async (dataDir: string): Promise<boolean> => dataDir === '/there';
     const begin = (...args: string[]) =>
       readSettings({ args, env: {}, readFile: () => Promise.reject(), holdsMember });
@@ -192,14 +192,14 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     );
   });
 
-  test('a name may stand for the address of a member', async () => {
+  test("accepts a host name as a member's address", async () => {
     const args = ['--initial-advertise-peer-urls=http://10.0.0.1:2380'];
     const founders = (url: string) => read([...args, `--initial-cluster=default=${url}`]);
     expect(await founders('http://node1:2380')).toMatchObject({ name: 'default' });
     await expect(founders('http://10.0.0.2:2380')).rejects.toThrow('missing from');
   });
 
-  test('clients are told where they are listened to', async () => {
+  test('advertised client URLs default to the listen URLs', async () => {
     const told = (...args: string[]) =>
       read(args).then(({ advertiseClientUrls, warnings }) => [advertiseClientUrls, warnings]);
     const url = 'http://10.0.0.1:2479';
@@ -216,7 +216,7 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     expect(await told(...both)).toEqual([[url], []]);
   });
 
-  test("sockets in the file system, in etcd's words", async () => {
+  test("accepts Unix socket URLs in etcd's syntax", async () => {
     const urls = ['unix:///run/a%20b', 'unixs://localhost:2379', 'unix:/run/c'];
     const tls = ['--cert-file=c', '--key-file=k'];
     const { listenClient, advertiseClientUrls } = await read([
@@ -275,7 +275,7 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
       ['--experimental-warning-unary-request-duration=1s', '--warning-unary-request-duration=1s'],
       'cannot set --experimental-warning-unary-request-duration and --warning-unary-request',
     ],
-  ])('%j is refused', async (args, message) => {
+  ])('rejects %j', async (args, message) => {
     await expect(read(args)).rejects.toThrow(message);
   });
 
@@ -302,12 +302,12 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     expect((await read(args)).warnings).toContainEqual(expect.stringContaining(message));
   });
 
-  test('flags that etcd once called experimental have both names', async () => {
+  test('accepts both names of formerly experimental flags', async () => {
     const args = ['--experimental-watch-progress-notify-interval=3s', '--discovery='];
     expect(await read(args)).toMatchObject({ progressNotifyIntervalMs: 3_000, warnings: [] });
   });
 
-  test('durations as Go writes them', async () => {
+  test('parses Go durations', async () => {
     const tell = async (text: string) =>
       (await read([`--warning-unary-request-duration=${text}`])).slowRequestMs;
     expect(await Promise.all(['1µs', '1us', '1.5s', '1h2m3s', '0'].map(tell))).toEqual([
@@ -315,7 +315,7 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     ]);
   });
 
-  test('what was given is told, but for secrets', async () => {
+  test('reports the configured values, except secrets', async () => {
     const { given } = await read([
       '--name=a',
       '--initial-cluster-token=t',
@@ -329,7 +329,7 @@ client-transport-security: { Cert-File: c, key-file: k, ca-file: a, trusted-ca-f
     });
   });
 
-  test('flags that have no meaning here are taken, and it is said', async () => {
+  test('accepts flags that have no effect, with a warning', async () => {
     expect((await read(['--enable-v2', '--snapshot-count=5'])).warnings).toEqual([
       '--enable-v2 has no effect: the v2 API is not supported',
       '--snapshot-count has no effect: Quorate manages its own log files and their sizes',

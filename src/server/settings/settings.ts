@@ -87,13 +87,13 @@ export interface ServerSettings extends ClusterSettings {
   readonly warnings: readonly string[];
 }
 
-/** Where settings come from, and whether they are for a member that is there already. */
+/** The sources of settings, and a check for an existing member. */
 export interface SettingsSources extends FlagSources {
-  /** Whether a directory holds a member, which then knows its cluster by itself. */
+  /** Whether a directory already holds a member, whose stored membership then applies. */
   readonly holdsMember?: (dataDir: string) => Promise<boolean>;
 }
 
-/** As large as a request can be: two have to fit into a segment of the log. */
+/** The upper bound of the request size limit: two requests must fit in a log segment. */
 const requestBytesCeiling = 32 * 2 ** 20 - 65_536;
 
 /** Reads flags, environment and configuration file. Throws `invalid-config`. */
@@ -174,17 +174,17 @@ function clientEndpoints(flags: Flags, name: FlagName): readonly Endpoint[] {
   return parseClientUrls(flags.list(name), name);
 }
 
-/** Clients are told where they are listened to, unless something else is given. */
+/** The advertised client URLs, which default to the listen URLs. */
 function advertisedUrls(flags: Flags): readonly string[] {
   const isTold = flags.isGiven('advertise-client-urls') || !flags.isGiven('listen-client-urls');
   if (isTold) return flags.list('advertise-client-urls');
   return flags.list('listen-client-urls').map((url) => url.replace(anyAddress, '$1localhost$2'));
 }
 
-/** Everywhere on this machine, which is nowhere for others. */
+/** A wildcard address, which other machines cannot connect to. */
 const anyAddress = /^(https?:\/\/)(?:0\.0\.0\.0|\[::\])(:|$)/;
 
-/** What is valid, and may still not be meant. */
+/** Warnings about settings that are valid but probably unintended. */
 function doubts(flags: Flags): string[] {
   const doubts: string[] = [];
   if (flags.switch('peer-auto-tls')) {
@@ -208,7 +208,7 @@ function doubts(flags: Flags): string[] {
 const missingForMetrics =
   'client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url';
 
-/** What one setting alone cannot show. */
+/** Validates constraints that involve several settings. */
 function checkTogether(settings: ServerSettings): void {
   const { name, listenClient } = settings;
   const hasClientTls = settings.clientTls !== undefined || settings.clientAutoTls;
@@ -239,14 +239,14 @@ function autoCompaction(flags: Flags): ServerSettings['autoCompaction'] {
       throw invalid('auto-compaction-retention must be a number of revisions');
     return { mode, retention: Number(retention) };
   }
-  // A number without unit is hours.
+  // A number without a unit is in hours.
   const ms = /^\d+$/.test(retention)
     ? Number(retention) * 3_600_000
     : durationMs(retention, 'auto-compaction-retention');
   return { mode, retention: ms };
 }
 
-/** It has no effect, but what etcd takes for a mistake is one here too. */
+/** The flag has no effect, but values that etcd rejects are rejected here too. */
 function checkDeprecation(text: string): void {
   if (['', 'write-only', 'write-only-drop-data', 'gone'].includes(text)) return;
   throw invalid(`invalid value "${text}" for flag -v2-deprecation: invalid value "${text}"`);

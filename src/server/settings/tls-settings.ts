@@ -52,7 +52,7 @@ export function clientTls(flags: Flags, ineffective: OnIneffective): TlsFiles | 
 
 /** Throws `invalid-config`. */
 export function peerTls(flags: Flags, ineffective: OnIneffective): TlsFiles | undefined {
-  // A member has one certificate, for both directions.
+  // A member uses one certificate for both incoming and outgoing connections.
   for (const side of ['cert', 'key'] as const) {
     const [own, dialing] = [`peer-${side}-file`, `peer-client-${side}-file`] as const;
     if (flags.text(dialing) !== '' && flags.text(dialing) !== flags.text(own)) {
@@ -111,7 +111,7 @@ function tlsFiles(flags: Flags, ineffective: OnIneffective, names: TlsFlags): Tl
   }
   const isRequired = flags.switch(names.required);
   if (isRequired && authorityPath === '') {
-    // Any public authority would do otherwise, and everybody has a certificate of one.
+    // Otherwise any public CA would be trusted, and anyone can get such a certificate.
     ineffective(`${names.required} needs ${names.authority}`);
   }
   if (revocationListPath !== '' && authorityPath === '') {
@@ -126,7 +126,7 @@ function tlsFiles(flags: Flags, ineffective: OnIneffective, names: TlsFlags): Tl
     keyPath,
     ...(authorityPath === '' ? {} : { authorityPath }),
     ...(revocationListPath === '' ? {} : { revocationListPath }),
-    // As in etcd: who names authorities wants certificates.
+    // As in etcd, setting a CA makes client certificates mandatory.
     clientCertificateRequired: authorityPath !== '',
     certificateNamesUser: isRequired,
     ...(allowed === undefined ? {} : { allowed }),
@@ -134,11 +134,13 @@ function tlsFiles(flags: Flags, ineffective: OnIneffective, names: TlsFlags): Tl
   };
 }
 
-/** Without a certificate of our own, nothing that is demanded of the other side would be looked at. */
+/**
+ * Without our own certificate TLS is off, so requirements on the remote side would go unchecked.
+ */
 function checkDemands(flags: Flags, names: TlsFlags, ineffective: OnIneffective): void {
   const { certificate, key, required, ...demands } = names;
   const demanded = Object.values(demands).find((name) => flags.text(name) !== '');
-  // Members that make their certificates themselves always require one of each other.
+  // With auto-TLS, peers always require each other's certificates.
   const isMet = required === 'peer-client-cert-auth' && flags.switch('peer-auto-tls');
   const unmet = flags.switch(required) && !isMet ? required : demanded;
   if (unmet !== undefined) ineffective(`${unmet} needs ${certificate} and ${key}`);
@@ -153,7 +155,7 @@ function allowedNames(flags: Flags, names: TlsFlags): AllowedNames | undefined {
   return commonNames.length + hostNames.length === 0 ? undefined : { commonNames, hostNames };
 }
 
-/** Versions and suites, the same on both sides. Throws `invalid-config`. */
+/** The TLS versions and cipher suites, for both clients and peers. Throws `invalid-config`. */
 export function tlsProtocol(flags: Flags): TlsProtocol {
   const versionMin = tlsVersion(flags, 'tls-min-version') ?? '1.2';
   const versionMax = tlsVersion(flags, 'tls-max-version');

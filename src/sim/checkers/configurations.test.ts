@@ -8,7 +8,7 @@ const of = (voters: number[], votersOutgoing: number[] = [], learners: number[] 
   return state;
 };
 
-describe('configurations that follow each other', () => {
+describe('configuration transitions', () => {
   it.each([
     ['the first one', of([]), of([1, 2, 3])],
     ['one voter more', of([1, 2, 3]), of([1, 2, 3, 4])],
@@ -27,7 +27,7 @@ describe('configurations that follow each other', () => {
     ['out of a joint one, the way back', of([4, 5, 6], [1, 2, 3]), of([1, 2, 3])],
     ['joint, and then other ones', of([4, 5], [1, 2]), of([4, 6], [1, 2])],
     ['a learner that votes', of([1, 2, 3]), of([1, 2, 3], [], [3])],
-  ])('never: %s', (_, from, to) => {
+  ])('rejects %s', (_, from, to) => {
     expect(breaks(from, to)).toMatch(/./);
   });
 });

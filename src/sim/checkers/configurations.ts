@@ -10,20 +10,20 @@ import type { MemberId } from '../../raft/entry.ts';
 import type { Log } from '../../raft/log.ts';
 import type { Findings } from './findings.ts';
 
-/** Entries are read in pieces of this size. */
+/** Entries are read in chunks of this size. */
 const readBytesMax = 2 ** 20;
 
-/** How a replica stood after the last event. */
+/** A replica's state after the previous event. */
 interface Before {
   role: string;
   term: number;
   lastIndex: number;
   commit: number;
-  /** While it leads: changes in its log, by their indexes. */
+  /** While it leads: the indexes of unapplied configuration changes. */
   changes: number[];
 }
 
-/** Looks at one replica of one process. */
+/** Checks one replica of one process. */
 export class ConfigurationChecker {
   readonly #findings: Findings;
   readonly #where: string;
@@ -40,13 +40,13 @@ export class ConfigurationChecker {
     raft.applyChange = (change) => {
       const from = raft.core.configuration;
       const result = applyChange(change);
-      // What a lost majority is recovered with follows nothing.
+      // A forced change, which recovers from quorum loss, need not overlap the previous quorum.
       if (change.transition !== 'forced') this.#follows(from, raft.core.configuration);
       return result;
     };
   }
 
-  /** After an event. */
+  /** Checks the replica after an event. */
   look({ raft }: Replica): void {
     const before = this.#before;
     const { role, term, log } = raft.core;
@@ -89,7 +89,7 @@ export class ConfigurationChecker {
   }
 }
 
-/** Why the second configuration may not follow the first, if so. */
+/** Returns why the transition between two configurations is illegal, if it is. */
 export function breaks(from: ConfigurationState, to: ConfigurationState): string | undefined {
   if (to.learners.some((id) => to.voters.includes(id) || to.votersOutgoing.includes(id))) {
     return 'a learner is also a voter';
@@ -106,12 +106,12 @@ export function breaks(from: ConfigurationState, to: ConfigurationState): string
     return same(from.voters, to.voters)
       ? undefined
       : 'the voters differ from the incoming voters of the joint configuration';
-  // A group that begins has nobody to intersect with.
+  // A new group has no previous quorum to intersect with.
   const moved = from.voters.length === 0 ? 0 : apart(from.voters, to.voters);
   return moved <= 1 ? undefined : `${moved} voters changed at once`;
 }
 
-/** Whether a majority of each set that decides has something. */
+/** Whether `has` holds for a majority of each voter set. */
 export function majorities(
   { voters, votersOutgoing }: Pick<ConfigurationState, 'voters' | 'votersOutgoing'>,
   has: (voter: MemberId) => boolean,

@@ -23,7 +23,7 @@ import type { Findings } from './findings.ts';
 import { Confirmations, watchReads } from './reads.ts';
 import { watchVotes } from './votes.ts';
 
-/** Entries are read in pieces of this size. */
+/** Entries are read in chunks of this size. */
 const readBytesMax = 2 ** 20;
 
 interface Committed {
@@ -32,58 +32,58 @@ interface Committed {
   readonly by: string;
 }
 
-/** What is known of a group, over all members. */
+/** What is known about a group across all members. */
 interface GroupFacts {
-  /** Who led a term. */
+  /** The leader of each term. */
   readonly leaders: Map<number, string>;
-  /** The last that was elected, as it is, or was when it crashed. */
+  /** The most recently elected leader, frozen if it has crashed. */
   leading: Core | undefined;
-  /** By index; not all entries are seen, for some are compacted before. */
+  /** By index. Some entries are compacted before they are seen. */
   readonly committed: Map<number, Committed>;
-  /** In ascending order: how far it was committed when a term of commits ended. */
+  /** The highest commit index of each term with commits, in ascending order. */
   readonly commitsByTerm: { term: number; index: number }[];
   highestCommit: number;
-  /** The last change of members that anybody has applied. */
+  /** The index of the latest membership change applied on any member. */
   lastChange: number;
-  /** The furthest entry that members, by their ids, have acknowledged in each term. */
+  /** The highest acknowledged index, by member id and term. */
   readonly acknowledged: Map<MemberId, Map<number, number>>;
-  /** Who has answered heartbeats. */
+  /** Heartbeat responses. */
   readonly confirmations: Confirmations;
-  /** All votes for others that have left a member. */
+  /** All granted votes that members have sent. */
   readonly granted: { term: number; voter: MemberId; candidate: MemberId }[];
 }
 
-/** What a member has told others of itself, and must hold to after a crash. */
+/** What a member has promised its peers, and must honor after a crash. */
 interface Invariants {
-  /** Of the highest vote or answer. */
+  /** The highest term in which it sent a vote or an acknowledgement. */
   term: number;
   votes: Map<number, MemberId>;
   ackedTerm: number;
   ackedIndex: number;
 }
 
-/** How a replica stood after the last event. */
+/** A replica's state after the previous event. */
 interface Before {
   term: number;
   role: string;
   lastIndex: number;
   commit: number;
   applied: number;
-  /** By whom commits are counted. */
+  /** The configuration whose quorum decides commits. */
   configuration: ConfigurationState;
 }
 
-/** A member's present process, as this checker knows it. */
+/** The checker's state for a member's current process. */
 export interface WatchedLife {
   readonly name: string;
   readonly number: number;
   readonly before: Map<number, Before>;
   readonly configurations: Map<number, ConfigurationChecker>;
-  /** What of it is durable. */
+  /** What the process has made durable. */
   readonly ledger: DurableLedger;
 }
 
-/** Hears who leads. */
+/** Called when a leader is elected. */
 export type LeaderListener = (name: string, group: number, term: number) => void;
 
 export class ConsensusChecker {
@@ -92,7 +92,7 @@ export class ConsensusChecker {
   readonly #groups = new Map<number, GroupFacts>();
   /** By member and group. */
   readonly #promises = new Map<string, Map<number, Invariants>>();
-  /** Members whose disk was damaged on purpose: what they promised may be gone. */
+  /** Members whose disk was corrupted on purpose, and may have lost durable state. */
   readonly forgiven = new Set<string>();
   /** How many entries were compared with what others have committed. */
   entriesChecked = 0;
@@ -107,13 +107,13 @@ export class ConsensusChecker {
     return this.#groups.get(group)?.highestCommit ?? 0;
   }
 
-  /** A member has applied a change of members. */
+  /** Records that a member applied a membership change. */
   changed(group: number, index: number): void {
     const facts = this.#facts(group);
     facts.lastChange = Math.max(facts.lastChange, index);
   }
 
-  /** The index of the last change of members that anybody has applied; 0 if there was none. */
+  /** The index of the latest membership change applied on any member, or 0. */
   lastChange(group: number): number {
     return this.#groups.get(group)?.lastChange ?? 0;
   }
@@ -122,14 +122,14 @@ export class ConsensusChecker {
     return { name, number, before: new Map(), configurations: new Map(), ledger };
   }
 
-  /** Looks at all replicas of a member after it has handled an event. */
+  /** Checks all replicas of a member after it has handled an event. */
   look(life: WatchedLife, replicas: Iterable<Replica>): void {
     for (const replica of replicas) {
       if (this.#lookAt(life, replica)) life.configurations.get(replica.id)?.look(replica);
     }
   }
 
-  /** Answers whether the event has changed anything: most do not. */
+  /** Returns whether the event changed the replica. Most events do not. */
   #lookAt(life: WatchedLife, replica: Replica): boolean {
     const { core } = replica.raft;
     const { term, role, log, configuration } = core;
@@ -188,7 +188,7 @@ export class ConsensusChecker {
     return true;
   }
 
-  /** A group was opened in a new process: it must stand where it told others that it does. */
+  /** Checks that a restarted replica still has the term, vote and entries that it promised. */
   #returned(life: WatchedLife, replica: Replica, lastIndex: number): void {
     const promises = this.#promises.get(life.name)?.get(replica.id);
     if (promises === undefined || this.forgiven.has(life.name)) return;
@@ -228,7 +228,7 @@ export class ConsensusChecker {
     if (before === undefined) return;
     const entry = facts.committed.get(before.index);
     const held = log.term(before.index);
-    // Compacted entries are in a snapshot: their terms are not at hand any more.
+    // The terms of compacted entries are no longer available.
     const missing = lastIndex < before.index || (held !== undefined && entry?.term !== held);
     if (missing && entry !== undefined) {
       const message =
@@ -239,7 +239,7 @@ export class ConsensusChecker {
     }
   }
 
-  /** Whoever leads was voted for: by a majority of each set that decides, learners not counted. */
+  /** Checks that a leader has votes from a majority of each voter set. Learners do not count. */
   #voted(who: string, { id: group, raft }: Replica, { granted }: GroupFacts): void {
     const { id, term, configuration } = raft.core;
     const { voters, votersOutgoing } = configuration;
@@ -251,7 +251,7 @@ export class ConsensusChecker {
     this.#wrong('election-quorum', message);
   }
 
-  /** A leader has moved its commit index: by the rule, and by those who counted before or count now. */
+  /** Checks a leader's commit against the commit rule and the old or new configuration's quorum. */
   #commits({ name, ledger }: WatchedLife, replica: Replica, before: ConfigurationState): void {
     const { id, term, log, configuration } = replica.raft.core;
     const index = log.committed;
@@ -264,7 +264,7 @@ export class ConsensusChecker {
     const { acknowledged } = this.#facts(replica.id);
     const has = (voter: MemberId): boolean => {
       if (voter === id) return ledger.lastIndex(replica.id) >= index;
-      // What it has told in this term, even if it has gone on to a later one meanwhile.
+      // Use what it acknowledged in this term, even if it has since moved to a later one.
       return (acknowledged.get(voter)?.get(term) ?? 0) >= index;
     };
     const decided = [before, configuration].some((each) => majorities(each, has));
@@ -279,7 +279,7 @@ export class ConsensusChecker {
     const found = log.slice(first, log.committed + 1, readBytesMax) ?? [];
     for (let index = first; index <= log.committed; index++) {
       const entry = found[index - first];
-      // A process that has just started has most of its log on disk alone, but knows all terms.
+      // After a restart most entries are only on disk, but all their terms are known.
       const term = entry?.term ?? log.term(index);
       const hash = entry && crc32c(entry.data) ^ (entry.type === 'configuration' ? 1 : 0);
       const known = facts.committed.get(index);
@@ -297,12 +297,12 @@ export class ConsensusChecker {
     if (log.committed <= facts.highestCommit) return;
     facts.highestCommit = log.committed;
     const last = facts.commitsByTerm.at(-1);
-    // Seen first at the leader itself, whose event made it so.
+    // A commit is always observed first on the leader that made it.
     if (last !== undefined && last.term >= core.term) last.index = log.committed;
     else facts.commitsByTerm.push({ term: core.term, index: log.committed });
   }
 
-  /** Looks at what leaves a member: one vote a term, and none of a term gone by. */
+  /** Checks an outgoing message: one vote per term, and none for a past term. */
   sends({ name, ledger }: WatchedLife, { id: group, raft }: Replica, message: Message): void {
     if (!this.forgiven.has(name)) checkDurable(this.#findings, ledger, { name, group, message });
     if (message.type === 'heartbeat-reply') {
@@ -387,9 +387,9 @@ export class ConsensusChecker {
   }
 }
 
-/** Whether a follower has another entry than its leader at the place that it acknowledges. */
+/** Whether a follower's entry at the acknowledged index differs from the leader's. */
 function partAt(follower: Core, leader: Core, { term, index }: AppendReply): boolean {
-  // Either may have gone on since, and cut its log.
+  // Either may have moved to a later term since, and truncated its log.
   if (follower.term !== term || leader.term !== term || leader.role !== 'leader') return false;
   const [own, expected] = [follower.log.term(index), leader.log.term(index)];
   return own !== undefined && expected !== undefined && own !== expected;

@@ -1,4 +1,6 @@
-/** What leaves before its fsync is named: a real log on a simulated disk, and its ledger. */
+/**
+ * Tests that messages sent before their fsync are reported, with a real log on a simulated disk.
+ */
 import { describe, expect, it } from 'vitest';
 import { encodeHead, TableWriter } from '../../engine/log/batch-format.ts';
 import { encodeVotes, votePath } from '../../engine/log/vote-format.ts';
@@ -32,8 +34,8 @@ function twoEntries(group: number, term: number): Uint8Array {
   return table.bytes.slice(0, table.at);
 }
 
-describe('the ledger of what is durable', () => {
-  it('counts a vote from when its sync is done, and not before', async () => {
+describe('the durability ledger', () => {
+  it('counts a vote as durable only after its sync completes', async () => {
     const world = new World({ seed: 1 });
     const ledger = new DurableLedger();
     const identity = { clusterId: 7, memberId: 1, incarnation: 9, name: 'a' };
@@ -59,11 +61,11 @@ describe('the ledger of what is durable', () => {
     expect(told).toEqual([expect.any(String), expect.any(String), undefined]);
     expect(ledger.tooEarly(3, vote(5, 4))).toMatch('voted for 4');
     expect(ledger.tooEarly(3, vote(6, 2))).toMatch('term 6');
-    // A vote that was given in a term before leaves late, and is kept no more.
+    // A vote from an earlier term may be sent late, after a newer one has replaced it on disk.
     expect(ledger.tooEarly(3, vote(4, 1))).toBe(undefined);
   });
 
-  it('tells an entry that is not durable from one that a later leader has replaced', async () => {
+  it('distinguishes an unsynced entry from one that a later leader replaced', async () => {
     const world = new World({ seed: 1 });
     const ledger = new DurableLedger();
     let over = false;

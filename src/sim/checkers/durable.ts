@@ -13,13 +13,13 @@ import type { Disk, DiskFile } from '../../ports/disk.ts';
 import type { Message } from '../../raft/message.ts';
 import type { Findings } from './findings.ts';
 
-/** Where the parts of a batch stand that are needed here; see `batch-format.ts`, `vote-format.ts`. */
+/** Offsets of the fields that are needed here; see `batch-format.ts` and `vote-format.ts`. */
 const batch = { magic: 0x31425121, kindAt: 56, tableBytesAt: 48, tableAt: 64 } as const;
 const batchKind: BatchHead['kind'] = 'batch';
 const kindNumbers: readonly BatchHead['kind'][] = ['batch', 'seal'];
 const votes = { magic: 0x65746f56, countAt: 32, rowsAt: 40, rowBytes: 25 } as const;
 
-/** What of a group is durable. */
+/** A group's durable state. */
 interface Durable {
   lastIndex: number;
   /** The term of the last entry. */
@@ -34,7 +34,7 @@ export class DurableLedger {
   /** The group whose entries are being read. */
   #read: Durable = { lastIndex: 0, lastTerm: 0, term: 0, vote: 0 };
 
-  /** How a group stands when it is opened: recovery has synced what it found. */
+  /** Sets a group's state when it opens. Recovery has synced everything that it found. */
   begin(group: number, found: Omit<Durable, 'lastTerm'>): void {
     const known = this.#group(group);
     known.lastIndex = Math.max(known.lastIndex, found.lastIndex);
@@ -46,7 +46,7 @@ export class DurableLedger {
     return this.#group(group).lastIndex;
   }
 
-  /** Why a message must not leave yet, if so. */
+  /** Returns why a message must not be sent yet, if so. */
   tooEarly(group: number, message: Message): string | undefined {
     const { lastIndex, lastTerm, term, vote } = this.#group(group);
     if (message.type === 'append-reply' && !message.rejected && message.index > lastIndex) {
@@ -55,13 +55,13 @@ export class DurableLedger {
       return `acknowledged entry ${message.index}, but the durable log ends at ${lastIndex}`;
     }
     if (message.type !== 'vote-reply' || !message.granted) return undefined;
-    // A vote of a later term may have been kept since.
+    // A vote for a later term may have been persisted since.
     const kept = term > message.term || (term === message.term && vote === message.to);
     if (kept) return undefined;
     return `voted for ${message.to} in term ${message.term}, but the durable vote is for ${vote} in term ${term}`;
   }
 
-  /** The same disk, with what becomes durable read along. */
+  /** Wraps a disk to track what becomes durable. */
   watch(disk: Disk): Disk {
     return {
       makeDirectory: (path, done) => disk.makeDirectory(path, done),
@@ -103,7 +103,7 @@ export class DurableLedger {
         });
       },
       writeAndSync: (buffers, position, done) => {
-        // They stay as they are until it is done: what is written can be read then.
+        // The buffers do not change until completion, so they can be read then.
         file.writeAndSync(buffers, position, (error) => {
           if (error === null) note(headOf(buffers));
           done(error);
@@ -172,7 +172,7 @@ export class DurableLedger {
   }
 }
 
-/** Looks at what leaves a member. */
+/** Checks an outgoing message against the ledger. */
 export function checkDurable(
   findings: Findings,
   ledger: DurableLedger,
@@ -184,7 +184,7 @@ export function checkDurable(
   findings.report('not-durable', `${name}, group ${group}, term ${message.term}: ${wrong}`);
 }
 
-/** The head and the table of a batch, or the votes: what comes before entries' data. */
+/** Returns the votes, or a batch's header and table without the entry data. */
 function headOf(buffers: readonly Uint8Array[]): Uint8Array {
   const [first] = buffers;
   if (first === undefined) return new Uint8Array(0);

@@ -1,21 +1,21 @@
 /** Invariant violations reported by checkers. The first one ends the run. */
 
-/** One broken rule. */
+/** An invariant violation. */
 export interface Finding {
-  /** A stable name of the rule, by which a replay is told to have failed alike. */
+  /** The invariant's stable name, used to check that a replay fails in the same way. */
   readonly rule: string;
   readonly message: string;
 }
 
-/** Findings are kept in the order in which they came; more are of no use. */
+/** Only the first findings are useful, so later ones are dropped. */
 const findingsMax = 20;
 
-/** Where checkers report. */
+/** Collects the findings of all checkers. */
 export class Findings {
   readonly all: Finding[] = [];
   readonly #told: (headline: string) => void;
 
-  /** @param told the first line of each message; what follows are details */
+  /** @param told receives the first line of each message, without the details */
   constructor(told: (headline: string) => void = () => {}) {
     this.#told = told;
   }

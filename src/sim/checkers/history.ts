@@ -5,11 +5,11 @@
  */
 import type { Observed } from './linearizability.ts';
 
-/** An operation that is under way, or has ended. */
+/** A pending or completed operation. */
 export interface Operation<Input, Output> {
   readonly client: number;
   readonly call: number;
-  /** Infinity until it is answered, and for ever if that never happens. */
+  /** Infinity until there is a response. */
   return: number;
   readonly input: Input;
   output: Output | undefined;

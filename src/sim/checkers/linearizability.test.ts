@@ -11,7 +11,7 @@ import {
 import { fromJsonLines, toJsonLines } from './history.ts';
 import { checkLinearizable, type Model, type Observed } from './linearizability.ts';
 
-/** A register that answers reads with its value alone: the checker has to find the order. */
+/** A register without versions, so the checker has to search for the order. */
 type Input = { readonly write: number } | 'read';
 const register: Model<number, Input, number> = {
   initial: 0,
@@ -101,7 +101,7 @@ describe('a history that is linearizable', () => {
   });
 });
 
-describe('a history that is not', () => {
+describe('a history that is not linearizable', () => {
   it.each<[string, Row[]]>([
     ['a value that nobody wrote', [[1, 1, 2, 'read', 7]]],
     [
@@ -149,7 +149,7 @@ describe('a history that is not', () => {
     expect(checkLinearizable(register, history(rows)).linearizable).toBe(false);
   });
 
-  it('is shown where it got stuck', () => {
+  it('reports the operation that could not be linearized', () => {
     const rows: Row[] = [
       [1, 1, 2, { write: 1 }, 1],
       [2, 3, 4, 'read', 0],
@@ -160,13 +160,13 @@ describe('a history that is not', () => {
   });
 });
 
-/** A real run of registers: each operation takes effect somewhere between its call and return. */
+/** A linearizable register history: each operation takes effect between its call and return. */
 function largeHistory(wishes: { count: number; clients: number; keys: number; unknown: number }) {
   const { count, clients, keys, unknown } = wishes;
   const random = new SeededRandom(5);
   const registers = new Map<string, Register>();
   const observed: { -readonly [Key in keyof Answer]: Answer[Key] }[] = [];
-  /** What happens when; in the end all of it is done in order. */
+  /** Actions by time, all run in order at the end. */
   const agenda = new Map<number, (() => void)[]>();
   const later = (tick: number, action: () => void): void => {
     const known = agenda.get(tick);
@@ -199,7 +199,7 @@ function largeHistory(wishes: { count: number; clients: number; keys: number; un
       if (!lost) operation.output = after;
     };
     if (lost) {
-      // At once, late, or never. Its client is given up, and another one comes.
+      // It takes effect at once, late or never. A new client replaces the one that timed out.
       if (random.below(3) > 0) later(now + 1 + random.below(500), takesEffect);
       later(now + 50, () => begin(client + clients));
       return;
@@ -255,7 +255,7 @@ describe('ten thousand operations of fifty clients', () => {
   );
 });
 
-/** The definition itself: is there any order at all? Each operation in turn, with no cleverness. */
+/** A brute-force reference checker that tries every order. */
 function isLinearizable<State, I, O>(model: Model<State, I, O>, rows: readonly Observed<I, O>[]) {
   const search = (state: State, left: readonly Observed<I, O>[]): boolean => {
     if (left.every((each) => each.return === never)) return true;
@@ -275,7 +275,7 @@ function isLinearizable<State, I, O>(model: Model<State, I, O>, rows: readonly O
   return search(model.initial, rows);
 }
 
-/** Small histories with answers that mostly are possible, and some of them unknown. */
+/** Small histories whose results are mostly plausible, and sometimes unknown. */
 function smallHistories<I, O>(inputs: fc.Arbitrary<I>, outputs: fc.Arbitrary<O>) {
   const operation = fc.record({
     call: fc.integer({ min: 0, max: 12 }),
@@ -297,7 +297,7 @@ describe('small histories', () => {
   const value = fc.integer({ min: 0, max: 2 });
   const runs = { numRuns: 1_000, seed: 7 };
 
-  it('of registers without versions are judged as by trying every order', () => {
+  it('of unversioned registers match a brute-force search', () => {
     const inputs = fc.oneof(fc.constant('read' as const), fc.record({ write: value }));
     const seen = { good: 0, bad: 0 };
     const judge = (rows: readonly Observed<Input, number>[]): void => {
@@ -309,7 +309,7 @@ describe('small histories', () => {
     expect(Math.min(seen.good, seen.bad)).toBeGreaterThan(50);
   });
 
-  it('of registers with versions, and swaps and additions, too', () => {
+  it('of versioned registers with swaps and additions match a brute-force search', () => {
     const key = fc.constant('k');
     const small = fc.integer({ min: 0, max: 3 });
     const inputs: fc.Arbitrary<RegisterInput> = fc.oneof(
@@ -332,7 +332,7 @@ describe('small histories', () => {
     expect(Math.min(seen.good, seen.bad)).toBeGreaterThan(50);
   });
 
-  it('of counters, where it takes several unknown outcomes to explain one answer', () => {
+  it('of counters match a brute-force search, with several unknown outcomes per result', () => {
     const counter: Model<number, number, number> = {
       initial: 0,
       step(state, by, output) {
@@ -354,7 +354,7 @@ describe('small histories', () => {
 });
 
 describe('histories as JSON lines', () => {
-  it('are one object a line, and read back the same', () => {
+  it('round-trip with one object per line', () => {
     const rows = history([
       [1, 1, 2, { write: 1 }, 1],
       [2, 3, never, { write: 2 }],

@@ -36,7 +36,7 @@ export type Verdict<Input, Output> =
       readonly before: readonly Observed<Input, Output>[];
     };
 
-/** How far it is looked ahead for operations that a state comes too late for. */
+/** How many operations to look ahead for one that a state makes impossible. */
 const aheadMax = 64;
 /** How many operations of the longest order are shown. */
 const shownMax = 12;
@@ -62,32 +62,32 @@ export function checkLinearizable<State, Input, Output>(
 
 interface Taken<State> {
   readonly operation: number;
-  /** The state before, and which unknown outcomes it rests on. */
+  /** The previous state, and the unknown outcomes that it depends on. */
   readonly state: State;
   readonly borrowed: Borrowed;
-  /** It changes nothing, ever: to take it at once was no choice, for it hinders nothing. */
+  /** The operation is read-only, so taking it early is always safe and needs no backtracking. */
   readonly forced: boolean;
-  /** Where it needed unknown outcomes before it: what else could be done so there. */
+  /** The remaining alternatives, if the operation needed unknown outcomes before it. */
   readonly others: Iterator<Borrower<State>> | undefined;
 }
 
-/** The search through one part's operations. Node 2i is the call of operation i, 2i + 1 its return. */
+/** Searches one partition. Node 2i is the call of operation i, and 2i + 1 is its return. */
 class Search<State, Input, Output> {
   readonly #model: Model<State, Input, Output>;
-  /** Those with a known outcome, by their calls. */
+  /** Operations with a known outcome, sorted by call time. */
   readonly #operations: readonly Observed<Input, Output>[];
   readonly #unknown: UnknownOutcomes<State, Input, Output>;
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
   readonly #head: number;
-  /** A bit for each operation that is taken. */
+  /** One bit per linearized operation. */
   readonly #done: Uint32Array;
   /** Where {@link #doneText} begins to look for words of {@link #done} that are not full. */
   #fullWords = 0;
   /** The highest operation that was ever taken. */
   #highest = 0;
   readonly #seen = new Map<string, Borrowed[]>();
-  /** Operations that are not taken. */
+  /** The number of operations not yet linearized. */
   #left: number;
 
   constructor(model: Model<State, Input, Output>, all: readonly Observed<Input, Output>[]) {
@@ -121,7 +121,7 @@ class Search<State, Input, Output> {
     this.#next[last] = -1;
   }
 
-  /** Answers nothing if all is well, else where it got stuck at the furthest. */
+  /** Returns undefined if the history is linearizable, or else the furthest point reached. */
   run(): { stuck: Observed<Input, Output>; before: Observed<Input, Output>[] } | undefined {
     const operations = this.#operations;
     const taken: Taken<State>[] = [];
@@ -147,7 +147,7 @@ class Search<State, Input, Output> {
       if (others === undefined && node % 2 === 0) {
         const { input, output } = operations[operation]!;
         const after = this.#model.step(state, input, output);
-        // Where it is taken, all begins again at the head of the list.
+        // If the operation is taken, the search restarts at the head of the list.
         node = this.#next[node]!;
         if (after !== undefined) take({ operation, state: after, borrowed });
         continue;
@@ -178,7 +178,7 @@ class Search<State, Input, Output> {
       ({ state, borrowed, others } = last);
       node = this.#next[2 * last.operation]!;
     }
-    // Unknown outcomes need not have had an effect: every return is passed, so all is explained.
+    // Every return is linearized. Operations with unknown outcomes need not have taken effect.
     return undefined;
   }
 
@@ -186,7 +186,7 @@ class Search<State, Input, Output> {
     return this.#model.reads?.(this.#operations[operation]!.input) === true;
   }
 
-  /** What comes next, where `first` returns before all others that are not taken. */
+  /** The upcoming operations, given that `first` has the earliest return of those remaining. */
   #ahead(first: number): Ahead<Input, Output> {
     const pending = [];
     const later = [];
@@ -204,7 +204,7 @@ class Search<State, Input, Output> {
     return { pending, later, end };
   }
 
-  /** Whether a state comes too late for any of the next operations that are not taken, but for one. */
+  /** Whether a state makes any upcoming operation other than `except` impossible. */
   #passes(state: State, except: number): boolean {
     const model = this.#model;
     if (model.distance === undefined) return false;
@@ -219,8 +219,8 @@ class Search<State, Input, Output> {
   }
 
   /**
-   * Marks that an operation is taken next, with this state after it: false if the same operations,
-   * with the same state, were tried before with nothing that hinders more.
+   * Marks an operation as linearized, leading to `state`. Returns false if the same set and state
+   * were already tried under constraints that were no stricter.
    */
   #remember(operation: number, state: State, borrowed: Borrowed): boolean {
     const word = operation >> 5;
@@ -237,7 +237,7 @@ class Search<State, Input, Output> {
     return true;
   }
 
-  /** The same for the same operations: nearly all of those that were called first are taken. */
+  /** A canonical key for the linearized set. It is short because the leading words are full. */
   #doneText(): string {
     const done = this.#done;
     let from = this.#fullWords;
@@ -260,7 +260,7 @@ class Search<State, Input, Output> {
     }
   }
 
-  /** In the opposite order: each finds its neighbours as it left them. */
+  /** Relinks in reverse order, so that each node's saved neighbours are still valid. */
   #putBack(operation: number): void {
     this.#left++;
     this.#done[operation >> 5]! &= ~(1 << (operation & 31));

@@ -6,17 +6,17 @@
  */
 import type { Findings } from './findings.ts';
 
-/** A request that waits for its answer. */
+/** A pending request. */
 export interface Asked {
   readonly who: string;
   readonly kind: 'propose' | 'read';
   readonly group: number;
   readonly atMs: number;
-  /** The furthest entry that anybody had an answer of. */
+  /** The highest index acknowledged to any client when the request started. */
   readonly floor: number;
 }
 
-/** How operations ended. */
+/** Operation counts by outcome. */
 export interface OrderCounts {
   done: number;
   failed: number;
@@ -25,10 +25,10 @@ export interface OrderCounts {
 
 export class OrderChecker {
   readonly #findings: Findings;
-  /** The furthest entry that was answered, by group, and to whom. */
+  /** The highest acknowledged index of each group, and its request. */
   readonly #answered = new Map<number, { index: number; asked: Asked; atMs: number }>();
   readonly counts: OrderCounts = { done: 0, failed: 0, unknown: 0 };
-  /** How many answers could be placed in the log. */
+  /** How many responses could be mapped to a log index. */
   placed = 0;
 
   constructor(findings: Findings) {
@@ -39,7 +39,7 @@ export class OrderChecker {
     return { who, kind, group, atMs, floor: this.#answered.get(group)?.index ?? 0 };
   }
 
-  /** A request was answered: by the entry of that index, or from a state that had applied it. */
+  /** Records a response: a command applied at `index`, or a read of the state at `index`. */
   answered(asked: Asked, index: number, nowMs: number): void {
     const { kind, group, floor } = asked;
     this.placed++;
@@ -54,7 +54,7 @@ export class OrderChecker {
     if (index > (before?.index ?? 0)) this.#answered.set(group, { index, asked, atMs: nowMs });
   }
 
-  /** The furthest entry of a group that somebody has an answer of. */
+  /** The highest index of a group that was acknowledged to any client. */
   furthest(group: number): number {
     return this.#answered.get(group)?.index ?? 0;
   }

@@ -1,4 +1,4 @@
-/** What breaks a rule is named where it happens, whether or not any harm comes of it. */
+/** Tests that each violation is reported where it occurs, even if it causes no visible harm. */
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import type { Replica } from '../../engine/group/replica.ts';
@@ -33,7 +33,7 @@ describe('a vote', () => {
     return findings;
   };
 
-  it('by the rule is no finding', () => {
+  it('is not reported if it is legal', () => {
     const raft = follower();
     const findings = watched(raft);
     raft.step(vote(2, 0));
@@ -43,7 +43,7 @@ describe('a vote', () => {
     expect(findings.all).toEqual([]);
   });
 
-  it('for a worse log, or a second one in a term, is', () => {
+  it('is reported if it is for an outdated log or the second in a term', () => {
     const raft = follower();
     const { step } = raft;
     raft.step = (input) => {
@@ -76,11 +76,11 @@ describe('a read', () => {
   const by = (from: number, term: number) => (all: Confirmations) =>
     all.add({ type: 'heartbeat-reply', from, to: 1, term, round: 2 });
 
-  it('at all that was committed, of a leader that was confirmed since, is sound', () => {
+  it('is valid at the commit index of a leader that was confirmed afterwards', () => {
     expect(found(9, by(3, 4))).toEqual([]);
   });
 
-  it('is sound though those who confirmed it follow the next leader by now', () => {
+  it('is valid even if the confirming members now follow the next leader', () => {
     expect(
       found(9, (all) => {
         by(3, 4)(all);
@@ -98,7 +98,7 @@ describe('a read', () => {
       by(3, 3),
       /no majority has since confirmed/,
     ],
-  ])('%s is not', (_, index, confirmedBy, message) => {
+  ])('%s is reported as stale', (_, index, confirmedBy, message) => {
     expect(found(index, confirmedBy)).toEqual([expect.stringMatching(message)]);
   });
 });
@@ -110,7 +110,7 @@ describe('the sessions of two replicas', () => {
     return { name, replicas: [{ id: 7, appliedIndex, state, isInstalling: false } as Replica] };
   };
 
-  it('are compared where both have applied the same', () => {
+  it('are compared at equal applied indexes', () => {
     const found = (...members: ReturnType<typeof member>[]) => {
       const findings = new Findings();
       compareSessions(findings, members);

@@ -12,16 +12,16 @@ import type { HeartbeatReply } from '../../raft/message.ts';
 import { majorities } from './configurations.ts';
 import type { Findings } from './findings.ts';
 
-/** Who has confirmed whom as leader of a group, and when. */
+/** Tracks which members confirmed which leader of a group, and when. */
 export class Confirmations {
   /**
-   * The last of each member in each term: a leader that stood still hears of those for it when the next
-   * one has long been confirmed.
+   * Each member's latest confirmation per term. A paused leader may receive its confirmations long
+   * after its successor was confirmed.
    */
   readonly #last = new Map<MemberId, Map<number, { leader: MemberId; moment: number }>>();
   #moment = 0;
 
-  /** What is confirmed from now on is confirmed at this moment or later. */
+  /** Returns a logical time that all later confirmations are at or after. */
   begin(): number {
     return ++this.#moment;
   }
@@ -41,22 +41,22 @@ export class Confirmations {
   }
 }
 
-/** What is known of a group, over all members. */
+/** What is known about a group across all members. */
 export interface ReadFacts {
   /** The last entry that is committed. */
   readonly committed: () => number;
   readonly confirmations: Confirmations;
 }
 
-/** Reads that were asked for together. */
+/** A batch of reads. */
 interface Asked {
   readonly committed: number;
   readonly moment: number;
-  /** In which term this member led, if it asked itself. */
+  /** This member's term, if it was the leader when the reads started. */
   readonly ledTerm: number | undefined;
 }
 
-/** Looks at all reads of a member's replica. */
+/** Checks all reads of a replica. */
 export function watchReads(
   findings: Findings,
   { id, raft: { core }, reads }: Replica,
@@ -89,7 +89,7 @@ export function watchReads(
     if (index < asked.committed)
       return `but ${asked.committed} was already committed when the read started`;
     const leads = core.role === 'leader' && core.term === asked.ledTerm;
-    // A lease takes the place of a round.
+    // A lease replaces the heartbeat round.
     if (!leads || core.lease.inUse || confirmations.suffice(core, asked.moment)) return undefined;
     return `but no majority has since confirmed its leadership in term ${core.term}`;
   };

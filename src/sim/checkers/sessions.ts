@@ -6,7 +6,7 @@ import { crc32c } from '../../base/crc32c.ts';
 import type { Replica } from '../../engine/group/replica.ts';
 import type { Findings } from './findings.ts';
 
-/** Compares replicas of all groups with those that stand at the same entry. */
+/** Compares the replicas of each group that have the same applied index. */
 export function compareSessions(
   findings: Findings,
   members: readonly { readonly name: string; readonly replicas: Iterable<Replica> }[],

@@ -20,29 +20,29 @@ import type { Findings } from './findings.ts';
 
 /** What the first replica to apply an entry did. */
 interface Applied extends AppliedCommand {
-  /** The machine's own hash afterwards, or of its snapshot now and then. */
+  /** The state hash afterwards. Without `hash()`, a periodic hash of the snapshot. */
   readonly hash: number | undefined;
   readonly by: string;
 }
 
-/** Which entry an outcome belongs to: it stays with it on its way to the caller. */
+/** Tags an outcome with its entry's index, which travels with it to the caller. */
 const appliedAt = Symbol('applied at');
 type Watched = Outcome & { [appliedAt]?: number };
 
-/** A fresh object, for a machine may answer with the same one each time. */
+/** Returns a tagged copy, because a machine may return the same object each time. */
 function marked(outcome: Outcome, index: number): Watched {
   const copy: Watched = outcome.ok
     ? { ok: true, value: outcome.value }
     : { ok: false, error: outcome.error };
-  // Afterwards: a literal with a computed name is made far more slowly.
+  // Assigned separately: a literal with a computed key is much slower to create.
   copy[appliedAt] = index;
   return copy;
 }
 
-/** Where a machine has no hash, its snapshot is hashed at every so manyth entry. */
+/** For a machine without `hash()`, the number of entries between snapshot hashes. */
 const snapshotHashEvery = 32;
 
-/** A command that fails is told as a whole, if it is not too long for anybody. */
+/** A failing command is reported in full up to this length. */
 const commandCharactersMax = 1_000;
 
 /** A command that has just taken effect on a member. */
@@ -56,26 +56,26 @@ export interface AppliedHere {
 }
 
 export class StateChecker {
-  /** Told of every command that any member applies. */
+  /** Called for every command that any member applies. */
   onApplied: ((applied: AppliedHere) => void) | undefined;
-  /** A command as its caller would write it, for machines that have words for them. */
+  /** Formats a command as a call, for machines that support it. */
   words: ((command: Uint8Array) => string | undefined) | undefined;
   readonly #findings: Findings;
   /** By group's name and index. */
   readonly #applied = new Map<string, Map<number, Applied>>();
-  /** How many answers were compared. */
+  /** How many results were compared. */
   compared = 0;
 
   constructor(findings: Findings) {
     this.#findings = findings;
   }
 
-  /** The entry whose outcome this is. */
+  /** The index of the entry that produced an outcome. */
   indexOf(outcome: Outcome): number | undefined {
     return (outcome as Watched)[appliedAt];
   }
 
-  /** The same machine, watched: as `name`'s replica of a group. */
+  /** Wraps a machine to check it as `name`'s replica of a group. */
   watch(name: string, group: string, machine: Machine): Machine {
     const applied = this.#group(group);
     let last = 0;
@@ -89,7 +89,7 @@ export class StateChecker {
           }
           last = index;
           const known = applied.get(index);
-          // The first copy is kept, and played again in the end.
+          // Keep the first copy for the final replay.
           const kept = known === undefined ? command.slice() : command;
           const outcome = marked(machine.apply(command, context), index);
           if (!outcome.ok) this.#failed(name, context, command, outcome.error);
@@ -117,9 +117,11 @@ export class StateChecker {
     return watched;
   }
 
-  /** A command may refuse, but not run into an error: the machine would do so wherever it is used. */
+  /**
+   * Reports runtime errors, which would also occur in production. Deliberate rejections are fine.
+   */
   #failed(name: string, { index }: CommandContext, command: Uint8Array, error: Error): void {
-    // What a typed machine makes of an error has its message, and the error for a cause.
+    // A typed machine wraps an error in a refusal with the same message and the error as its cause.
     const cause = error instanceof Refusal && isRuntimeError(error.cause) ? error.cause : undefined;
     const thrown = cause?.message === error.message ? cause : error;
     if (!isRuntimeError(thrown)) return;
@@ -149,7 +151,7 @@ export class StateChecker {
     this.#findings.report('states-differ', message);
   }
 
-  /** Plays all that was applied once more, on a fresh machine. */
+  /** Replays all applied commands on a fresh machine. */
   replay(group: string, fresh: Machine): void {
     const applied = this.#group(group);
     for (const index of [...applied.keys()].sort((a, b) => a - b)) {
@@ -189,8 +191,7 @@ export class StateChecker {
   }
 }
 
-/** A method as a property, bound to its machine, if the machine has it. */
-/** What a machine may have beside these, each as it is: called on the machine itself. */
+/** Optional methods of a machine, which are forwarded to it unchanged. */
 const optional = [
   'hash',
   'facts',
@@ -221,7 +222,7 @@ function hashOf(machine: Machine, index: number): number | undefined {
   return hash;
 }
 
-/** An outcome as text that is equal only for equal ones. */
+/** Serializes an outcome so that equal strings mean equal outcomes. */
 function textOf(outcome: Outcome): string {
   if (!outcome.ok) return `refusal: ${outcome.error.message}`;
   const { value } = outcome;
@@ -236,7 +237,7 @@ function textOf(outcome: Outcome): string {
   );
 }
 
-/** An object of nothing but numbers, texts and truths, which is written without further questions. */
+/** Whether an object has only numbers, strings and booleans, and so needs no JSON replacer. */
 function isPlain(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false;
   if (Object.getPrototypeOf(value) !== Object.prototype) return false;

@@ -10,20 +10,20 @@
  */
 import type { Model, Observed } from './model.ts';
 
-/** Places that were filled with operations of unknown outcome. Never changed, only replaced. */
+/** Slots filled by operations with unknown outcomes. Immutable. */
 export interface Borrowed {
-  /** For each place those that fit, as bits. */
+  /** Each slot's candidate operations, as a bitset. */
   readonly places: readonly bigint[];
-  /** For each place one of them, each another: there is at least this way to fill all. */
+  /** A distinct operation for each slot, which proves that a matching exists. */
   readonly chosen: readonly number[];
-  /** Those that were chosen, as bits. */
+  /** The chosen operations, as a bitset. */
   readonly used: bigint;
 }
 
-/** At the start. */
+/** The initial value, with no slots. */
 export const borrowedNothing: Borrowed = { places: [], chosen: [], used: 0n };
 
-/** An operation that may be taken, with the state after it and what that rests on. */
+/** A candidate operation, the state after it, and the slots that it depends on. */
 export interface Borrower<State> {
   readonly operation: number;
   readonly state: State;
@@ -33,34 +33,34 @@ export interface Borrower<State> {
 /** An operation of known outcome. */
 export type Known<Input, Output> = Observed<Input, Output> & { readonly operation: number };
 
-/** The next operations of known outcome that are not taken. */
+/** The next operations with known outcomes that are not yet linearized. */
 export interface Ahead<Input, Output> {
-  /** Those that may be taken now: called before anything returns. */
+  /** Those that can be linearized now: they were called before the first return. */
   readonly pending: readonly Known<Input, Output>[];
-  /** Some of those behind them. */
+  /** Some of those that follow. */
   readonly later: readonly Known<Input, Output>[];
-  /** The first return. */
+  /** The time of the first return. */
   readonly end: number;
 }
 
-/** A state that some of them lead to. */
+/** A state reachable through operations with unknown outcomes. */
 interface Reached<State> {
   readonly state: State;
   borrowed: Borrowed;
 }
 
-/** What may be done at one place of the search. */
+/** The options at one point of the search. */
 interface Ground<Input, Output> {
   readonly ahead: Ahead<Input, Output>;
   /** How many operations of unknown outcome were called early enough. */
   readonly count: number;
-  /** How many places were filled before: the same in all ways that are compared. */
+  /** The number of slots filled earlier, which all compared paths share. */
   readonly from: number;
 }
 
 export class UnknownOutcomes<State, Input, Output> {
   readonly #model: Model<State, Input, Output>;
-  /** By their calls. */
+  /** Sorted by call time. */
   readonly #operations: readonly Observed<Input, Output>[];
 
   constructor(model: Model<State, Input, Output>, operations: readonly Observed<Input, Output>[]) {
@@ -69,7 +69,7 @@ export class UnknownOutcomes<State, Input, Output> {
   }
 
   /**
-   * Those that may be taken if unknown outcomes go before them: first those that need one, then
+   * Yields the operations that become legal after unknown outcomes: first those that need one, then
    * those that need two, and so on.
    */
   *before(
@@ -103,7 +103,7 @@ export class UnknownOutcomes<State, Input, Output> {
     return undefined;
   }
 
-  /** The states that one more unknown outcome leads to, unless fewer do as well. */
+  /** The states reached with one more unknown outcome, except those that fewer reach as well. */
   #furtherOn(
     level: readonly Reached<State>[],
     known: Map<string, Borrowed[]>,
@@ -136,7 +136,7 @@ export class UnknownOutcomes<State, Input, Output> {
     return [...found.values()].flat();
   }
 
-  /** Whether what is left can bring one of those that wait about, and it is too late for nobody. */
+  /** Whether the remaining unknowns can enable a pending operation, with none made impossible. */
   #mayHelp(state: State, { places }: Borrowed, { ahead, count }: Ground<Input, Output>): boolean {
     const left = count - places.length;
     const { pending, later } = ahead;
@@ -150,7 +150,7 @@ export class UnknownOutcomes<State, Input, Output> {
   }
 }
 
-/** Adds a way to a state: as one with another that differs in one place alone, if there is one. */
+/** Adds a path to a state, merging it with one that differs in a single slot, if any. */
 function join<State>(
   all: Map<string, Reached<State>[]>,
   key: string,
@@ -176,14 +176,14 @@ function join<State>(
   ways.push({ ...added });
 }
 
-/** Where two lists differ, from a place on: no more than two of them. */
+/** The first two indexes at or after `from` where the lists differ. */
 function differences(a: readonly bigint[], b: readonly bigint[], from: number): number[] {
   const found: number[] = [];
   for (let at = from; at < a.length && found.length < 2; at++) if (a[at] !== b[at]) found.push(at);
   return found;
 }
 
-/** One more place, or undefined if not all can be filled then. */
+/** Adds a slot. Returns undefined if no matching then fills all slots. */
 function borrow(
   { places, chosen, used }: Borrowed,
   bits: bigint,
@@ -197,7 +197,7 @@ function borrow(
     return { places: all, chosen: [...chosen, at], used: used | lowest };
   }
   const matching = [...chosen];
-  // An augmenting path (Berge, 1957): whoever is moved from a place must find another one.
+  // An augmenting path (Berge, 1957): a slot that loses its operation must find another.
   const holder = new Map(matching.map((operation, place) => [operation, place]));
   const tried = new Set<number>();
   const fill = (place: number): boolean => {
@@ -218,9 +218,9 @@ function borrow(
 }
 
 /**
- * Whether whatever can be done with `more` can be done with `less` too: each place of `less` stands
- * for one of `more`, and leaves at least that choice. It may say no where yes were right. Places
- * before `from` are known to be the same.
+ * Whether `less` allows everything that `more` does: each slot of `less` maps to a slot of `more`
+ * and has at least its candidates. False negatives are possible. Slots before `from` are known to
+ * be equal.
  */
 export function hinders(more: Borrowed, less: Borrowed, from = 0): boolean {
   if (less.places.length > more.places.length) return false;

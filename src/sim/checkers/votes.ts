@@ -7,7 +7,7 @@ import type { Replica } from '../../engine/group/replica.ts';
 import { NOBODY } from '../../raft/entry.ts';
 import type { Findings } from './findings.ts';
 
-/** Looks at all votes that a replica gives to others. */
+/** Checks every vote that a replica grants. */
 export function watchVotes(findings: Findings, { id, raft }: Replica, name: string): void {
   const { core } = raft;
   const step = raft.step.bind(raft);

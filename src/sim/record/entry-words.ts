@@ -4,7 +4,7 @@ import type { Entry } from '../../raft/entry.ts';
 import type { MachineWords } from '../report/last-commands.ts';
 import { cut, shownBytes } from '../report/shown.ts';
 
-/** How much of a command is told in a log. */
+/** The maximum length of a command's description. */
 const entryCharactersMax = 60;
 
 export class EntryWords {

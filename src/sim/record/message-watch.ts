@@ -11,7 +11,7 @@ import type { World } from '../world.ts';
 import type { EntryWords } from './entry-words.ts';
 import { kindOf, textOf } from './message-words.ts';
 
-/** A message that is waited for has this many times as long as usual. */
+/** A message counts as lost after this multiple of the usual latency. */
 const patience = 10;
 
 interface Flight {
@@ -19,7 +19,7 @@ interface Flight {
   readonly from: string;
   readonly to: string;
   readonly text: string;
-  /** When it is taken for lost. */
+  /** When it counts as lost. */
   dueMs: number;
 }
 
@@ -30,7 +30,7 @@ export interface WatchedMessages {
   readonly add: (fact: Fact, atMs?: number) => void;
 }
 
-/** What sends messages on, as far as it is tapped. */
+/** The part of the peer transport that is intercepted. */
 type Links = Parameters<Engine['messages']['notes']['sendDue']>[0];
 
 export class MessageWatch {
@@ -42,7 +42,7 @@ export class MessageWatch {
     this.#init = init;
   }
 
-  /** Covers what sends and takes messages in an engine. */
+  /** Wraps an engine's send and receive methods. */
   watch(
     { messages }: Engine,
     { alive, idOf }: { readonly alive: () => boolean; readonly idOf: () => GroupId | undefined },
@@ -51,7 +51,7 @@ export class MessageWatch {
     const { notes } = messages;
     const send = messages.send.bind(messages);
     messages.send = (replica, message) => {
-      // Without entries it is a note, which waits, and may never leave.
+      // An append without entries is deferred and may never be sent.
       const isNote = message.type === 'append' && message.entries.length === 0;
       if (!isNote && isWatched(replica.id)) this.#sent(message);
       send(replica, message);
@@ -74,12 +74,12 @@ export class MessageWatch {
     };
   }
 
-  /** Tells of those that should have come by now. */
+  /** Records overdue messages as lost. */
   expire(): void {
     const { world, add } = this.#init;
     for (const flight of this.#flights) {
       if (flight.dueMs > world.nowMs) continue;
-      // It waits at the door of a process that stands still.
+      // The message is buffered for a paused process.
       if (world.node(flight.to).process?.paused === true) continue;
       this.#flights.delete(flight);
       add({ type: 'lost', message: flight.message }, flight.dueMs);
@@ -112,7 +112,7 @@ export class MessageWatch {
       add({ type: 'arrived', message: flight.message });
       return;
     }
-    // It was given up, and the network has sent it again.
+    // It was recorded as lost, but the network retransmitted it.
     const again = this.#next++;
     add({ type: 'sent', message: again, from, to, kind: kindOf(message), text });
     add({ type: 'arrived', message: again });

@@ -29,7 +29,7 @@ export function kindOf({ type }: Message): Kind {
   return kinds[type];
 }
 
-/** What a message says: the same at both ends of its way. */
+/** Describes a message. The text is the same for the sender and the receiver. */
 export function textOf(
   message: Message,
   words: EntryWords,

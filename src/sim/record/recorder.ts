@@ -19,16 +19,16 @@ export interface RecorderOptions {
   /** The name of the group. */
   readonly group: string;
   readonly words: MachineWords;
-  /** How many events are kept, the last; as many again may be held for a while. */
+  /** How many of the latest events are retained. Up to twice as many are held temporarily. */
   readonly eventsMax: number;
-  /** Whether it ends with the first thing found wrong: what comes after that explains nothing. */
+  /** Whether to stop at the first violation, since later events do not help to explain it. */
   readonly untilViolation: boolean;
 }
 
-/** How much of a machine's state is told. */
+/** The maximum length of a recorded state. */
 const stateCharactersMax = 400;
 
-/** What a recorder may ask of the cluster. */
+/** What a recorder needs from the cluster. */
 export interface RecordedCluster {
   readonly world: World;
   /** The name of a member, by its id. */
@@ -50,7 +50,7 @@ export class Recorder {
     this.#words = new EntryWords(options.words);
   }
 
-  /** Begins, before the cluster's first member is made. */
+  /** Starts recording. Call it before the cluster's first member is created. */
   begin(cluster: RecordedCluster): void {
     this.#cluster = cluster;
     const { network } = cluster.world;
@@ -59,20 +59,20 @@ export class Recorder {
     network.onLink = (from, to, state) => this.add({ type: 'link', from, to, state });
   }
 
-  /** Adds a fact of this moment. */
+  /** Records an event at the current time. */
   add(fact: Fact): void {
     this.#messages?.expire();
     this.#push(fact);
   }
 
   tell({ who, kind, text }: StoryEvent): void {
-    // The cluster's own group elects as well; what is shown is the other one.
+    // Omit the system group's elections: only the application's group is shown.
     if (kind === 'leader' && text.includes('group 0')) return;
     this.add({ type: 'said', kind, text, ...(who === undefined ? {} : { member: who }) });
     if (kind === 'violation' && this.#options.untilViolation) this.#over = true;
   }
 
-  /** Looks at a member's engine from now on, after each of its events. */
+  /** Observes a member's engine after each of its events. */
   watch(member: string, engine: Engine, alive: () => boolean): void {
     const { group } = this.#options;
     const { nameOf } = this.#cluster!;
@@ -97,7 +97,7 @@ export class Recorder {
     const text = words.command === undefined ? shownBytes(command) : words.command(command);
     if (text === undefined) return;
     const answer = outcome.ok ? shownValue(outcome.value) : `refused: ${outcome.error.message}`;
-    // A state in a store is not at hand.
+    // State in an on-disk store is not available here.
     const state = machine.kept === undefined ? words.state?.(machine) : undefined;
     this.add({
       type: 'applied',
@@ -109,7 +109,7 @@ export class Recorder {
     });
   }
 
-  /** All that is kept, as a recording. */
+  /** Returns the retained events as a recording. */
   recording(head: Pick<Recording, 'source' | 'title' | 'repeat'>): Recording {
     this.#messages?.expire();
     const all: Recording = {
@@ -124,7 +124,7 @@ export class Recorder {
 
   #push(fact: Fact, atMs = this.#cluster!.world.nowMs): void {
     if (this.#over) return;
-    // Microseconds: what is shorter nobody can see.
+    // Round to microseconds; finer differences are not visible.
     const roundedMs = Math.round(atMs * 1_000) / 1_000;
     this.events.push({ ...fact, atMs: Math.max(roundedMs, this.events.at(-1)?.atMs ?? 0) });
     if (this.events.length >= 2 * this.#options.eventsMax) this.#shorten();

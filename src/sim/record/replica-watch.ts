@@ -4,7 +4,7 @@ import { type Entry, type MemberId, noPosition, type Position } from '../../raft
 import type { Fact, ReplicaFact } from '../../recording/recording.ts';
 import type { EntryWords } from './entry-words.ts';
 
-/** Entries are read in pieces of this size. */
+/** Entries are read in chunks of this size. */
 const readBytesMax = 2 ** 20;
 
 type ReplicaState = Required<Omit<ReplicaFact, 'type' | 'member'>>;
@@ -20,7 +20,7 @@ export class ReplicaWatch {
   readonly #init: WatchedReplica;
   #before: Partial<ReplicaState> = {};
   #configuration: unknown;
-  /** The terms of the entries that were told. */
+  /** The terms of the reported entries. */
   readonly #terms = new Map<number, number>();
   #last: Position = noPosition;
 
@@ -61,7 +61,7 @@ export class ReplicaWatch {
     if (Object.keys(fact).length > 0) add({ type: 'replica', member, ...fact });
   }
 
-  /** Two entries of one index and term are one, and so are all before them (§5.3). */
+  /** Entries with the same index and term are identical, as are all before them (§5.3). */
   #lookAtLog({ raft }: Replica): void {
     const { log } = raft.core;
     const last = log.last();

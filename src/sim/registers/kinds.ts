@@ -14,7 +14,7 @@ import { openVersioned } from './upgraded.ts';
 
 const encoder = new TextEncoder();
 
-/** How a run's group is made. */
+/** The variant of a run's group. */
 export interface RegisterKind {
   readonly isOnDisk: boolean;
   readonly hasSessions: boolean;
@@ -24,18 +24,18 @@ export interface RegisterKind {
 
 const groupName = 'registers';
 
-/** What a seed's group is like. Without a seed it is as small as can be. */
+/** The variant for a seed. Without a seed, the simplest one. */
 export function kindOf(seed: number | undefined): RegisterKind {
   const isVersioned = false;
   if (seed === undefined) return { isOnDisk: false, hasSessions: false, isVersioned };
   const random = new SeededRandom(seed);
-  // The first is what the plan of the run is drawn from.
+  // Skip the first fork, which generates the run's plan.
   random.fork();
   const draws = random.fork();
   return { isOnDisk: draws.below(2) === 0, hasSessions: draws.below(2) === 0, isVersioned };
 }
 
-/** The same registers, in a store of the machine's own. */
+/** The same registers, in an on-disk store. */
 const onDisk = machine({
   state: {
     registers: map<string, Register>({ on: 'disk' }),

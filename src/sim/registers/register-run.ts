@@ -18,11 +18,11 @@ import { registersTwo } from './upgraded.ts';
 
 const groupName = 'registers';
 const keyCount = 5;
-/** How often a client asks again at once before it goes on with something else. */
+/** How many consecutive attempts a client makes before it moves on. */
 const attemptsMax = 4;
-/** One of so many steps asks for a change that has no answer, of any client. */
+/** One step in this many retries a pending change of any client. */
 const stepsPerRepeat = 6;
-/** Soon enough that an outcome is unknown now and then. */
+/** Short enough that some outcomes are unknown. */
 const sessionTimeoutMs = 500;
 
 /** The subject, and what its clients have seen so far. */
@@ -32,15 +32,15 @@ export interface RegisterRun {
   readonly sessions: SessionChanges;
 }
 
-/** A new one for each run of a plan: of the kind that its seed has drawn, versioned for upgrades. */
+/** Creates the workload for one run of a plan: the seed's variant, versioned if it has upgrades. */
 export function registerRunFor({ seed, faults }: Pick<Plan, 'seed' | 'faults'>): RegisterRun {
   const isVersioned = faults.some(({ kind }) => kind === 'rolling-upgrade');
   return registerRun(seed, { ...kindOf(seed), isVersioned });
 }
 
 /**
- * A new one for each run: of the kind that its seed has drawn, or, without a seed, in memory and
- * without sessions.
+ * Creates the workload for one run: the seed's variant or, without a seed, in memory and without
+ * sessions.
  */
 export function registerRun(seed?: number, kind: RegisterKind = kindOf(seed)): RegisterRun {
   const clients = new RegisterClients();
@@ -65,11 +65,11 @@ export function registerRun(seed?: number, kind: RegisterKind = kindOf(seed)): R
   };
 }
 
-/** All clients of a run, with what they asked and what they were answered. */
+/** All clients of a run, with their requests and responses. */
 class RegisterClients {
   readonly history = new History<RegisterInput, Register>();
   readonly sessions = new SessionChanges();
-  /** The version of each register that each client saw last: swaps ask for that. */
+  /** The last version of each register that each client saw, which its swaps expect. */
   readonly #versions = new Map<string, number>();
   #nextValue = 1;
 
@@ -95,7 +95,7 @@ class RegisterClients {
       this.history.done(operation, output);
       this.#versions.set(`${client} ${input.key}`, output.version);
     } catch (error) {
-      // A read that failed has no effect, whatever is known of it.
+      // A failed read never has an effect.
       const maybe = input.type !== 'read' && error instanceof QuorateError && error.maybeApplied;
       this.history.failed(operation, maybe);
       throw error;
@@ -119,7 +119,7 @@ class RegisterClients {
     this.#versions.set(`${client} ${input.key}`, version);
   }
 
-  /** Asks for a change of a session until it is answered, or has had no effect, or for some time. */
+  /** Retries a session change until it succeeds, definitely fails, or runs out of attempts. */
   async #repeat(service: RegisterService, change: SessionChange): Promise<Register> {
     const { history, sessions } = this;
     const { id, session, input, operation } = change;
@@ -142,7 +142,7 @@ class RegisterClients {
     }
   }
 
-  /** What is wrong with the answers that the clients have seen. */
+  /** Checks the responses that the clients received. */
   judge(): Finding[] {
     const { history, sessions } = this;
     const findings = sessions.wrong.map((message) => ({ rule: 'answered-differently', message }));
@@ -158,16 +158,16 @@ class RegisterClients {
   }
 }
 
-/** A machine as new, where there can be one without a store. */
+/** A factory for fresh machines, unless they need a store. */
 function freshOf({ isOnDisk, isVersioned }: RegisterKind): (() => Machine) | undefined {
   if (isVersioned) return () => registersTwo.create({ name: groupName });
   return isOnDisk ? undefined : () => new Registers();
 }
 
-/** Where all can do more, they all do. */
+/** Whether the active version is the highest that all members support. */
 function upgraded(services: readonly RegisterService[]): boolean {
   const versions = services.map((service) => service.versions?.() ?? { own: 1, active: 1 });
-  // A group that has not been given its first command runs no version yet.
+  // A group has no active version before its first command.
   if (versions.every(({ active }) => active === 0)) return true;
   const all = versions.every(({ own }) => own === 2);
   return versions.every(({ active }) => active === (all ? 2 : 1));

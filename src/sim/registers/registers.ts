@@ -11,7 +11,7 @@ import type {
 } from '../../engine/group/machine.ts';
 import type { Model } from '../checkers/linearizability.ts';
 
-/** What a client asks. */
+/** A client request. */
 export type RegisterInput =
   | { readonly type: 'write'; readonly key: string; readonly value: number }
   /** Writes only if the version is this. */
@@ -24,7 +24,7 @@ export type RegisterInput =
   | { readonly type: 'add'; readonly key: string; readonly by: number }
   | { readonly type: 'read'; readonly key: string };
 
-/** What it is told: the register after the command. */
+/** The response: the register after the command. */
 export interface Register {
   readonly version: number;
   readonly value: number;
@@ -32,7 +32,7 @@ export interface Register {
 
 const decoder = new TextDecoder();
 
-/** A change, with an id where it shall be known how often it took effect. */
+/** A change. Its optional id is used to count how often it took effect. */
 export interface Change {
   readonly input: RegisterInput;
   readonly id?: string | undefined;
@@ -41,7 +41,7 @@ export interface Change {
 /** What a register is before it is first changed. */
 export const noRegister: Register = { version: 0, value: 0 };
 
-/** One command on one register: what it is afterwards. */
+/** Returns the register after a command. */
 export function applyTo(register: Register, input: RegisterInput): Register {
   const { version, value } = register;
   switch (input.type) {
@@ -56,7 +56,7 @@ export function applyTo(register: Register, input: RegisterInput): Register {
   }
 }
 
-/** The same as a model, for histories. */
+/** The sequential model that histories are checked against. */
 export const registerModel: Model<Register, RegisterInput, Register> = {
   initial: noRegister,
   step(state, input, output) {
@@ -64,7 +64,7 @@ export const registerModel: Model<Register, RegisterInput, Register> = {
     if (output === undefined) return after;
     return after.version === output.version && after.value === output.value ? after : undefined;
   },
-  // Each change is one version; a write or an addition answers with its own.
+  // Each change increments the version, and a write or add returns the new one.
   distance({ version }, { type }, output) {
     const isNew = type === 'write' || type === 'add';
     if (output.version < version || (isNew && output.version === version)) return Infinity;

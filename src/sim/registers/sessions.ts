@@ -8,7 +8,7 @@ import type { SessionMark } from '../../engine/group/envelope.ts';
 import type { Operation } from '../checkers/history.ts';
 import type { Register, RegisterInput } from './registers.ts';
 
-/** How many are asked for again; the oldest are left alone when there are more. */
+/** The maximum number of changes to retry. The oldest are dropped first. */
 const openMax = 30;
 
 /** A change of a session. */
@@ -17,7 +17,7 @@ export interface SessionChange {
   readonly session: SessionMark;
   readonly input: RegisterInput;
   readonly operation: Operation<RegisterInput, Register>;
-  /** How often it was asked for and is not known to have ended without an effect. */
+  /** The number of attempts that are not known to have failed without effect. */
   attempts: number;
 }
 
@@ -26,18 +26,18 @@ export class SessionChanges {
   readonly #sequences = new Map<number, number>();
   readonly #open = new Set<SessionChange>();
   readonly #answered = new Map<string, Register>();
-  /** What was found wrong so far. */
+  /** The violations found so far. */
   readonly wrong: string[] = [];
-  /** How often a change was asked for again, and how often that was answered. */
+  /** The number of retries, and of repeated responses. */
   repeated = 0;
   answeredAgain = 0;
 
-  /** Changes that were answered. */
+  /** The number of acknowledged changes. */
   get answered(): number {
     return this.#answered.size;
   }
 
-  /** A client asks for the next change of its session. */
+  /** Starts the next change of a client's session. */
   begin(client: number, operation: Operation<RegisterInput, Register>): SessionChange {
     const sequence = (this.#sequences.get(client) ?? 0) + 1;
     this.#sequences.set(client, sequence);
@@ -52,19 +52,19 @@ export class SessionChanges {
     return change;
   }
 
-  /** The client's own change that has no answer: it asks for that before it begins another. */
+  /** The client's pending change, which it retries before starting another. */
   openOf(client: number): SessionChange | undefined {
     for (const change of this.#open) if (change.operation.client === client) return change;
     return undefined;
   }
 
-  /** One that has no answer, whoever asked for it. */
+  /** A random pending change of any client. */
   anyOpen(below: (limit: number) => number): SessionChange | undefined {
     if (this.#open.size === 0) return undefined;
     return [...this.#open][below(this.#open.size)];
   }
 
-  /** It was answered; true where this is the first answer. */
+  /** Records a response. Returns whether it is the first. */
   answer(change: SessionChange, register: Register): boolean {
     const { id } = change;
     const before = this.#answered.get(id);
@@ -81,14 +81,14 @@ export class SessionChanges {
     return false;
   }
 
-  /** An attempt failed; true where it is certain that none has had an effect. */
+  /** Records a failed attempt. Returns true if no attempt can have taken effect. */
   failed(change: SessionChange, maybeApplied: boolean): boolean {
     if (maybeApplied) return false;
     change.attempts--;
     const isVoid = change.attempts === 0 && !this.#answered.has(change.id);
     if (!isVoid) return false;
     this.#open.delete(change);
-    // Sequences have no gaps: what never took effect leaves its own to the next change.
+    // Sequences have no gaps, so the next change reuses the number of one that had no effect.
     const { client } = change.operation;
     if (this.#sequences.get(client) === change.session.sequence) {
       this.#sequences.set(client, change.session.sequence - 1);
@@ -96,7 +96,7 @@ export class SessionChanges {
     return true;
   }
 
-  /** What is wrong with the effects in a member's state: undefined if nothing. */
+  /** Returns a violation of exactly-once in a member's state, if any. */
   check(effects: Iterable<readonly [id: string, count: number]>): string | undefined {
     const counts = new Map(effects);
     for (const [id, count] of counts) {

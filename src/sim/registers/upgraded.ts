@@ -30,7 +30,7 @@ export const registersOne = machine({
   },
 });
 
-/** And afterwards. */
+/** What a process runs after it is upgraded. */
 export const registersTwo = machine({
   version: 2,
   from: registersOne,
@@ -98,8 +98,8 @@ function serviceOfTwo(group: TypedGroup<typeof registersTwo>): RegisterService {
   return {
     change(change, options) {
       const { input, id } = change;
-      // Before version 2 is active this one is refused by name, and has no effect. It is not the
-      // group's first command: that would make version 2 active at once, whoever cannot run it.
+      // Until version 2 is active, `put` is rejected without effect. It must not be the group's
+      // first command, which would activate version 2 at once, even if some members cannot run it.
       const isPut = input.type === 'write' && input.value % 2 === 0 && own.activeVersion > 0;
       if (!isPut) return commands.change(change, options);
       return commands.put({ key: input.key, value: input.value, id }, options);

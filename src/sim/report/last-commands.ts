@@ -12,22 +12,22 @@ export interface AppliedCommand {
   readonly answer: string;
 }
 
-/** How to play a machine's commands again, and how to put them into words. */
+/** How to replay and format a machine's commands. */
 export interface MachineWords {
   /** Undefined where a machine cannot be made without a member. */
   readonly fresh?: (() => Machine) | undefined;
-  /** A command as its caller would write it; undefined for what no caller sent. */
+  /** Formats a command as a call. Returns undefined for internal commands. */
   readonly command?: (bytes: Uint8Array) => string | undefined;
   readonly state?: (machine: Machine) => string;
-  /** What the user demands of the state: throws, or answers false or what is wrong. */
+  /** The user's check. It fails by throwing, or by returning false or a description. */
   readonly check?: ((machine: Machine) => unknown) | undefined;
 }
 
-/** How many commands are told. */
+/** How many commands are shown. */
 const toldMax = 8;
 const stateCharactersMax = 400;
 
-/** The last commands before a failure, as lines of text; `breaking` is the place of {@link firstBreaking}. */
+/** Formats the last commands before a failure. `breaking` comes from {@link firstBreaking}. */
 export function lastCommands(
   applied: readonly AppliedCommand[],
   words: MachineWords,
@@ -54,7 +54,7 @@ export function lastCommands(
   return lines;
 }
 
-/** The places of the last commands that a caller has sent. */
+/** The positions of the last client commands. */
 function toldOnes(applied: readonly AppliedCommand[], words: MachineWords): Set<number> {
   const places: number[] = [];
   for (let at = applied.length - 1; at >= 0 && places.length < toldMax; at--) {
@@ -65,7 +65,7 @@ function toldOnes(applied: readonly AppliedCommand[], words: MachineWords): Set<
   return new Set(places);
 }
 
-/** The place of the first command from which on the check fails, if it held before. */
+/** The position of the command after which the check keeps failing, if it ever held. */
 export function firstBreaking(
   applied: readonly AppliedCommand[],
   { fresh, check }: MachineWords,

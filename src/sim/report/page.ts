@@ -20,7 +20,7 @@ const colours: Readonly<Record<StoryEvent['kind'], string>> = {
   violation: '#dc2626',
 };
 
-/** What the page says beside the run itself. */
+/** What the page shows besides the run itself. */
 export interface PageFacts {
   readonly title: string;
   /** The command that repeats the run. */

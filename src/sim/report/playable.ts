@@ -5,14 +5,14 @@
 import type { Recording } from '../../recording/recording.ts';
 import { encodeRecording } from '../../recording/recording-text.ts';
 
-/** Where the page takes a recording, once. */
+/** The placeholder for the recording, which occurs once in the page. */
 const place = '<!--recording-->';
 
-/** The page with the recording in it; undefined if that is no page for recordings. */
+/** Embeds a recording in the player page. Returns undefined if it has no placeholder. */
 export function playablePage(player: string, recording: Recording): string | undefined {
   if (!player.includes(place)) return undefined;
   const json = encodeRecording(recording).replaceAll('<', '\\u003c');
   const element = `<script type="application/json" id="recording">${json}</script>`;
-  // As a function: `$` means nothing then.
+  // A replacer function prevents `$` patterns from being expanded.
   return player.replace(place, () => element);
 }

@@ -4,13 +4,13 @@ import { cutAroundChange } from './shown.ts';
 const state = (changed: number): string =>
   Array.from({ length: 500 }, (_, at) => `"order ${at}": ${at === 300 ? changed : 1}`).join(', ');
 
-it('shows of a long state what has changed', () => {
+it('shows the changed part of a long state', () => {
   const shown = cutAroundChange(state(2), state(1), 200);
   expect(shown).toMatch(/^…, "order 29\d": 1, .*"order 300": 2, .*…$/);
   expect(shown.length).toBeLessThan(210);
 });
 
-it('shows the beginning where nothing has, or where that has, and a short state as a whole', () => {
+it('shows the start if it or nothing changed, and a short state in full', () => {
   expect(cutAroundChange(state(1), state(1), 20)).toBe('"order 0": 1, "order…');
   expect(cutAroundChange('left: 7, more of it', 'left: 6, more of it', 8)).toBe('left: 7,…');
   expect(cutAroundChange('left: 7', '', 8)).toBe('left: 7');

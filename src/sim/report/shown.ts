@@ -1,17 +1,17 @@
 /** Commands, answers and states as text of bounded length. */
 import { isDate, isError, isMap, isSet } from '../../base/type-checks.ts';
 
-/** How much of an answer or command is shown. */
+/** The default maximum length of a result or command. */
 const shownMax = 120;
 
 export function cut(text: string, charactersMax = shownMax): string {
   return text.length <= charactersMax ? text : `${text.slice(0, charactersMax)}…`;
 }
 
-/** How much of what has stayed the same is shown before the first change. */
+/** How much unchanged text is shown before the first change. */
 const lookedBackMax = 60;
 
-/** A state as text: of a long one the part that differs from the text `before`. */
+/** Truncates a long state to the part that differs from `before`. */
 export function cutAroundChange(text: string, before: string, charactersMax: number): string {
   if (text.length <= charactersMax) return text;
   let same = 0;
@@ -19,12 +19,12 @@ export function cutAroundChange(text: string, before: string, charactersMax: num
   const from = same - lookedBackMax;
   const isSeen = from <= 0 || same < charactersMax / 2;
   if (isSeen || same === text.length) return cut(text, charactersMax);
-  // From the beginning of a value on, where there is one.
+  // Start at a value boundary, if there is one.
   const comma = text.indexOf(', ', from);
   return `…${cut(text.slice(comma < 0 || comma >= same ? from : comma), charactersMax)}`;
 }
 
-/** How many lines of a stack are shown: those in which it was thrown. */
+/** How many of the innermost stack frames are shown. */
 const stackLinesMax = 6;
 
 /** What was thrown, and where. */
@@ -34,7 +34,7 @@ export function shownError(error: unknown): string {
   return [String(error), ...lines.slice(0, stackLinesMax)].join('\n');
 }
 
-/** Bytes as the text that they are, or else how many they are. */
+/** Formats bytes as text, or as their length if they are binary. */
 export function shownBytes(bytes: Uint8Array): string {
   const text = new TextDecoder().decode(bytes);
   // biome-ignore lint/suspicious/noControlCharactersInRegex: that is what is looked for
@@ -42,7 +42,7 @@ export function shownBytes(bytes: Uint8Array): string {
   return isText ? cut(text) : `${bytes.length} bytes`;
 }
 
-/** A value as somebody would write it in code; what JSON lacks in its own words. */
+/** Formats a value like source code, including types that JSON lacks. */
 export function shownValue(value: unknown): string {
   if (typeof value === 'bigint') return `${value}n`;
   if (value === undefined) return 'undefined';

@@ -2,10 +2,10 @@
 import type { RunResult } from '../run/run.ts';
 import type { StoryEvent } from '../run/story.ts';
 
-/** How much of a story is told before the end; the rest is on the page. */
+/** How many of the last events are printed. The HTML page has the rest. */
 const linesMax = 60;
 
-/** The story of a run that failed. */
+/** The timeline of a failed run. */
 export function timeline({ story, standing, findings }: RunResult): string {
   const events = story.slice(-linesMax);
   const left = story.length - events.length;

@@ -5,14 +5,14 @@ import { FrameReader } from '../../machine/machine-snapshot.ts';
 import { decodeValue } from '../../machine/value-reader.ts';
 import { shownValue } from './shown.ts';
 
-/** A command as its caller wrote it; undefined for what members tell each other. */
+/** Formats a command as a call. Returns undefined for internal commands. */
 export function typedCommand(bytes: Uint8Array): string | undefined {
   const entry = decodeEntry(bytes);
   if (entry.type !== 'command') return undefined;
   return `${entry.name}(${entry.input === undefined ? '' : shownValue(entry.input)})`;
 }
 
-/** All parts of the state, by name. */
+/** Formats all state fields by name. */
 export function typedState(machine: Machine): string {
   const frames = new FrameReader();
   const kinds = new Map<string, string>();

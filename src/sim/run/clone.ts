@@ -14,7 +14,7 @@ import { port, type SimCluster, tuning } from './cluster.ts';
 import type { PlannedFault } from './plan.ts';
 import type { FaultGround } from './repairs.ts';
 
-/** A copy must have stopped by then. */
+/** The time within which a copy must have stopped. */
 const rejectionMsMax = 5_000;
 
 export function startClone(ground: FaultGround, name: string, fault: PlannedFault): boolean {

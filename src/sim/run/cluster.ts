@@ -28,10 +28,10 @@ import { type Checkers, MemberTaps } from './taps.ts';
 
 export const port = 7000;
 
-/** How long a member may take to open its group while faults go on. */
+/** How long a member may take to open its group during faults. */
 const openTimeoutMs = 600_000;
 
-/** Small files and frequent snapshots, so that short runs meet the ends of both. */
+/** Small segments and frequent snapshots, so that short runs exercise rotation and compaction. */
 export const tuning: Tuning = {
   engine: { snapshotAfterBytes: 8192, keptEntries: 20 },
   log: { segmentBytes: 65_536, batchBytesMax: 16_384, reserveBytes: 65_536 },
@@ -40,47 +40,47 @@ export const tuning: Tuning = {
 /** How much a simulated disk holds. */
 const capacityBytes = 2 ** 25;
 
-/** How it is opened. */
+/** Options for opening the application. */
 export interface OpenOptions {
   readonly timeoutMs: number;
-  /** What this member runs: 1, and 2 once it was upgraded. Whoever has one version ignores it. */
+  /** The application version: 1, or 2 after an upgrade. Unversioned applications ignore it. */
   readonly version: number;
 }
 
-/** What runs on the members: opened on each, and asked by clients. */
+/** The application under test, which is opened on each member and called by clients. */
 export interface Application<Service> {
   /** The name of its group. */
   readonly group: string;
   open(member: Member, options: OpenOptions): Promise<Service>;
-  /** One step of a client; what it throws as a `QuorateError` or `Refusal` is no fault. */
+  /** One step of a client. Throwing a `QuorateError` or `Refusal` does not fail the run. */
   step(service: Service, context: ClientContext): Promise<unknown>;
 }
 
-/** What a client knows of itself. */
+/** The context of a client's step. */
 export interface ClientContext {
   /** Unique in the run. */
   readonly client: number;
-  /** The member that it is part of. */
+  /** The member whose process it runs in. */
   readonly member: string;
-  /** For everything that the client draws: the same whenever the seed is. */
+  /** The client's seeded generator, for all its random choices. */
   readonly random: Random;
 }
 
-/** One process of a member, from its start. */
+/** One process lifetime of a member. */
 export interface Life<Service> {
   readonly number: number;
   member: Member | undefined;
-  /** Its engine: it can still be looked at when the member has closed. */
+  /** The engine, which can still be inspected after the member has closed. */
   engine: Engine | undefined;
   taps: MemberTaps | undefined;
   service: Service | undefined;
-  /** Steps of clients that have begun and not ended. */
+  /** The number of client steps in flight. */
   steps: number;
-  /** Why it ended; null if it closed as asked. Undefined while it runs, or once it has crashed. */
+  /** Why it stopped, or null after a clean close. Undefined while it runs or if it crashed. */
   ended: QuorateError | null | undefined;
 }
 
-/** A life that takes part. */
+/** A process that has joined and opened its application. */
 export type RunningLife<Service> = Life<Service> & {
   member: Member;
   engine: Engine;
@@ -97,16 +97,16 @@ export interface ClusterOptions<Service> {
   readonly thinkMs: number;
   readonly hardware: Hardware;
   readonly onEvent?: ((line: string) => void) | undefined;
-  /** Makes a recording; by default nobody does. */
+  /** Records the run. Default: none. */
   readonly recorder?: Recorder | undefined;
-  /** Whether members that reach for the real world are caught; they are by default. */
+  /** Whether real time, randomness and I/O throw. Default true. */
   readonly trap?: boolean;
-  /** What members are told beside where they are. */
+  /** Member options other than names and addresses. */
   readonly memberOptions?: Partial<MemberOptions>;
   readonly engineSettings?: Partial<EngineSettings>;
 }
 
-/** Why members may end where their disk was made to fail. */
+/** Error codes with which a member may stop after an injected disk failure. */
 const diskCodes = ['disk-failed', 'disk-sync-failed', 'short-write', 'disk-full'];
 
 export class SimCluster<Service> {
@@ -114,25 +114,25 @@ export class SimCluster<Service> {
   readonly story: Story;
   readonly findings: Findings;
   readonly checkers: Checkers;
-  /** All members that ever were, in the order in which they came. */
+  /** All past and present members, in order of creation. */
   readonly names: string[] = [];
   /** The ids of members, by name, once they are known. */
   readonly ids = new Map<string, number>();
-  /** Members that were let go, or are to be: they are not started again. */
+  /** Members that were or will be removed. They are not restarted. */
   readonly gone = new Set<string>();
   /** Members that run the second version of the application from their next start on. */
   readonly upgraded = new Set<string>();
-  /** Members that are told to repair a damaged log from the others. */
+  /** Members that start with `repair`, to recover a corrupt log from their peers. */
   readonly repairing = new Set<string>();
-  /** Codes with which a member may end, beside those of closing. */
+  /** Error codes with which each member may stop, besides `closing`. */
   readonly excuses = new Map<string, Set<string>>();
-  /** Whether clients go on to ask. */
+  /** Whether clients keep sending requests. */
   clientsActive = true;
   readonly #options: ClusterOptions<Service>;
-  /** How often steps of clients ended with a refusal, by its code. */
+  /** The number of rejected client steps, by error code. */
   readonly refusals = new Map<string, number>();
   readonly #lives = new Map<string, Life<Service>>();
-  /** All ids that members ever had. */
+  /** The names of all past and present member ids. */
   readonly #nameOfId = new Map<number, string>();
   #nextClient = 1;
 
@@ -165,7 +165,7 @@ export class SimCluster<Service> {
     for (const name of names) this.#add(name, { peers });
   }
 
-  /** Members that belong to the cluster, as far as whoever drives it has decided. */
+  /** The intended membership: all members that are not marked for removal. */
   get present(): string[] {
     return this.names.filter((name) => !this.gone.has(name));
   }
@@ -174,11 +174,11 @@ export class SimCluster<Service> {
     return this.world.node(name);
   }
 
-  /** Who has, or once had, an id. */
+  /** The name of the member that has or had an id. */
   nameOf(id: number): string {
     const known = this.#nameOfId.get(id);
     if (known !== undefined) return known;
-    // One that is about to join: the others know it first.
+    // Peers learn a joining member's id before it does.
     for (const { engine } of this.#lives.values()) {
       const found = engine?.system.state.members.find((member) => member.id === id);
       if (found !== undefined) return found.name;
@@ -190,19 +190,19 @@ export class SimCluster<Service> {
     return this.#lives.get(name);
   }
 
-  /** The process of a member, while it runs and takes part. */
+  /** A member's process, if it is running and has opened its application. */
   running(name: string): RunningLife<Service> | undefined {
     const life = this.#lives.get(name);
     if (life?.service === undefined || life.ended !== undefined) return undefined;
     return this.#isCurrent(name, life) ? (life as RunningLife<Service>) : undefined;
   }
 
-  /** Starts a further member, which joins the cluster through the others; answers its name. */
+  /** Starts a new member, which joins through the others. Returns its name. */
   join(): string {
     const name = nameOf(this.names.length);
     const join = this.present.map((each) => `${each}:${port}`);
     this.story.tell('membership', name, `${name} joins`);
-    // Nobody sets up an old program once there is a new one.
+    // Once an upgrade has begun, new members start with the new version.
     if (this.upgraded.size > 0) this.upgraded.add(name);
     this.#add(name, { join });
     return name;
@@ -212,7 +212,7 @@ export class SimCluster<Service> {
     this.node(name).crash({ power });
   }
 
-  /** Starts the member again if it does not run, or has ended. */
+  /** Restarts the member if it is down or has stopped. */
   restart(name: string): void {
     const node = this.node(name);
     if (this.gone.has(name)) return;
@@ -224,19 +224,19 @@ export class SimCluster<Service> {
     node.restart();
   }
 
-  /** From now on the member may end with these codes. */
+  /** Allows the member to stop with these error codes from now on. */
   excuse(name: string, codes: readonly string[]): void {
     const known = this.excuses.get(name) ?? new Set();
     for (const code of codes) known.add(code);
     this.excuses.set(name, known);
   }
 
-  /** Its disk is made to fail: it may end with what says so. */
+  /** Allows the member to stop with a disk error. */
   excuseDisk(name: string): void {
     this.excuse(name, diskCodes);
   }
 
-  /** Lets the world go on until `condition` holds, or something is found wrong. */
+  /** Runs until `condition` holds or a violation is found. */
   async until(condition: () => boolean, limitMs: number): Promise<void> {
     const stop = (): boolean => this.findings.any || condition();
     await this.world.settleUntil(stop, { limitMs, eventsPerSettling: 16 });
@@ -251,7 +251,7 @@ export class SimCluster<Service> {
     await this.until(() => over, durationMs + 1);
   }
 
-  /** No step of a client in a process that runs is under way. */
+  /** Whether the named members are all running, with no client step in flight. */
   settled(names: readonly string[]): boolean {
     return names.every((name) => {
       const life = this.running(name);
@@ -316,7 +316,7 @@ export class SimCluster<Service> {
         member,
         life: this.checkers.consensus.begin(name, number, ledger),
         checkers: this.checkers,
-        // A member whose group could not be opened goes on all the same, and votes.
+        // A member whose group failed to open keeps running and voting.
         alive: () => node.running && node.starts === number,
         nowMs: () => this.world.nowMs,
         settled: () => this.world.settleSoon(),
@@ -334,7 +334,7 @@ export class SimCluster<Service> {
         return;
       }
       this.#ended(name, life, error);
-      // Without its group an application ends: else the member would go on to vote, unseen.
+      // An application exits without its group. Otherwise the member would keep voting unobserved.
       this.crash(name, 'kept');
       return;
     }
@@ -358,7 +358,7 @@ export class SimCluster<Service> {
     );
   }
 
-  /** A newcomer that came with the old program while the others went over to the new one. */
+  /** Upgrades a member that joined with the old version while the others were upgraded. */
   #upgradeLate(name: string): boolean {
     if (this.upgraded.size === 0 || this.upgraded.has(name)) return false;
     this.upgraded.add(name);

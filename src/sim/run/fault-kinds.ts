@@ -12,11 +12,11 @@ import type { FaultGround } from './repairs.ts';
 
 type Begin = (ground: FaultGround, name: string, fault: PlannedFault) => boolean;
 
-/** Calls of ports after which a process is made to crash, at most. */
+/** The maximum number of port calls before a scheduled crash. */
 const crashCallsMax = 400;
-/** Of a log, the end that nothing may vouch for yet: it is not damaged. */
+/** The log's tail is never corrupted, because no later data may prove it durable yet. */
 const unsealedBytes = 4096;
-/** How many members there may be. */
+/** The maximum cluster size. */
 const membersMax = 7;
 
 const damageCodes = ['log-damaged', 'vote-damaged', 'identity-damaged', 'snapshot-damaged'];
@@ -98,7 +98,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     ground.tell(`${leader}, the leader, is cut off`, leader);
     const others = cluster.present.filter((each) => each !== leader);
     cluster.world.network.partition([leader], others);
-    // Long enough for another to be elected and to write, while this one still believes it leads.
+    // Long enough for a new leader to be elected and write while the old one believes it leads.
     healLater(ground, 2_000 + forMs);
     return true;
   },
@@ -110,7 +110,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     return true;
   },
   'half-open'(ground, name, { dice }) {
-    // One side believes in connections that the other has forgotten.
+    // One side still holds connections that the other has dropped.
     const other = otherThan(ground, name, dice[0]);
     const { network } = ground.cluster.world;
     ground.tell(`connections between ${name} and ${other} break without ${other} noticing`, name);
@@ -204,7 +204,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     ground.tell(`a bit flips in ${path} on ${name}, at byte ${Math.floor(bit / 8)}`, name);
     volume.flipBit(path, bit);
     ground.later(forMs / 4, `start ${name}`, () => cluster.restart(name));
-    // Recovered or refused: either way it is replaced, for what it holds is not to be trusted.
+    // Replace it whether or not it recovers, because its data cannot be trusted.
     cluster.world.after(forMs / 4 + 1_000, `replace ${name}`, () => repairs.replace(name));
     return true;
   },
@@ -218,7 +218,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     cluster.excuseDisk(name);
     cluster.checkers.consensus.forgiven.add(name);
     volume.faults = { ...healthyDisk, misdirectedWriteChance: 0.02 + 0.3 * dice[0] };
-    // What it has acknowledged may be nowhere: it must not come back with this disk.
+    // Acknowledged writes may be lost, so it must not restart with this disk.
     cluster.world.after(Math.min(forMs, 1_000), `replace ${name}`, () => {
       cluster.crash(name, 'lost');
       repairs.replace(name);
@@ -233,7 +233,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     return true;
   },
   'rolling-restart'(ground) {
-    // One after the other, in good order.
+    // Graceful restarts, one member at a time.
     ground.tell('all members are restarted, one after the other');
     for (const [at, name] of ground.cluster.present.entries()) {
       ground.later(at * 1_500, `restart ${name}`, () => closeAndRestart(ground, name, 100));
@@ -241,7 +241,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
     return true;
   },
   'rolling-upgrade'(ground, _, { dice, forMs }) {
-    // Each when its time has come, in good order or by a crash; between, both versions run.
+    // Members restart in turn, gracefully or by a crash, so both versions run for a while.
     ground.tell('all members are upgraded, one after the other');
     for (const [at, name] of ground.cluster.present.entries()) {
       ground.later(at * (200 + forMs / 2), `upgrade ${name}`, () => {
@@ -291,7 +291,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
   'old-backup'(ground, name, { forMs }) {
     const { cluster, repairs } = ground;
     if (!mayLose(ground)) return false;
-    // A backup of a member comes back when that has been replaced: it must be turned away.
+    // A member's backup is started after the member was replaced, and must be rejected.
     ground.tell(`${name} is replaced; a backup of it will be started later`, name);
     const { volume } = cluster.node(name);
     const backup = volume.backup();
@@ -322,7 +322,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
       if (group === undefined) continue;
       const deadlineMs = member.nowMs() + 1_000;
       const request = { type: 'transfer-leadership', group: id, target: 0, deadlineMs } as const;
-      // Nobody waits for the answer.
+      // The result is ignored.
       const asked = member.requests.ask(
         {},
         (ticket) => member.dispatch({ ...request, ticket }),
@@ -334,7 +334,7 @@ export const kinds: Readonly<Record<FaultKind, Begin>> = {
   },
 };
 
-/** Whether a member may lose its data for good now, or membership change. */
+/** Whether it is safe now to destroy a member's data or change membership. */
 function mayLose({ cluster, repairs }: FaultGround): boolean {
   return repairs.idle && cluster.present.length >= 3;
 }
@@ -361,7 +361,7 @@ function healLater({ cluster, later, tell }: FaultGround, delayMs: number): void
   });
 }
 
-/** Who leads the first group in the latest term. */
+/** The leader of group 1 with the highest term. */
 export function leaderOf({ cluster }: Pick<FaultGround, 'cluster'>): string | undefined {
   const leading = cluster.present.flatMap((name) => {
     const core = cluster.running(name)?.engine.replica(1)?.raft.core;
@@ -383,7 +383,7 @@ function below(fraction: number, limit: number): number {
   return Math.floor(fraction * limit);
 }
 
-/** Where a file ends that was made larger than what is in it. */
+/** The end of a preallocated file's content. */
 function endOf(content: Uint8Array): number {
   let end = content.length;
   while (end > 0 && content[end - 1] === 0) end--;

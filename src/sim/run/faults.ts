@@ -9,10 +9,10 @@ import type { FaultKind, Plan, PlannedFault } from './plan.ts';
 import { type FaultGround, Repairs } from './repairs.ts';
 
 export class Faults {
-  /** Whether anything is done to the cluster at all. */
+  /** Whether the plan has any faults. */
   readonly planned: boolean;
   readonly repairs: Repairs;
-  /** How many faults of each kind were begun. */
+  /** How many faults of each kind were injected. */
   readonly counts = new Map<FaultKind, number>();
   readonly #cluster: SimCluster<unknown>;
   readonly #ground: FaultGround;
@@ -48,7 +48,7 @@ export class Faults {
     this.counts.set(fault.kind, (this.counts.get(fault.kind) ?? 0) + 1);
   }
 
-  /** All is well from now on, but for `dead`, who are down for good; everybody else runs. */
+  /** Ends all faults and restarts every member except those in `dead`, which stay down. */
   heal(dead: ReadonlySet<string>): void {
     this.#active = false;
     const cluster = this.#cluster;
@@ -63,7 +63,7 @@ export class Faults {
       node.volume.capacityBytes = 2 ** 25;
       node.clocks.rate = 1;
       if (cluster.gone.has(name)) continue;
-      // A crash that was planned and has not come is taken back by making the process new.
+      // Restarting the process cancels any crash that is still scheduled.
       if (node.running) cluster.crash(name, 'kept');
       if (!dead.has(name)) cluster.restart(name);
     }

@@ -9,15 +9,15 @@ import type { SimVolume } from '../sim-volume.ts';
 import type { PlannedFault } from './plan.ts';
 import type { FaultGround } from './repairs.ts';
 
-/** Of a log, the end that nothing may vouch for yet: it is not damaged. */
+/** The log's tail is never corrupted, because no later data may prove it durable yet. */
 const unsealedBytes = 4096;
 const lostBytesMax = 2_000;
-/** So many printable bytes in a row are text. */
+/** A run of this many printable bytes counts as text. */
 const textBytes = 24;
-/** How often it is looked whether the member has recovered. */
+/** The polling interval for the member's recovery. */
 const lookEveryMs = 200;
 
-/** Answers whether there was anything to lose. */
+/** Returns whether there was anything to destroy. */
 export function loseTail(
   { cluster, repairs, later, tell }: FaultGround,
   name: string,
@@ -29,10 +29,10 @@ export function loseTail(
   if (written === undefined || cluster.running(name) === undefined) return false;
   const { segment, content } = written;
   const end = written.end - unsealedBytes;
-  // What is lost is near the end: there is what others may not have yet.
+  // Corrupt near the end, where the entries are that peers may not have yet.
   const position = Math.floor(end - dice[0] * unsealedBytes);
   if (position < 0) return false;
-  // Half of the time a single bit in what looks like text: then the form is right, the content not.
+  // Half of the time, flip one bit in apparent text: the format stays valid, the content does not.
   const middle = dice[2] < 0.5 ? textBefore(content, position) : undefined;
   const at = middle ?? position;
   const bytes = middle === undefined ? 1 + Math.floor(dice[1] * lostBytesMax) : 1;
@@ -52,7 +52,7 @@ export function loseTail(
   };
   const isTrusted = (): boolean => {
     const engine = cluster.running(name)?.engine;
-    // By its disk: what is repaired only in memory is suspect again at the next start.
+    // Check the disk: a repair that is only in memory is suspect again after a restart.
     if (engine === undefined || !engine.log.votesSettled) return false;
     return [0, ...engine.system.state.groups.map(({ id }) => id)].every(
       (id) => !engine.log.isSuspect(id),
@@ -63,8 +63,8 @@ export function loseTail(
 }
 
 /**
- * The segment that is written to, and where its last batch ends. The newest file is none: it is made
- * before it is needed, and may hold batches of a former life.
+ * The active segment and the end of its last batch. This is not the newest file, which is created
+ * ahead of time and may hold stale batches from its previous use.
  */
 function newestBatches(volume: SimVolume) {
   let found: { segment: string; content: Uint8Array; end: number } | undefined;

@@ -1,4 +1,4 @@
-/** The plans that seeds are run with: the same each time, as wished, and of everything there is. */
+/** Tests that a seed's plan is reproducible, honors its options and covers all kinds of faults. */
 import { describe, expect, it } from 'vitest';
 import { faultKinds, planOf } from './plan.ts';
 
@@ -20,7 +20,7 @@ describe('the plan of a seed', () => {
     expect(new Set(perSecond)).toEqual(new Set([50, 100, 200, 300, 1_000]));
   });
 
-  it('keeps to what is wished for', () => {
+  it('honors the given options', () => {
     const wishes = { members: 4, faultyMs: 700, faults: ['pause'], thinkMs: 9 } as const;
     const { faults, ...plan } = planOf(3, wishes);
     expect(plan).toMatchObject({ members: 4, faultyMs: 700, thinkMs: 9 });

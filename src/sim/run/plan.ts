@@ -40,67 +40,67 @@ export const faultKinds = [
 /** A kind of fault. */
 export type FaultKind = (typeof faultKinds)[number];
 
-/** One fault to come. */
+/** A scheduled fault. */
 export interface PlannedFault {
-  /** Its place in the plan, which stays when others are left out. */
+  /** Its position in the original plan, which is stable under shrinking. */
   readonly id: number;
   readonly kind: FaultKind;
   readonly atMs: number;
-  /** How long it lasts, or what is down stays down. */
+  /** How long the fault, or the downtime that it causes, lasts. */
   readonly forMs: number;
-  /** Whom it meets: the member at this place among those present, modulo their number. */
+  /** The target: an index into the present members, modulo their count. */
   readonly member: number;
-  /** Whether it meets whoever leads instead, if anybody does. */
+  /** Whether it targets the leader instead, if there is one. */
   readonly atLeader?: boolean | undefined;
-  /** Whatever else there is to draw: 0 … 1 each. */
+  /** Random values in 0 … 1 for the fault's other parameters. */
   readonly dice: readonly [number, number, number];
 }
 
 /**
- * What a run's machines are like, from a quick rack to slow disks far apart. Where turns and ways are
- * long, much comes together in one turn, one write and one message; where they are short, nothing.
+ * The speed of a run's machines, from one fast rack to distant machines with slow disks. Long turns
+ * and latencies batch more work into each turn, write and message.
  */
 export interface Hardware {
-  /** How long a turn of an event loop lasts at most. */
+  /** The maximum duration of an event loop turn. */
   readonly turnMsMax: number;
-  /** How many times longer disks and the network take than quick ones. */
+  /** Multipliers for disk and network latencies. */
   readonly diskSlowness: number;
   readonly networkSlowness: number;
 }
 
-/** Disks that sync in less than half a millisecond, members in one rack, nothing else to do. */
+/** Idle machines in one rack, with disks that sync in less than half a millisecond. */
 export const quickHardware: Hardware = { turnMsMax: 0.02, diskSlowness: 1, networkSlowness: 1 };
 
-/** What one run does; all of it can be written as JSON and read back. */
+/** The description of one run. It is JSON-serializable. */
 export interface Plan {
   readonly seed: number;
   readonly members: number;
   readonly clientsPerMember: number;
   /** Mean time between two steps of a client. */
   readonly thinkMs: number;
-  /** How long faults come; then all is healed. */
+  /** How long faults are injected before everything is healed. */
   readonly faultyMs: number;
   readonly faults: readonly PlannedFault[];
-  /** Quick where it is not said. */
+  /** Default: fast hardware. */
   readonly hardware?: Hardware | undefined;
-  /** How much is written between two snapshots of a machine; 8 KiB where it is not said. */
+  /** The bytes written between a machine's snapshots. Default 8 KiB. */
   readonly snapshotAfterBytes?: number | undefined;
 }
 
-/** What users may decide of a plan; what they leave out is drawn. */
+/** Options for a plan. Omitted ones are chosen by the seed. */
 export interface PlanWishes {
   readonly members?: number | undefined;
   readonly clientsPerMember?: number | undefined;
   readonly thinkMs?: number | undefined;
   readonly faultyMs?: number | undefined;
-  /** Which kinds may come; all by default, none if empty. */
+  /** The allowed kinds of faults; an empty array disables faults. Default: all. */
   readonly faults?: readonly FaultKind[] | undefined;
   readonly hardware?: Hardware | undefined;
-  /** One of so many kinds comes: 3 by default, each of those that may for 1. */
+  /** Each allowed kind is enabled with probability 1 / `oneKindOf`. Default 3. */
   readonly oneKindOf?: number | undefined;
 }
 
-/** Kinds that came later: they are chosen apart, so that most seeds still mean what they did. */
+/** Kinds added later are chosen separately, so that most seeds keep their earlier plans. */
 function isLate(kind: FaultKind): boolean {
   return kind === 'lost-tail' || kind === 'rolling-upgrade';
 }
@@ -109,10 +109,10 @@ function isLate(kind: FaultKind): boolean {
 const lastsMsMax = 4_000;
 
 /**
- * The plan of a seed, as it is run unless somebody asks for another: of all that {@link drawPlan} may draw,
- * what finds most in the same time. Nearly all of that goes to requests, and a fault finds no more where
- * thousands are answered before it. So there are mostly enough to make logs differ when a fault comes,
- * and now and then enough to fill batches. Faults meet the leader more often than chance would have it.
+ * A seed's default plan: the parameters of {@link drawPlan} that find the most bugs per CPU time.
+ * Requests take nearly all that time, and thousands of them before a fault do not make it more
+ * effective. So most plans have just enough load for logs to differ when a fault hits, and a few
+ * have enough to fill batches. Faults are biased toward the leader.
  */
 export function planOf(seed: number, wishes: PlanWishes = {}): Plan {
   const random = new SeededRandom(seed).fork().fork();
@@ -124,7 +124,7 @@ export function planOf(seed: number, wishes: PlanWishes = {}): Plan {
   const thinkMs = wishes.thinkMs ?? Math.round((1_000 * members * clientsPerMember) / perSecond);
   const faultyMs = wishes.faultyMs ?? (isBusy ? 5_000 : undefined);
   const oneKindOf = wishes.oneKindOf ?? pick([1, 1, 3]);
-  // Few requests, yet snapshots in most runs, and members that come back to them.
+  // Even with few requests, most runs should take snapshots and restart from them.
   const snapshotAfterBytes = pick([2_048, 2_048, 8_192]);
   const drawn = { ...wishes, members, clientsPerMember, thinkMs, faultyMs, oneKindOf };
   const plan = drawPlan(seed, drawn);
@@ -132,7 +132,7 @@ export function planOf(seed: number, wishes: PlanWishes = {}): Plan {
   return { ...plan, faults, snapshotAfterBytes };
 }
 
-/** Draws a plan from all that there can be. */
+/** Generates a plan from the full parameter space. */
 export function drawPlan(seed: number, wishes: PlanWishes = {}): Plan {
   const random = new SeededRandom(seed).fork();
   const pick = <T>(from: readonly T[]): T => from[random.below(from.length)]!;
@@ -143,7 +143,7 @@ export function drawPlan(seed: number, wishes: PlanWishes = {}): Plan {
   const meanMs = pick([300, 600, 1_200]);
   const allowed = wishes.faults ?? faultKinds.filter((kind) => kind !== 'clone');
   const { oneKindOf = 3 } = wishes;
-  // A run with some kinds goes deeper than one with all.
+  // A run with a subset of the kinds explores deeper than one with all.
   const late = new SeededRandom(seed).fork();
   const chosen = allowed.filter((kind) =>
     isLate(kind) ? late.below(3) === 0 : random.below(oneKindOf) === 0,
@@ -161,7 +161,7 @@ export function drawPlan(seed: number, wishes: PlanWishes = {}): Plan {
       atMs += 2 * meanMs * random.fraction() + 1;
     }
   }
-  // Last, so that it changes nothing else of a plan.
+  // Drawn last, so that it does not affect the rest of the plan.
   const hardware = wishes.hardware ?? drawHardware(random.fork());
   if (wishes.faults === undefined)
     faults.push(...drawClone(random.fork(), faults.length, faultyMs));

@@ -8,14 +8,14 @@ import type { VolumeBackup } from '../sim-volume.ts';
 import type { SimCluster } from './cluster.ts';
 import type { FaultKind } from './plan.ts';
 
-/** What kinds of faults work with. */
+/** The context passed to each kind of fault. */
 export interface FaultGround {
   readonly cluster: SimCluster<unknown>;
-  /** Whether members may be added, removed and replaced, and disks be damaged for good. */
+  /** Tracks whether membership may change and disks may be permanently corrupted. */
   readonly repairs: Repairs;
-  /** Whether faults still come. */
+  /** Whether faults are still being injected. */
   readonly active: () => boolean;
-  /** Does something later, unless all was healed before. */
+  /** Schedules an action, which is skipped if the faults have ended by then. */
   readonly later: (delayMs: number, label: string, action: () => void) => void;
   readonly tell: (text: string, member?: string) => void;
   /** Whether no fault of another kind has happened in this run. */
@@ -23,18 +23,18 @@ export interface FaultGround {
   readonly backups: Map<string, VolumeBackup>;
 }
 
-/** The map of what is damaged, and who is on the way to replace it. */
+/** Tracks which member has lost data, and the progress of its replacement. */
 export class Repairs {
   readonly #cluster: SimCluster<unknown>;
-  /** Who has lost data for good, and is out until it is replaced. */
+  /** The member that has permanently lost data and awaits replacement. */
   damaged: string | undefined;
-  /** Whether membership has ever changed, or was to. */
+  /** Whether a membership change was ever requested. */
   changed = false;
-  /** Who is to be removed: asked again until it is. */
+  /** Members to remove. Removal is retried until it succeeds. */
   readonly #leaving = new Set<string>();
-  /** Who has joined and is not yet a voter everywhere. */
+  /** New members that are not yet voters in every group. */
   readonly #joining = new Set<string>();
-  /** Of each member, who has it on disk which directory is that member's. */
+  /** For each member, the peers that have persisted its data directory's incarnation. */
   readonly #knownTo = new Map<string, Set<string>>();
 
   constructor(cluster: SimCluster<unknown>) {
@@ -42,19 +42,19 @@ export class Repairs {
     this.#watch();
   }
 
-  /** Whether no change of membership is under way, and nothing is damaged. */
+  /** Whether no membership change is in progress and no member has lost data. */
   get idle(): boolean {
     const done = this.damaged === undefined && this.#leaving.size === 0 && this.#joining.size === 0;
     return done && atRest(this.#cluster);
   }
 
-  /** Whether all changes are done, but for what waits for members that are dead for good. */
+  /** Whether all membership changes are done, except those of `dead` members. */
   settledBut(dead: ReadonlySet<string>): boolean {
     const waits = [...this.#leaving, ...this.#joining].filter((name) => !dead.has(name));
     return waits.length === 0;
   }
 
-  /** A member goes: it is not started again, and whoever leads is asked to let it go. */
+  /** Requests a member's removal. It is not restarted. */
   remove(name: string): void {
     this.changed = true;
     this.#cluster.gone.add(name);
@@ -64,27 +64,27 @@ export class Repairs {
   }
 
   /**
-   * Whether all others would turn a member away that came back with an empty directory. Before they
-   * know its directory nobody can tell it from a founder that starts late: together with one that has
-   * missed all so far it would be a majority that begins anew, and what was acknowledged is gone.
+   * Whether all peers would reject this member if it returned with an empty directory. Until they
+   * know its incarnation, it looks like an initial member that starts late. With another member
+   * that has missed everything, it could form a new majority and lose acknowledged writes.
    */
   isKnownToAll(name: string): boolean {
     const known = this.#knownTo.get(name);
     return this.#cluster.present.every((other) => other === name || known?.has(other) === true);
   }
 
-  /** A member comes. */
+  /** Adds a new member. */
   join(): void {
     this.changed = true;
     const name = this.#cluster.join();
-    // A newcomer that crashed while it joined may be known already, by what it was before; and while one
-    // of the old version joins, all others may have gone over to the new one.
+    // A member that crashed while joining may already be registered under its old incarnation. And
+    // while one with the old version joins, all others may have upgraded.
     this.#cluster.excuse(name, ['name-taken', 'wrong-incarnation', 'timeout', 'machine-too-old']);
     this.#joining.add(name);
     this.#await();
   }
 
-  /** A member of the cluster has lost its data: it goes, and another comes. */
+  /** Removes a member that has lost its data, and adds a new one. */
   replace(name: string): void {
     this.damaged = name;
     this.remove(name);
@@ -95,7 +95,7 @@ export class Repairs {
     this.#cluster.world.after(400, label, action);
   }
 
-  /** A member through which the cluster is asked. */
+  /** A running member to send requests through. */
   #helper() {
     const cluster = this.#cluster;
     const name = cluster.present.find((each) => cluster.running(each) !== undefined);
@@ -110,7 +110,7 @@ export class Repairs {
     });
   }
 
-  /** What a member has applied is committed, and with all that is so far written when the log is idle. */
+  /** Applied entries are committed, and an idle log has written them all to disk. */
   #noteKnown(): void {
     for (const other of this.#cluster.present) {
       const engine = this.#cluster.running(other)?.engine;
@@ -124,9 +124,9 @@ export class Repairs {
   }
 
   /**
-   * Who was let go may be back. A machine with an empty disk asks to be let in under its name until
-   * that is free, and then is a new member, rightly so; but it is switched off for good, and would
-   * vote no more. And a request of before may come late, or whoever was asked may have been behind.
+   * Removes members that have reappeared. A wiped machine retries joining until its name is free,
+   * and then legitimately becomes a new member, but it is switched off and would never vote. An old
+   * request may also arrive late, or the member that was queried may have been lagging.
    */
   #letGoAgain(): void {
     for (const { name } of this.#helper()?.engine.system.state.members ?? []) {
@@ -150,12 +150,12 @@ export class Repairs {
       this.#gone(name);
       return;
     }
-    // Whoever was asked may crash, and then nothing settles: it is looked at again in any case.
-    life.member.removeMember(record.id, { timeoutMs: 2_000 }).catch(() => {});
+    // The promise never settles if that member crashes, so check again regardless.
+    life.member.removeMember(record.id, { timeoutMs: 2_000, force: true }).catch(() => {});
     again();
   }
 
-  /** Nobody knows it any more. It ends by itself, or its machine is switched off. */
+  /** Finishes a removal. The member stops by itself, or its machine is switched off. */
   #gone(name: string): void {
     if (!this.#leaving.delete(name)) return;
     this.#cluster.story.tell('membership', name, `${name} has been removed`);
@@ -167,7 +167,7 @@ export class Repairs {
     const cluster = this.#cluster;
     for (const name of [...this.#joining]) {
       const life = cluster.life(name);
-      // Half-way in when it crashed: another one comes in its place.
+      // It crashed while joining, so another member takes its place.
       const taken = ['name-taken', 'wrong-incarnation', 'timeout'].includes(
         life?.ended?.code ?? '',
       );
@@ -184,7 +184,7 @@ export class Repairs {
     if (this.#joining.size > 0) this.#later('look at newcomers', () => this.#await());
   }
 
-  /** Whoever is damaged stays so until it is its own replacement that has ended. */
+  /** Clears `damaged` only once that member's own replacement has finished. */
   #settleDamage(): void {
     const { damaged } = this;
     if (damaged === undefined || this.#joining.size > 0) return;
@@ -194,8 +194,8 @@ export class Repairs {
 }
 
 /**
- * Whether membership is at rest: all that take part, and they are a majority, agree that exactly
- * those vote in all groups that are present.
+ * Whether membership is stable: a majority is running, and they all agree that the voters of every
+ * group are exactly the present members.
  */
 export function atRest(cluster: SimCluster<unknown>): boolean {
   const { present } = cluster;

@@ -15,31 +15,31 @@ import { Faults } from './faults.ts';
 import { type FaultKind, type Plan, quickHardware } from './plan.ts';
 import type { StoryEvent } from './story.ts';
 
-/** What is run, and what is demanded of it beside what always is. */
+/** The application under test, and its checks in addition to the built-in ones. */
 export interface Subject<Service> {
   readonly application: Application<Service>;
-  /** A machine as new, on which the whole run is played once more. */
+  /** Creates a fresh machine, on which the whole run is replayed. */
   readonly fresh: (() => Machine) | undefined;
-  /** How a failure tells the machine's commands. */
+  /** How a failure report formats the machine's commands. */
   readonly words?: MachineWords | undefined;
-  /** In the end, on every member that runs: throws, or answers what is wrong. */
+  /** Runs at the end on every running member. It fails by throwing or returning the problem. */
   readonly check?: ((service: Service, member: string) => unknown) | undefined;
-  /** Once all members are well: whether they have come to where they shall be. */
+  /** Once all members are healthy, whether they have reached the expected state. */
   readonly awaits?: ((services: readonly Service[]) => boolean) | undefined;
-  /** In the end, on what clients have seen: what is wrong. */
+  /** Checks the clients' history at the end. */
   readonly judge?: (() => readonly Finding[]) | undefined;
 }
 
-/** What came of a run. */
+/** The result of a run. */
 export interface RunResult {
   readonly plan: Plan;
-  /** The first thing found wrong; undefined if nothing was. */
+  /** The first violation, if any. */
   readonly finding: Finding | undefined;
   readonly findings: readonly Finding[];
   readonly story: readonly StoryEvent[];
-  /** What the machine has applied, where something was wrong. */
+  /** The applied commands, if the run failed. */
   readonly applied: readonly AppliedCommand[];
-  /** How all members stood, where something was wrong. */
+  /** Each member's final state, if the run failed. */
   readonly standing: readonly string[];
   readonly events: number;
   readonly virtualMs: number;
@@ -47,19 +47,19 @@ export interface RunResult {
   readonly digest: string;
   readonly faults: ReadonlyMap<FaultKind, number>;
   readonly operations: { done: number; failed: number; unknown: number; placed: number };
-  /** How often steps of clients ended with a refusal, by its code. */
+  /** The number of rejected client steps, by error code. */
   readonly refusals: ReadonlyMap<string, number>;
-  /** Answers of replicas that were compared with those of others. */
+  /** How many results were compared between replicas. */
   readonly compared: number;
   readonly entriesChecked: number;
 }
 
-/** How long everything may take to finish once all is well. */
+/** The time limit for each liveness condition after faults end. */
 const finishMsMax = 60_000;
-/** How long clients go on when a majority is healed. */
+/** How long clients keep running after a majority is healed. */
 const healthyMs = 1_500;
 
-/** Runs a plan; a recorder makes no difference to what happens. */
+/** Runs a plan. A recorder does not affect the run. */
 export async function run<Service>(
   plan: Plan,
   subject: Subject<Service>,
@@ -110,13 +110,13 @@ export async function run<Service>(
   };
 }
 
-/** The phase of liveness. */
+/** The liveness phase. */
 async function finish<Service>(
   cluster: SimCluster<Service>,
   faults: Faults,
   awaits: Subject<Service>['awaits'],
 ): Promise<void> {
-  // Where nothing was done to anybody, nobody needs healing.
+  // Without faults there is nothing to heal.
   const dead = faults.planned ? chooseDead(cluster, faults) : new Set<string>();
   const alive = () => cluster.present.filter((name) => !dead.has(name));
   const rest = dead.size === 0 ? '' : `, but ${[...dead].join(' and ')} will not come back`;
@@ -126,7 +126,7 @@ async function finish<Service>(
   await demand(cluster, 'a majority is healthy, but not all of its members are participating', () =>
     alive().every((name) => cluster.running(name) !== undefined),
   );
-  // Changes of members go on until they are done: nothing may stop them now.
+  // Membership changes are retried until they finish, which nothing may prevent now.
   await demand(cluster, 'a membership change did not finish', () =>
     faults.repairs.settledBut(dead),
   );
@@ -134,14 +134,14 @@ async function finish<Service>(
   cluster.clientsActive = false;
   await demand(cluster, 'requests did not complete', () => cluster.settled(alive()));
   await demand(cluster, 'replicas did not converge', () => together(cluster, alive()));
-  // Of those that are dead nobody knows what they can do.
+  // The versions that dead members support are unknown.
   if (awaits === undefined || dead.size > 0) return;
   await demand(cluster, 'members did not reach the expected state', () =>
     awaits(alive().flatMap((name) => cluster.running(name)?.service ?? [])),
   );
 }
 
-/** Lets the world go on until a condition holds, which must come to hold. */
+/** Runs until a condition holds, and reports a liveness violation if it does not. */
 async function demand<Service>(
   cluster: SimCluster<Service>,
   otherwise: string,
@@ -159,9 +159,9 @@ async function demand<Service>(
 }
 
 /**
- * Who need not come back: a minority of those who vote. Where membership has changed, only if all who
- * do come back know for certain that the last change was committed. That is on disk only with the next
- * batch: without it they could need the majority before the change, in which the dead may count.
+ * Chooses a minority of voters to stay down. After a membership change, this is safe only if all
+ * survivors have persisted that it was committed, which happens with the next batch. Otherwise they
+ * could need the previous configuration's majority, which may include the dead.
  */
 function chooseDead(cluster: SimCluster<unknown>, faults: Faults): Set<string> {
   if (!faults.repairs.idle) return new Set();
@@ -174,7 +174,7 @@ function chooseDead(cluster: SimCluster<unknown>, faults: Faults): Set<string> {
   return new Set(remember ? dead : []);
 }
 
-/** Of each group, these members have on their disks that the last change is committed. */
+/** Whether these members have persisted that each group's last membership change is committed. */
 function changesAreKept(cluster: SimCluster<unknown>, names: readonly string[]): boolean {
   const engines = names.flatMap((name) => cluster.running(name)?.engine ?? []);
   const groups = engines[0]?.system.state.groups ?? [];
@@ -187,10 +187,10 @@ function changesAreKept(cluster: SimCluster<unknown>, names: readonly string[]):
   });
 }
 
-/** A group of which a log has nothing. */
+/** The state of a group that is absent from the log. */
 const unwritten = { hardState: { commit: 0 }, base: { index: 0 } };
 
-/** All replicas have applied the same, and as much as anybody was told. */
+/** Whether all replicas have applied everything that was committed. */
 function together(cluster: SimCluster<unknown>, names: readonly string[]): boolean {
   const { consensus } = cluster.checkers;
   return names.every((name) => {
@@ -202,7 +202,7 @@ function together(cluster: SimCluster<unknown>, names: readonly string[]): boole
   });
 }
 
-/** What is asked when all is over. */
+/** The final checks. */
 function judge<Service>(cluster: SimCluster<Service>, subject: Subject<Service>): void {
   const { findings, checkers } = cluster;
   for (const { rule, message } of subject.judge?.() ?? []) findings.report(rule, message);
@@ -227,7 +227,7 @@ function judge<Service>(cluster: SimCluster<Service>, subject: Subject<Service>)
   }
 }
 
-/** Something was thrown: by simulated code, by the trap, or by an assertion. */
+/** Reports an error thrown by simulated code, the nondeterminism trap or an assertion. */
 function noteFailure(cluster: SimCluster<unknown>, error: unknown): void {
   const cause = error instanceof SimulationError ? (error.cause ?? error) : error;
   const text = cause instanceof Error ? cause.message : String(cause);

@@ -7,10 +7,10 @@
 import type { Finding } from '../checkers/findings.ts';
 import type { Plan, PlannedFault } from './plan.ts';
 
-/** Runs a plan and says what it found. */
+/** Runs a plan and returns its first violation, if any. */
 export type Attempt = (plan: Plan) => Promise<Finding | undefined>;
 
-/** What came of it. */
+/** The result of shrinking. */
 export interface Shrunk {
   readonly plan: Plan;
   readonly finding: Finding;
@@ -35,7 +35,7 @@ export async function shrink(
     return true;
   };
   if (plan.faults.length === 0 || !(await tryWith({ ...plan, faults: [] }, true))) {
-    // What came after the failure had no part in it; if the failure came in the end, all had.
+    // Drop the faults after the failure, which cannot have caused it.
     const endMs = Math.min(plan.faultyMs, Math.ceil(failed.atMs / 500) * 500);
     const began = plan.faults.filter(({ atMs }) => atMs <= failed.atMs);
     await tryWith({ ...plan, faults: began, faultyMs: endMs });

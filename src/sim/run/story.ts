@@ -5,18 +5,18 @@
 
 import type { SaidFact } from '../../recording/recording.ts';
 
-/** What kind of thing happened: the page colours by it. */
+/** The kind of an event, which sets its colour in the HTML report. */
 export type StoryKind = Exclude<SaidFact['kind'], 'client'>;
 
 export interface StoryEvent {
   readonly atMs: number;
-  /** A member, or nobody in particular. */
+  /** The member concerned, if any. */
   readonly who: string | undefined;
   readonly kind: StoryKind;
   readonly text: string;
 }
 
-/** How much is told of one run; what comes later is counted only, but for violations. */
+/** The maximum number of events per run. Later ones are only counted, except for violations. */
 const eventsMax = 5_000;
 
 export class Story {
@@ -30,7 +30,7 @@ export class Story {
     this.#onEvent = onEvent;
   }
 
-  /** Events that were not kept. */
+  /** The number of dropped events. */
   get omitted(): number {
     return this.#omitted;
   }

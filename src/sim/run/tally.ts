@@ -1,23 +1,23 @@
 /** The totals of many runs, over all seeds and processes. */
 import type { RunResult } from './run.ts';
 
-/** How often something came. */
+/** A name and its count. */
 type Count = readonly [what: string, count: number];
 
-/** One run in numbers: what worker processes tell, as JSON. */
+/** The statistics of one run, which worker processes report as JSON. */
 export interface RunNumbers {
   readonly seed: number;
   readonly events: number;
   readonly virtualMs: number;
   readonly realMs: number;
   readonly operations: { readonly done: number; readonly failed: number; readonly unknown: number };
-  /** Answers whose place in the log was checked, replicas' answers compared, entries compared. */
+  /** The total of responses checked for order, and results and entries compared across replicas. */
   readonly checked: number;
   readonly faults: readonly Count[];
   readonly refusals: readonly Count[];
 }
 
-/** The numbers of a run that took `realMs`. */
+/** The statistics of a run that took `realMs`. */
 export function numbersOf(result: RunResult, realMs: number): RunNumbers {
   const { operations, compared, entriesChecked } = result;
   return {
@@ -41,7 +41,7 @@ export class Tally {
   checked = 0;
   readonly operations = { done: 0, failed: 0, unknown: 0 };
   readonly faults = new Map<string, number>();
-  /** Steps of clients that were refused, by code. */
+  /** The number of rejected client steps, by error code. */
   readonly refusals = new Map<string, number>();
   slowest: RunNumbers | undefined;
 
@@ -59,7 +59,7 @@ export class Tally {
     if (run.realMs > (this.slowest?.realMs ?? 0)) this.slowest = run;
   }
 
-  /** A run of which nothing is known but that it went wrong: it did not end, or its process did. */
+  /** Counts a failed run without statistics: it hung, or its process died. */
   lost(): void {
     this.seeds++;
     this.failures++;
@@ -71,7 +71,7 @@ export class Tally {
     return `${this.seeds} seeds, ${this.events} events, ${total} faults, ${this.operations.done} operations, ${this.failures} failed`;
   }
 
-  /** All of it, for programs. */
+  /** All totals, in machine-readable form. */
   facts(): Readonly<Record<string, unknown>> {
     const { seeds, failures, events, virtualMs, realMs, checked, operations, slowest } = this;
     const faults = Object.fromEntries(this.faults);
@@ -79,7 +79,7 @@ export class Tally {
     return { ...numbers, slowest: slowest?.seed };
   }
 
-  /** All of it, for the end; the last line is `N passed, N failed`. */
+  /** The final summary. Its last line is `N passed, N failed`. */
   summary(): string {
     const { operations, slowest, realMs } = this;
     const kinds = [...this.faults].sort((a, b) => b[1] - a[1]);

@@ -12,31 +12,31 @@ import type { ConsensusChecker, WatchedLife } from '../checkers/consensus.ts';
 import type { Asked, OrderChecker } from '../checkers/order.ts';
 import type { StateChecker } from '../checkers/states.ts';
 
-/** Who wants to know. */
+/** The checkers that the taps feed. */
 export interface Checkers {
   readonly consensus: ConsensusChecker;
   readonly states: StateChecker;
   readonly order: OrderChecker;
 }
 
-/** What is tapped, and how to tell time. */
+/** The member to observe, and its clock. */
 export interface TapInit {
   readonly name: string;
   readonly member: Member;
   readonly life: WatchedLife;
   readonly checkers: Checkers;
-  /** Whether this process is still the one that runs. */
+  /** Whether this is still the member's current process. */
   readonly alive: () => boolean;
   readonly nowMs: () => number;
-  /** A promise of the member's was settled. */
+  /** Called when one of the member's requests settles. */
   readonly settled: () => void;
 }
 
-/** What the taps know of a member's requests. */
+/** Observes one member and tracks its requests. */
 export class MemberTaps {
   readonly #waiting = new Map<Ticket, Asked>();
 
-  /** Requests that wait for an answer. */
+  /** Pending requests. */
   get waiting(): readonly Asked[] {
     return [...this.#waiting.values()];
   }
@@ -101,7 +101,7 @@ export class MemberTaps {
     const isRead = asked.kind === 'read' && outcome.ok;
     const index = isRead ? (outcome.value as number) : states.indexOf(outcome);
     if (index !== undefined) order.answered(asked, index, nowMs);
-    // A refusal of the machine's own has an index too: that command has been applied.
+    // A rejection by the state machine also has an index, because the command was applied.
     if (outcome.ok || index !== undefined) order.counts.done++;
     else if (outcome.error instanceof QuorateError && !outcome.error.maybeApplied) {
       order.counts.failed++;

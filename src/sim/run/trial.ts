@@ -26,29 +26,29 @@ export interface FailureReport {
   readonly html: string;
 }
 
-/** How failures are worked up. */
+/** How failures are shrunk and reported. */
 export interface TrialOptions {
-  /** How many further runs may be spent to make a failure shorter. */
+  /** The maximum number of extra runs used to shrink a failure. */
   readonly shrinkRunsMax: number;
-  /** Whether enough time was spent on that; never by default. */
+  /** Whether to stop shrinking because time is up. Default: never. */
   readonly enough?: (() => boolean) | undefined;
   /** The command that repeats a seed. */
   readonly replay: (seed: number) => string;
   readonly onEvent?: ((line: string) => void) | undefined;
-  /** The page that plays recordings; where it cannot be had a failure's page stands still. */
+  /** Loads the HTML player. Without it, a failure's page is static. */
   readonly readPlayer?: (() => Promise<string | undefined>) | undefined;
 }
 
-/** How many events of a failed run its page plays: the last. */
+/** How many of a failed run's last events its page plays. */
 const recordedEventsMax = 20_000;
 
-/** What came of a plan. */
+/** The result of running a plan. */
 export interface Trial {
   readonly result: RunResult;
   readonly failure: FailureReport | undefined;
 }
 
-/** Runs a plan; `subject` makes a new one for each run. */
+/** Runs a plan. `subject` creates a fresh subject for each run. */
 export async function attempt<Service>(
   plan: Plan,
   subject: () => Subject<Service>,
@@ -68,7 +68,7 @@ export async function attempt<Service>(
   const recorded = { group, words, eventsMax: recordedEventsMax, untilViolation: true };
   const recorder = player === undefined ? undefined : new Recorder(recorded);
   const shortest = await run(shrunk.plan, last, undefined, recorder);
-  // Runs are functions of their plans: the last one fails as it did when it was kept.
+  // Runs are deterministic, so the last one should fail as it did during shrinking.
   const told = shortest.finding === undefined ? result : shortest;
   const playable = (head: RecordingHead, breaking: number | undefined): string | undefined => {
     if (recorder === undefined || told !== shortest) return undefined;
@@ -79,7 +79,7 @@ export async function attempt<Service>(
 
 type RecordingHead = Pick<Recording, 'source' | 'title' | 'repeat'>;
 
-/** Says where the user's check began to fail: the run finds out only in the end. */
+/** Marks the command that broke the user's check, which the run itself detects only at the end. */
 function markBreaking(recording: Recording, index: number | undefined): Recording {
   const { events } = recording;
   const at = events.findIndex((event) => event.type === 'applied' && event.index === index);

@@ -7,14 +7,16 @@ import type { Keyspace } from '../keys/keyspace.ts';
 import type { CallOptions } from '../runtime/options.ts';
 import type { Store } from '../store.ts';
 
-/** How a value is kept. This is a data format. */
+/** The stored form of a value. This is a data format. */
 interface Kept<Value> {
   readonly value: Value;
-  /** By the clock of whoever has written it; absent: for good. */
+  /** The expiry time by the writer's clock. Absent if the value never expires. */
   readonly endsMs?: number;
+  /** Who wrote it, where several users share the keys. Absent before release 0.4. */
+  readonly owner?: string | undefined;
 }
 
-/** Of the time that a value is to have: with so much of it left, more is not worth a write. */
+/** An extension is skipped while this fraction of the requested TTL remains, to save a write. */
 const enoughLeft = 0.95;
 /** Concurrent requests compute slightly different expiry times from the same TTL. */
 const jitterMs = 100;
@@ -34,11 +36,16 @@ export class TtlMap<Value> {
     return this.#fresh(await this.#kept.get(key, this.#call))?.value;
   }
 
-  /** @param ttlMs undefined: for good; where nothing is left of it the key is deleted */
-  async put(key: string, value: Value, ttlMs?: number): Promise<void> {
-    if (ttlMs === undefined) await this.#kept.put(key, { value }, this.#call);
+  /** @param ttlMs undefined never expires; a TTL that has already run out deletes the key */
+  async put(key: string, value: Value, ttlMs?: number, owner?: string): Promise<void> {
+    if (ttlMs === undefined) await this.#kept.put(key, { value, owner }, this.#call);
     else if (ttlMs <= 0) await this.#kept.delete(key, this.#call);
-    else await this.#kept.put(key, this.#ending(value, ttlMs), { ...this.#call, keepMs: ttlMs });
+    else
+      await this.#kept.put(
+        key,
+        { ...this.#ending(value, ttlMs), owner },
+        { ...this.#call, keepMs: ttlMs },
+      );
   }
 
   /** Sets a new TTL on a value that exists. A small extension is skipped to save the write. */
@@ -58,14 +65,31 @@ export class TtlMap<Value> {
     }
   }
 
-  /** @returns whether there was one */
+  /** @returns whether the key existed */
   async delete(key: string): Promise<boolean> {
     const entry = await this.#kept.entry(key, this.#call);
     const wasFresh = this.#fresh(entry?.value) !== undefined;
     return entry !== undefined && (await this.#kept.delete(key, this.#call)) && wasFresh;
   }
 
-  /** Deletes all whose keys begin so. */
+  /** Like `get`, but ignores a value that has an owner. */
+  async getUnowned(key: string): Promise<Value | undefined> {
+    const kept = this.#fresh(await this.#kept.get(key, this.#call));
+    return kept?.owner === undefined ? kept?.value : undefined;
+  }
+
+  /** Like `delete`, but leaves a value that has an owner. */
+  async deleteUnowned(key: string): Promise<boolean> {
+    for (;;) {
+      const entry = await this.#kept.entry(key, this.#call);
+      if (entry === undefined || entry.value.owner !== undefined) return false;
+      const change = { revision: entry.revision, value: undefined };
+      if (await this.#kept.compareAndSet(key, change, this.#call))
+        return this.#fresh(entry.value) !== undefined;
+    }
+  }
+
+  /** Deletes all keys with this prefix. */
   clear(prefix = ''): Promise<void> {
     return this.#kept.deleteAll({ ...this.#call, prefix });
   }
@@ -75,6 +99,12 @@ export class TtlMap<Value> {
       const fresh = this.#fresh(value);
       if (fresh !== undefined) yield [key, fresh.value];
     }
+  }
+
+  /** The entries that have no owner. */
+  async *unowned(prefix: string): AsyncGenerator<readonly [key: string, value: Value], void> {
+    for await (const { key, value } of this.#kept.entries({ ...this.#call, prefix }))
+      if (value.owner === undefined && this.#fresh(value) !== undefined) yield [key, value.value];
   }
 
   #ending(value: Value, ttlMs: number): Kept<Value> {

@@ -1,12 +1,13 @@
 /**
- * A backend connects a store to its cluster: a member in this process, remote members, etcd or memory.
- * It makes one attempt per call. Its errors say with `maybeApplied` whether a write may have taken
- * effect, and the layers above decide whether to retry.
+ * A backend connects a store to its cluster: a member in this process, remote members, etcd or
+ * memory. It makes one attempt per call. Its errors say with `maybeApplied` whether a write may
+ * have taken effect, and the layers above decide whether to retry.
  */
 import type { Registry } from 'prom-client';
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { QuorateError } from '../../base/errors.ts';
 import type { Kv } from '../../kv/api.ts';
+import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import type { Member } from '../../member/member.ts';
 import type {
   KeyEvent,
@@ -16,50 +17,58 @@ import type {
   TxnResponse,
 } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
+import type { HttpExchange } from '../../ports/http.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Random } from '../../ports/random.ts';
 
-/** How long an attempt may take, and what ends it before that. */
+/** The timeout and cancellation signal of one attempt. */
 export interface AttemptLimits {
   readonly signal: CancelSignal;
   readonly timeoutMs: number;
 }
 
-/** Which keys are watched, as in a range, and from when on. */
+/** The key range and start revision of a watch. */
 export interface WatchedRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
-  /** The first revision to be told of; 0: what comes from now on. */
+  /** The first revision to deliver; 0 means future changes only. */
   readonly startRevision: number;
 }
 
-/** Takes what a watch tells. */
+/** Receives a watch's events. */
 export interface WatchReceiver {
   /**
-   * Everything up to `revision`, that one included, has been told with this. False asks to wait for
-   * {@link BackendWatch.resume}; the events are taken all the same.
+   * Delivers the remaining events up to and including `revision`. Returning false accepts them, but
+   * pauses the watch until {@link BackendWatch.resume}.
    */
   told(events: readonly KeyEvent[], revision: number): boolean;
   /**
-   * The range has almost certainly had no further changes up to `revision`. Resume from there only if
-   * the exact revision has been compacted.
+   * The range has almost certainly had no further changes up to `revision`. Resume from there only
+   * if the exact revision has been compacted.
    */
   quiet?(revision: number): void;
-  /** The watch is over: `compacted` where its history is gone, anything else where it broke. */
+  /**
+   * Called before `told` by backends that can outlive their cluster.
+   * @param mayHaveRestarted the member's history may have changed since the previous response
+   */
+  servedBy?(clusterId: bigint, mayHaveRestarted: boolean): void;
+  /** The watch has ended: with `compacted` if its history is gone, otherwise because it failed. */
   ended(error: QuorateError): void;
 }
 
-/** A watch under way. */
+/** An active watch. */
 export interface BackendWatch {
   resume(): void;
-  /** Nothing is told any more. */
+  /** Stops the watch. The receiver gets no further calls. */
   close(): void;
 }
 
-/** A lease as it was granted. */
+/** A granted lease. */
 export interface Lease {
   readonly id: bigint;
   readonly ttlSeconds: number;
+  /** The cluster that granted it, from backends that can outlive their cluster. */
+  readonly clusterId?: bigint | undefined;
 }
 
 /** Renews a lease on another thread. */
@@ -82,25 +91,57 @@ export interface StoreMember {
   readonly voter: boolean;
 }
 
-/** A member of this process, with the key-value service on it. */
+/** A member in this process and its key-value service. */
 export interface Served {
   readonly kv: Kv;
   readonly member: Member;
+}
+
+/** Why a member is unhealthy even while its cluster has a quorum. */
+export interface MemberFault {
+  readonly status: 'corrupt' | 'error';
+  readonly message: string;
+}
+
+/** A web console, wherever it runs. */
+export interface HostedConsole {
+  handle(exchange: HttpExchange): void;
+  close(): void;
+}
+
+/** Runs consoles next to a member that is on another thread or in another process. */
+export interface ConsoleHost {
+  open(
+    hostNames: readonly string[],
+    authorize: (exchange: HttpExchange) => string | Promise<string>,
+  ): HostedConsole;
+}
+
+export interface BackendCloseOptions {
+  /**
+   * Another process takes over the data directory, so the member neither leaves the cluster nor
+   * seals its backup.
+   */
+  readonly keepsPlace?: boolean;
 }
 
 export interface Backend {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** What this process serves of it, where it is a member itself. */
+  /** The local member, if the store is embedded. */
   readonly served?: Served | undefined;
+  readonly consoleHost?: ConsoleHost | undefined;
   /** The current revision, if the backend knows it without a request. */
   readonly currentRevision?: number | undefined;
   /** How long `close()` waits for each of its last requests. Default 1,000. */
-  readonly farewellMs?: number;
+  readonly farewellMs?: number | undefined;
   /** How long a long poll may wait on this transport. Default 4,000. */
-  readonly pollMs?: number;
-  /** Sends an encoded native request. @throws QuorateError `native-store-required` if the server has none */
+  readonly pollMs?: number | undefined;
+  /**
+   * Sends an encoded native request.
+   * @throws QuorateError `native-store-required` if the server has none
+   */
   native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array>;
   /** A hint that a native request follows at the end of this event-loop turn. */
   expectRequest?(): void;
@@ -108,23 +149,27 @@ export interface Backend {
   range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse>;
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch;
   grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease>;
-  /** @returns the seconds it has again; 0: there is no such lease */
-  keepLease(id: bigint, limits: AttemptLimits): Promise<number>;
+  /** @returns the renewed TTL in seconds; 0 if the lease is gone or is not from `clusterId` */
+  keepLease(id: bigint, limits: AttemptLimits, clusterId?: bigint): Promise<number>;
   /** Keeps a lease alive while this thread is blocked, if the backend can. */
   renewInBackground?(id: bigint, intervalMs: number): BackgroundRenewal;
   revokeLease(id: bigint, limits: AttemptLimits): Promise<void>;
-  /** Why nothing is decided at present, as the end of a sentence; empty if nothing is known. */
+  /** Why the cluster cannot commit, as a suffix for error messages; empty if unknown. */
   readonly obstacle?: string;
   members(limits: AttemptLimits): Promise<readonly StoreMember[]>;
+  /** The roles, if the backend is a client of a self-managing cluster that has a leader. */
+  clusterStatus?(limits: AttemptLimits): Promise<ManagedStatus | undefined>;
   /** The active alarm of a cluster that has no native status. */
   alarm?(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined>;
+  /** The fault of the member in use, if it has one. */
+  fault?(limits: AttemptLimits): Promise<MemberFault | undefined>;
   /** Throws if retrying is pointless, because no timeout can pass on this backend's clock. */
   checkConnected?(): void;
   /** The whole state, in the format that restores this kind of cluster. */
   backup?(): AsyncIterable<Uint8Array>;
-  /** Figures of its own for Prometheus, if it has any. */
+  /** The backend's own Prometheus metrics, if any. */
   readonly metricsRegistry?: Registry;
-  /** Calls `listener` once if the backend ends by itself; returns how to stop that. */
+  /** Calls `listener` once if the backend shuts down by itself. Returns an unsubscribe function. */
   onEnd(listener: (error: QuorateError) => void): () => void;
-  close(): Promise<void>;
+  close(options?: BackendCloseOptions): Promise<void>;
 }

@@ -1,4 +1,4 @@
-/** The backend of a store whose keys are in an etcd cluster, or one of `quorate serve`. */
+/** The backend of a store on an etcd or `quorate serve` cluster. */
 
 import { create } from '@bufbuild/protobuf';
 import { methodOf } from '../../etcd/methods.ts';
@@ -8,7 +8,7 @@ import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../..
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Random } from '../../ports/random.ts';
-import { messageKinds } from '../../primitives/native/protocol.ts';
+import { isLongPoll } from '../../primitives/native/protocol.ts';
 import type {
   AttemptLimits,
   Backend,
@@ -20,11 +20,18 @@ import type {
 } from './backend.ts';
 import { EtcdConnections, type EtcdPorts, type EtcdTarget } from './etcd-connections.ts';
 import { probeMembers } from './etcd-members.ts';
-import { rangeAnswer, rangeMessage, txnAnswer, txnMessage } from './etcd-messages.ts';
+import {
+  rangeAnswer,
+  rangeMessage,
+  renewedSeconds,
+  txnAnswer,
+  txnMessage,
+} from './etcd-messages.ts';
 import { etcdSnapshot } from './etcd-snapshot.ts';
 import { EtcdWatch } from './etcd-watch.ts';
+import { WatchStreams } from './etcd-watch-streams.ts';
 
-/** Etcd ends a call after 7 s by itself; nothing is gained by waiting much longer. */
+/** etcd times out requests after 7 s, so there is no point in waiting much longer. */
 const attemptMsMax = 10_000;
 
 const methods = {
@@ -44,6 +51,7 @@ export class EtcdBackend implements Backend {
   readonly random: Random;
   readonly logger: Logger;
   readonly #connections: EtcdConnections;
+  readonly #watchStreams: WatchStreams;
   #isQuorate = false;
 
   constructor(
@@ -54,11 +62,12 @@ export class EtcdBackend implements Backend {
     this.random = ports.random;
     this.logger = ports.logger;
     this.#connections = new EtcdConnections(ports, target);
+    this.#watchStreams = new WatchStreams({ connections: this.#connections, clock: ports.clock });
   }
 
   async native(payload: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
     const request = create(StoreMessageSchema, { payload });
-    const method = payload[0] === messageKinds.poll ? methods.poll : methods.native;
+    const method = isLongPoll(payload) ? methods.poll : methods.native;
     const response = await this.#connections.unary(method, request, callOf(limits));
     this.#isQuorate = true;
     return response.payload;
@@ -76,25 +85,28 @@ export class EtcdBackend implements Backend {
   }
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
-    const source = {
-      connections: this.#connections,
-      clock: this.clock,
-      isQuorate: () => this.#isQuorate,
-    };
+    const source = { streams: this.#watchStreams, isQuorate: () => this.#isQuorate };
     return new EtcdWatch(source, range, receiver);
   }
 
   async grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease> {
     const request = create(pb.LeaseGrantRequestSchema, { TTL: BigInt(ttlSeconds) });
-    const { ID, TTL } = await this.#connections.unary(methods.leaseGrant, request, callOf(limits));
-    return { id: ID, ttlSeconds: Number(TTL) };
+    const { ID, TTL, header } = await this.#connections.unary(
+      methods.leaseGrant,
+      request,
+      callOf(limits),
+    );
+    return { id: ID, ttlSeconds: Number(TTL), clusterId: header?.clusterId };
   }
 
-  async keepLease(id: bigint, limits: AttemptLimits): Promise<number> {
+  async keepLease(id: bigint, limits: AttemptLimits, clusterId?: bigint): Promise<number> {
     const request = create(pb.LeaseKeepAliveRequestSchema, { ID: id });
     const method = methods.leaseKeepAlive;
-    // A stream of one question: its end, once it is answered, is the server's as in any other call.
-    return Number((await this.#connections.unary(method, request, callOf(limits))).TTL);
+    // KeepAlive is a streaming RPC, but with a single request it behaves like a unary call.
+    return renewedSeconds(
+      await this.#connections.unary(method, request, callOf(limits)),
+      clusterId,
+    );
   }
 
   async revokeLease(id: bigint, limits: AttemptLimits): Promise<void> {

@@ -163,8 +163,9 @@ export class EtcdChannel {
   }
 
   /**
-   * etcd disconnects clients that send HTTP/2 pings while idle or within `--grpc-keepalive-min-time`.
-   * Health checks have no such limit, and any response shows that the member is alive.
+   * etcd disconnects clients that send HTTP/2 pings while idle or within
+   * `--grpc-keepalive-min-time`. Health checks have no such limit, and any response shows that the
+   * member is alive.
    */
   #probe(): void {
     const alive = (): void => {

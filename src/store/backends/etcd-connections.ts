@@ -13,14 +13,14 @@ import { settled } from '../../ports/settled.ts';
 import type { ConnectTls } from '../../ports/streams.ts';
 import { EtcdChannel, type EtcdStreamReceiver, type EtcdUser } from './etcd-channel.ts';
 
-/** What connecting takes. */
+/** The I/O dependencies of a connection. */
 export interface EtcdPorts {
   readonly http: Http;
   readonly clock: Clock;
   readonly compression: Compression;
 }
 
-/** Whom to connect to, and as whom. */
+/** The endpoints and credentials to connect with. */
 export interface EtcdTarget {
   readonly endpoints: readonly Endpoint[];
   readonly tls: ConnectTls;
@@ -31,18 +31,20 @@ const connectMsMax = 3_000;
 const hedgeAfterMs = 500;
 /** A member without a leader rejects the call at once, so that another can be tried. */
 const metadata = { hasleader: 'true' };
-/** Codes after which another member may do better. */
+/** Error codes that trigger failover to another member. */
 const moving: ReadonlySet<string> = new Set([
   ...['rpc-unavailable', 'no-leader', 'server-stopped', 'learner-unsupported', 'timeout'],
   ...['request-timed-out', 'request-timed-out-connection-lost', 'unhealthy-cluster'],
 ]);
 
 export class EtcdConnections {
+  /** How many times the active connection has been abandoned. */
+  failovers = 0;
   readonly #ports: EtcdPorts;
   readonly #target: EtcdTarget;
   #at = 0;
   #current: Promise<EtcdChannel> | undefined;
-  /** Also those that others have taken the place of, while something is under way on them. */
+  /** Includes retired channels that still have calls in flight. */
   readonly #open = new Set<EtcdChannel>();
   #closed = false;
 
@@ -56,7 +58,7 @@ export class EtcdConnections {
     return this.#target.endpoints.map(({ url }) => url);
   }
 
-  /** One request, one answer. @throws QuorateError in the words of the key-value service */
+  /** Makes a unary call. @throws QuorateError with one of the key-value service's codes */
   async unary<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
@@ -71,7 +73,7 @@ export class EtcdConnections {
     }
   }
 
-  /** A call that streams; what it ends with is told as an error, in the words of the service. */
+  /** Opens a stream. Its final status is reported as an error with a key-value service code. */
   async stream<Request, Response>(
     method: Method<Request, Response>,
     receiver: EtcdStreamReceiver<Response>,
@@ -98,7 +100,7 @@ export class EtcdConnections {
     }
   }
 
-  /** Asks one endpoint by itself, on a connection of its own. */
+  /** Calls a specific endpoint over a temporary connection. */
   async askOne<Request, Response>(
     endpoint: Endpoint,
     method: Method<Request, Response>,
@@ -175,7 +177,7 @@ export class EtcdConnections {
     return channel;
   }
 
-  /** Moves to the next member, if that may help. */
+  /** Fails over to the next member if the error calls for it. */
   #failed(error: unknown, connected: Promise<EtcdChannel>): void {
     if (error instanceof QuorateError && moving.has(error.code)) this.#forget(connected);
   }
@@ -184,7 +186,8 @@ export class EtcdConnections {
     if (this.#current !== connected) return;
     this.#current = undefined;
     this.#at++;
-    // What is under way on it may still be answered.
+    this.failovers++;
+    // Let calls in flight on the old channel finish.
     connected.then(
       (channel) => channel.retire(),
       () => {},

@@ -3,7 +3,7 @@ import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { codeOfText } from '../../etcd/errors.ts';
 import { type Status, statusCodes, statusFrom } from '../../grpc/status.ts';
 
-/** Ends after which the server may have done, or may yet do, what it was asked. */
+/** Statuses after which the request may have been applied, or may still be. */
 const unsure: ReadonlySet<number> = new Set([
   ...[statusCodes.cancelled, statusCodes.unknown, statusCodes['deadline-exceeded']],
   ...[statusCodes.internal, statusCodes.unavailable, statusCodes.aborted],
@@ -38,7 +38,7 @@ export function isStaleToken(error: unknown): boolean {
   return error instanceof QuorateError && staleToken.has(error.code);
 }
 
-/** The error that a status means, or the error that carries one; what is no status stays. */
+/** Converts a gRPC status, or an error that carries one. Returns other values unchanged. */
 export function codedError(ended: Status): QuorateError;
 export function codedError(ended: unknown): unknown;
 export function codedError(ended: unknown): unknown {

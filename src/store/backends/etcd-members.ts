@@ -1,6 +1,7 @@
 /**
- * Finds out which members of an etcd cluster are alive. A URL does not identify a member (several may
- * advertise localhost or a load balancer), so each response is attributed by the id in its header.
+ * Finds out which members of an etcd cluster are alive. A URL does not identify a member (several
+ * may advertise localhost or a load balancer), so each response is attributed by the id in its
+ * header.
  */
 import { methodOf } from '../../etcd/methods.ts';
 import { peerReportOf, peerReportRequest } from '../../etcd/peer-report.ts';

@@ -2,38 +2,27 @@
 import { create } from '@bufbuild/protobuf';
 import { QuorateError } from '../../base/errors.ts';
 import { codeOfText } from '../../etcd/errors.ts';
-import { methodOf } from '../../etcd/methods.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
-import type { ClientStream } from '../../grpc/client.ts';
-import type { Clock } from '../../ports/clock.ts';
 import type { BackendWatch, WatchedRange, WatchReceiver } from './backend.ts';
-import type { EtcdConnections } from './etcd-connections.ts';
 import { isStaleToken } from './etcd-errors.ts';
 import { eventAnswer } from './etcd-messages.ts';
-import { historyGone, keepProgressing } from './kv-backend.ts';
+import { allWatches, type WatchStream, type WatchStreams } from './etcd-watch-streams.ts';
+import { historyGone } from './kv-backend.ts';
 
 interface WatchSource {
-  readonly connections: EtcdConnections;
-  readonly clock: Clock;
+  readonly streams: WatchStreams;
   isQuorate(): boolean;
 }
-
-const watchMethod = methodOf(pb.Watch.method.watch);
-/** The id in the response to a progress request. */
-const allWatches = -1n;
-const progressRequest = create(pb.WatchRequestSchema, {
-  requestUnion: { case: 'progressRequest', value: {} },
-});
 
 export class EtcdWatch implements BackendWatch {
   readonly #source: WatchSource;
   readonly #range: WatchedRange;
   readonly #receiver: WatchReceiver;
-  readonly #stopProgress: () => void;
   #nextRevision: number;
-  #call: ClientStream<pb.WatchRequest> | undefined;
+  /** Undefined while it is paused: a shared stream cannot wait for one receiver. */
+  #leave: (() => void) | undefined;
+  #previous: WatchStream | undefined;
   #isClosed = false;
-  #ticks = 0;
   /** Progress that plain etcd has reported, with no event since. */
   #unconfirmed: { readonly revision: number; readonly tick: number } | undefined;
 
@@ -42,65 +31,70 @@ export class EtcdWatch implements BackendWatch {
     this.#range = range;
     this.#receiver = receiver;
     this.#nextRevision = range.startRevision;
-    this.#stopProgress = keepProgressing(source.clock, () => {
-      this.#ticks++;
-      if (source.isQuorate() || receiver.quiet !== undefined) this.#call?.send(progressRequest);
-    });
-    this.#open(false);
+    this.#open(source.streams.shared());
   }
 
   resume(): void {
-    this.#call?.resume();
+    if (this.#leave !== undefined || this.#isClosed) return;
+    this.#open(this.#source.streams.shared(), { isResuming: true });
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#stopProgress();
-    this.#call?.cancel();
+    this.#pause();
   }
 
-  #open(renewToken: boolean): void {
-    let mayRenew = !renewToken;
-    let hasEnded = false;
+  #pause(): void {
+    this.#leave?.();
+    this.#leave = undefined;
+  }
+
+  #open(stream: WatchStream, { isRenewed = false, isSeparate = false, isResuming = false } = {}) {
+    const { streams, isQuorate } = this.#source;
+    let mayRenew = !isRenewed;
     const ended = (error: QuorateError): void => {
-      if (hasEnded || this.#isClosed) return;
-      hasEnded = true;
-      this.#call?.cancel();
+      if (this.#leave !== leave) return;
+      this.#pause();
       // etcd 3.4 reports a watch's stale token as "permission denied".
       if (mayRenew && (isStaleToken(error) || error.code === 'access-denied'))
-        return this.#open(true);
+        return this.#open(streams.shared(stream), { isRenewed: true, isResuming });
       this.close();
       this.#receiver.ended(error);
     };
-    const received = (response: pb.WatchResponse): void => {
-      if (hasEnded || this.#isClosed) return;
+    const received = (response: pb.WatchResponse, tick: number): void => {
+      const { header, created, watchId } = response;
+      // The cluster may have been restored while the watch was paused.
+      const mayHaveRestarted = created && isResuming && stream !== this.#previous;
+      if (header?.clusterId) this.#receiver.servedBy?.(header.clusterId, mayHaveRestarted);
+      if (this.#leave !== leave) return;
       if (response.canceled) return ended(canceled(response));
       mayRenew = true;
-      if (response.watchId === allWatches && !this.#source.isQuorate()) this.#progressed(response);
-      else this.#deliver(response);
+      this.#previous = stream;
+      if (watchId === allWatches && !isQuorate()) return this.#progressed(response, tick);
+      this.#deliver(response);
+      // A stream reports no progress while one of its watches starts in the future.
+      const isAhead = created && this.#nextRevision > Number(header?.revision ?? 0n) + 1;
+      if (!isAhead || isSeparate || this.#leave !== leave) return;
+      this.#pause();
+      this.#open(streams.separate(), { isSeparate: true });
     };
-    this.#source.connections.stream(watchMethod, { received, ended }, { renewToken }).then(
-      (call) => {
-        this.#call = call;
-        if (this.#isClosed) call.cancel();
-        else call.send(createRequest({ ...this.#range, startRevision: this.#nextRevision }));
-      },
-      (error: unknown) => {
-        if (error instanceof QuorateError) ended(error);
-        else ended(new QuorateError('rpc-failed', String(error), { cause: error }));
-      },
-    );
+    const request = createRequest({ ...this.#range, startRevision: this.#nextRevision });
+    const watch = { request, received, ended };
+    const leave = (): void => stream.remove(watch);
+    this.#leave = leave;
+    this.#unconfirmed = undefined;
+    stream.add(watch);
   }
 
   /**
-   * Some etcd releases report requested progress ahead of unsent events. So it is only a hint, and is
-   * passed on once a later request has been answered with no event in between.
+   * Some etcd releases report requested progress ahead of unsent events. So it is only a hint, and
+   * is passed on once a later request has been answered with no event in between.
    */
-  #progressed({ header }: pb.WatchResponse): void {
+  #progressed({ header }: pb.WatchResponse, tick: number): void {
     const earlier = this.#unconfirmed;
-    if (earlier?.tick === this.#ticks) return;
+    if (earlier?.tick === tick) return;
     if (earlier !== undefined) this.#receiver.quiet?.(earlier.revision);
-    this.#unconfirmed = { revision: Number(header?.revision ?? 0n), tick: this.#ticks };
+    this.#unconfirmed = { revision: Number(header?.revision ?? 0n), tick };
   }
 
   #deliver(response: pb.WatchResponse): void {
@@ -111,7 +105,7 @@ export class EtcdWatch implements BackendWatch {
       const revision = events.at(-1)?.kv.modRevision ?? Number(response.header?.revision ?? 0n);
       this.#nextRevision = Math.max(this.#nextRevision, revision + 1);
     }
-    if (!this.#receiver.told(events, this.#nextRevision - 1)) this.#call?.pause();
+    if (!this.#receiver.told(events, this.#nextRevision - 1)) this.#pause();
   }
 }
 

@@ -13,6 +13,7 @@ import type {
   Backend,
   BackendWatch,
   Lease,
+  MemberFault,
   Served,
   StoreMember,
   WatchedRange,
@@ -20,13 +21,17 @@ import type {
 } from './backend.ts';
 import { withSpaceMetrics } from './space-metrics.ts';
 
-/** What it stands on; all of it is closed with the backend. */
+/** The backend's dependencies. Closing the backend closes `kv` and `member`. */
 export interface KvBackendInit {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   readonly kv: Kv;
   readonly member: Member;
+  /**
+   * Connects to the remaining members once this one has been removed; until then returns undefined.
+   */
+  readonly connectSuccessors?: (() => Backend | undefined) | undefined;
 }
 
 export class KvBackend implements Backend {
@@ -37,11 +42,14 @@ export class KvBackend implements Backend {
   readonly #kv: Kv;
   readonly #member: Member;
   #registry: Registry | undefined;
+  #connectSuccessors: KvBackendInit['connectSuccessors'];
+  #successors: Backend | undefined;
   #leaderChanges = 0;
   /** Whether this member has caught up with its current leader. */
   #isCurrent = false;
 
-  constructor({ clock, random, logger, kv, member }: KvBackendInit) {
+  constructor({ clock, random, logger, kv, member, connectSuccessors }: KvBackendInit) {
+    this.#connectSuccessors = connectSuccessors;
     this.clock = clock;
     this.random = random;
     this.logger = logger;
@@ -58,12 +66,18 @@ export class KvBackend implements Backend {
     });
   }
 
+  /** After this member's removal, the store finishes its work through the remaining members. */
+  get #remote(): Backend | undefined {
+    this.#successors ??= this.#connectSuccessors?.();
+    return this.#successors;
+  }
+
   get currentRevision(): number | undefined {
-    return this.#isCurrent ? this.#kv.header().revision : undefined;
+    return this.#isCurrent && !this.#member.isClosing ? this.#kv.header().revision : undefined;
   }
 
   native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
-    return this.#kv.storeRequest(request, limits);
+    return this.#remote?.native(request, limits) ?? this.#kv.storeRequest(request, limits);
   }
 
   expectRequest(): void {
@@ -71,14 +85,15 @@ export class KvBackend implements Backend {
   }
 
   transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse> {
-    return this.#kv.txn(request, limits);
+    return this.#remote?.transact(request, limits) ?? this.#kv.txn(request, limits);
   }
 
   range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse> {
-    return this.#kv.range(request, limits);
+    return this.#remote?.range(request, limits) ?? this.#kv.range(request, limits);
   }
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
+    if (this.#remote !== undefined) return this.#remote.watch(range, receiver);
     const stop = keepProgressing(this.clock, () => watch.progress());
     let watch: KvWatch;
     try {
@@ -103,15 +118,28 @@ export class KvBackend implements Backend {
   }
 
   async grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease> {
-    return this.#kv.leaseGrant({ id: 0n, ttlSeconds }, limits);
+    return (
+      this.#remote?.grantLease(ttlSeconds, limits) ??
+      this.#kv.leaseGrant({ id: 0n, ttlSeconds }, limits)
+    );
   }
 
   async keepLease(id: bigint, limits: AttemptLimits): Promise<number> {
+    if (this.#remote !== undefined) return this.#remote.keepLease(id, limits);
     return (await this.#kv.leaseKeepAlive(id, limits)).ttlSeconds;
   }
 
   async revokeLease(id: bigint, limits: AttemptLimits): Promise<void> {
-    await this.#kv.leaseRevoke(id, limits);
+    await (this.#remote?.revokeLease(id, limits) ?? this.#kv.leaseRevoke(id, limits));
+  }
+
+  async fault(): Promise<MemberFault | undefined> {
+    const { quarantines, split } = this.#member.engine;
+    if (quarantines.length > 0) {
+      const message = `${quarantines.join(', ')} on this member, because its state has diverged: open it with repair: true, or replace it`;
+      return { status: 'corrupt', message };
+    }
+    return split === undefined ? undefined : { status: 'error', message: split };
   }
 
   get obstacle(): string {
@@ -147,6 +175,8 @@ export class KvBackend implements Backend {
   }
 
   async close(): Promise<void> {
+    this.#connectSuccessors = undefined;
+    await this.#successors?.close();
     await this.#kv.close();
     await this.#member.close();
   }
@@ -159,7 +189,10 @@ export interface KvWatch extends BackendWatch {
 
 const progressEveryMs = 1_000;
 
-/** Keeps a quiet watch's revision recent, so that it can resume after a compaction. Returns how to stop. */
+/**
+ * Requests progress periodically, so that an idle watch can resume after a compaction. Returns a
+ * function that stops the requests.
+ */
 export function keepProgressing(clock: Clock, requestProgress: () => void): () => void {
   const tick = (): void => {
     cancel = clock.after(progressEveryMs, tick);
@@ -169,7 +202,7 @@ export function keepProgressing(clock: Clock, requestProgress: () => void): () =
   return () => cancel();
 }
 
-/** One watch on a key-value service. */
+/** Opens a single watch on a key-value service. */
 export function watchKv(
   kv: Pick<Kv, 'watch'>,
   { key, rangeEnd, startRevision }: WatchedRange,
@@ -189,7 +222,7 @@ export function watchKv(
       end(compactRevision === 0 ? broken : historyGone(compactRevision));
       return true;
     }
-    // The answer to the creation may be ahead of what a watch of the past has been told.
+    // The creation response carries the current revision, which is ahead of a watch on history.
     if (created && startRevision > 0) return receiver.told([], startRevision - 1);
     return receiver.told(events, events.at(-1)?.kv.modRevision ?? revision);
   };
@@ -215,7 +248,7 @@ export function watchKv(
   };
 }
 
-/** For a watch that asked for what was compacted away. */
+/** The error for a watch whose start revision has been compacted. */
 export function historyGone(compactRevision: number): QuorateError {
   const text = `changes before revision ${compactRevision} were compacted: read the current state, and resume from its revision`;
   return new QuorateError('compacted', text, { details: { compactRevision } });

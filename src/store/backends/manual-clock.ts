@@ -2,7 +2,7 @@
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
 
-/** Something that begins anew each time, such as a call that is repeated after each refusal, would never settle. */
+/** Bounds `settle()`, which an endless immediate retry would otherwise keep from returning. */
 const turnsMax = 100_000;
 
 interface Timer {
@@ -14,7 +14,7 @@ export class ManualClock implements Clock {
   readonly #startedMs: number;
   #nowMs = 0;
   readonly #timers = new Set<Timer>();
-  /** Callbacks that wait for the end of a turn, which is a real one. */
+  /** The number of callbacks waiting for the end of a real event-loop turn. */
   #soon = 0;
 
   readonly #nextTurn: (callback: () => void) => void;
@@ -58,7 +58,7 @@ export class ManualClock implements Clock {
     });
   }
 
-  /** Moves on by so much: what is due happens in order, and all that follows from it. */
+  /** Advances the clock, firing due timers in order and letting each one's work settle. */
   async advance(durationMs: number): Promise<void> {
     const endMs = this.#nowMs + durationMs;
     await this.settle();
@@ -76,7 +76,7 @@ export class ManualClock implements Clock {
     await this.settle();
   }
 
-  /** Lets happen what needs no time. */
+  /** Runs all pending work that does not wait for a timer. */
   async settle(): Promise<void> {
     let turns = 0;
     do await new Promise<void>((resolve) => this.#nextTurn(resolve));

@@ -8,7 +8,7 @@ import { onlyReads } from '../../mvcc/check-request.ts';
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
 import type { Logger } from '../../ports/logger.ts';
-import { messageKinds } from '../../primitives/native/protocol.ts';
+import { isLongPoll } from '../../primitives/native/protocol.ts';
 import type {
   AttemptLimits,
   Backend,
@@ -45,7 +45,7 @@ export class MemoryBackend implements Backend {
     this.random = new SeededRandom(seed);
   }
 
-  /** The clock stands still, so a disconnected store would wait forever. */
+  /** The virtual clock does not advance by itself, so a disconnected store would wait forever. */
   get farewellMs(): number {
     return this.#connected ? 1_000 : 0;
   }
@@ -56,7 +56,7 @@ export class MemoryBackend implements Backend {
 
   async native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
     this.checkConnected();
-    if (request[0] !== messageKinds.poll) return this.#memory.service.handle(request, {});
+    if (!isLongPoll(request)) return this.#memory.service.handle(request, {});
     const signal = new CancelController();
     const end = (): void => signal.fire(undefined);
     const unlisten = whenFired([limits.signal], end);
@@ -112,7 +112,7 @@ export class MemoryBackend implements Backend {
     return { resume: () => watch.resume(), close };
   }
 
-  /** Whether this one reaches the memory: where not, all that is asked fails as it does in a network. */
+  /** Simulates a network partition: while false, requests and watches fail with `unreachable`. */
   set connected(connected: boolean) {
     this.#connected = connected;
     if (!connected) for (const end of [...this.#watches]) end(cutOff());

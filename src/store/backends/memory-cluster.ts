@@ -1,4 +1,8 @@
-/** The cluster behind `memoryStore`: the state machine that members replicate, without the replication. */
+/**
+ * The cluster behind `memoryStore`: the state machine that members replicate, without the
+ * replication.
+ */
+import { allFeatures, type Features } from '../../base/features.ts';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import { type Command, encodeCommand } from '../../kv/command.ts';
 import { KvMachine, type KvMachineOptions } from '../../kv/machine.ts';
@@ -20,6 +24,8 @@ export class MemoryCluster {
   readonly machine: KvMachine;
   readonly hub: WatchHub;
   readonly service: StoreService;
+  /** Tests remove features to apply commands as an older release does. */
+  features: Features = allFeatures;
   readonly #leases = new Map<bigint, Cancel>();
   #lastLease = 0n;
   #index = 0;
@@ -59,7 +65,7 @@ export class MemoryCluster {
       requestBytesMax: embeddedRequestBytesMax,
       tickMs: { min: 0, max: Number.POSITIVE_INFINITY },
       isLeader: () => true,
-      isSupported: () => true,
+      supports: (feature) => this.features.has(feature),
       space: () => spaceLevels.free,
       propose: async (command) => this.apply(command),
       readIndex: async () => {},
@@ -71,6 +77,7 @@ export class MemoryCluster {
       index: ++this.#index,
       term: 1,
       timeMs: 0,
+      features: this.features,
     });
     if (!outcome.ok) throw outcome.error;
     return outcome.value as Value;

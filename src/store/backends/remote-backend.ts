@@ -1,4 +1,4 @@
-/** The backend of a store whose keys are in embedded members elsewhere, reached through their listeners. */
+/** The backend of a store that connects to embedded members in other processes. */
 
 import {
   create,
@@ -7,11 +7,16 @@ import {
   type MessageShape,
   toBinary,
 } from '@bufbuild/protobuf';
+import { CancelController } from '../../base/cancel-signal.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
+import { parseJson } from '../../base/json.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
 import type { Client } from '../../client/client.ts';
+import type { Lane } from '../../client/connection.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
+import type { ManagedStatus } from '../../member/cluster/manager.ts';
+import { hexadecimalId } from '../../member/cluster/member-lookup.ts';
 import {
   type ClusterQuestion,
   type ClusterStatus,
@@ -21,6 +26,7 @@ import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../..
 import type { Clock } from '../../ports/clock.ts';
 import type { Logger } from '../../ports/logger.ts';
 import type { Random } from '../../ports/random.ts';
+import { messageKinds } from '../../primitives/native/protocol.ts';
 import { nativeRequired } from '../../primitives/view.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type {
@@ -28,14 +34,22 @@ import type {
   Backend,
   BackendWatch,
   Lease,
+  MemberFault,
   StoreMember,
   WatchedRange,
   WatchReceiver,
 } from './backend.ts';
-import { eventAnswer, rangeAnswer, rangeMessage, txnAnswer, txnMessage } from './etcd-messages.ts';
+import {
+  rangeAnswer,
+  rangeMessage,
+  renewedSeconds,
+  txnAnswer,
+  txnMessage,
+} from './etcd-messages.ts';
+import { RemoteWatches } from './remote-watches.ts';
 import { storeQuestions } from './store-calls.ts';
 
-/** What it stands on. The client is closed with the backend. */
+/** The backend's dependencies. Closing the backend closes the client. */
 export interface RemoteBackendInit {
   readonly clock: Clock;
   readonly random: Random;
@@ -50,28 +64,37 @@ export class RemoteBackend implements Backend {
   /** The client ends an attempt after two seconds. */
   readonly pollMs = 1_000;
   readonly #client: Client;
+  readonly #closed = new CancelController();
+  readonly #watches: RemoteWatches;
 
   constructor({ clock, random, logger, client }: RemoteBackendInit) {
     this.clock = clock;
     this.random = random;
     this.logger = logger;
     this.#client = client;
+    this.#watches = new RemoteWatches({
+      clock,
+      random,
+      closed: this.#closed,
+      send: (kind, request, limits) => this.#send(kind, request, limits),
+    });
   }
 
-  /** Asks a member about the cluster itself, or has it changed. */
+  /** Sends a cluster status or administration request to a member. */
   async cluster(question: ClusterQuestion, options: AskOptions = {}): Promise<ClusterStatus> {
     const payload = joinBytes([Uint8Array.of(operatorQuestions.cluster), encodeJson(question)]);
-    const answer = await this.#ask(payload, options);
-    return JSON.parse(new TextDecoder().decode(answer)) as ClusterStatus;
+    const answer = await this.#ask(payload, options, 'ordinary', question.type !== 'status');
+    return parseJson(new TextDecoder().decode(answer)) as ClusterStatus;
   }
 
   async native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
-    const head = Uint8Array.of(operatorQuestions.application, storeQuestions.native);
     try {
-      return await this.#ask(joinBytes([head, request]), limits).catch(rethrowLost);
+      return await this.#send('native', request, limits);
     } catch (error) {
       // Members of release 0.2 do not know this request.
-      throw hasCode(error, 'malformed-message') ? nativeRequired('native commands') : error;
+      throw hasCode(error, 'malformed-message') && !error.maybeApplied
+        ? nativeRequired('native commands')
+        : error;
     }
   }
 
@@ -88,48 +111,22 @@ export class RemoteBackend implements Backend {
   }
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
-    const stopping = new AbortController();
-    let wake = (): void => {};
-    const run = async (): Promise<void> => {
-      let { startRevision } = range;
-      while (!stopping.signal.aborted) {
-        const { events, revision } = await this.#changes({ ...range, startRevision }, stopping);
-        if (stopping.signal.aborted) return;
-        startRevision = revision + 1;
-        if (receiver.told(events, revision)) continue;
-        await new Promise<void>((resolve) => {
-          wake = resolve;
-        });
-      }
-    };
-    run().catch((error: unknown) => {
-      if (stopping.signal.aborted) return;
-      receiver.ended(
-        error instanceof QuorateError ? error : new QuorateError('watch-canceled', String(error)),
-      );
-    });
-    return {
-      resume: () => wake(),
-      close: () => {
-        stopping.abort();
-        wake();
-      },
-    };
+    return this.#watches.watch(range, receiver);
   }
 
   async grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease> {
     const request = create(pb.LeaseGrantRequestSchema, { TTL: BigInt(ttlSeconds) });
     const asked = toBinary(pb.LeaseGrantRequestSchema, request);
     const schema = pb.LeaseGrantResponseSchema;
-    const { ID, TTL } = await this.#answer('grantLease', asked, { limits, schema });
-    return { id: ID, ttlSeconds: Number(TTL) };
+    const { ID, TTL, header } = await this.#answer('grantLease', asked, { limits, schema });
+    return { id: ID, ttlSeconds: Number(TTL), clusterId: header?.clusterId };
   }
 
-  async keepLease(id: bigint, limits: AttemptLimits): Promise<number> {
+  async keepLease(id: bigint, limits: AttemptLimits, clusterId?: bigint): Promise<number> {
     const request = create(pb.LeaseKeepAliveRequestSchema, { ID: id });
     const asked = toBinary(pb.LeaseKeepAliveRequestSchema, request);
     const schema = pb.LeaseGrantResponseSchema;
-    return Number((await this.#answer('keepLease', asked, { limits, schema })).TTL);
+    return renewedSeconds(await this.#answer('keepLease', asked, { limits, schema }), clusterId);
   }
 
   async revokeLease(id: bigint, limits: AttemptLimits): Promise<void> {
@@ -142,12 +139,22 @@ export class RemoteBackend implements Backend {
   async members(limits: AttemptLimits): Promise<readonly StoreMember[]> {
     const { members } = await this.cluster({ type: 'status' }, limits).catch(rethrowLost);
     return members.map(({ id, name, reachable, leader, role }) => ({
-      id: id.toString(16),
+      id: hexadecimalId(id, members),
       name,
       reachable,
       leader,
       voter: role === 'voter',
     }));
+  }
+
+  async clusterStatus(limits: AttemptLimits): Promise<ManagedStatus | undefined> {
+    return (await this.cluster({ type: 'status', roles: true }, limits).catch(rethrowLost)).managed;
+  }
+
+  /** A quarantined member is no fault here: it rejects requests, and the client uses another. */
+  async fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
+    const { split } = await this.cluster({ type: 'status' }, limits).catch(rethrowLost);
+    return split === undefined ? undefined : { status: 'error', message: split };
   }
 
   async *backup(): AsyncIterable<Uint8Array> {
@@ -159,38 +166,52 @@ export class RemoteBackend implements Backend {
   }
 
   close(): Promise<void> {
+    this.#closed.fire(undefined);
     return this.#client.close();
   }
 
-  async #changes({ key, rangeEnd, startRevision }: WatchedRange, { signal }: AbortController) {
-    const facts = { key, rangeEnd, startRevision: BigInt(startRevision) };
-    const request = create(pb.WatchCreateRequestSchema, facts);
-    const asked = toBinary(pb.WatchCreateRequestSchema, request);
-    const limits = { signal, timeoutMs: changesMsMax };
-    const schema = pb.WatchResponseSchema;
-    const { header, events } = await this.#answer('changes', asked, { limits, schema });
-    return { events: events.map(eventAnswer), revision: Number(header?.revision) };
-  }
-
   async #answer<Schema extends DescMessage>(
-    what: keyof typeof storeQuestions,
+    what: RequestKind,
     asked: Uint8Array,
     { limits, schema }: { readonly limits: AttemptLimits; readonly schema: Schema },
   ): Promise<MessageShape<Schema>> {
-    const head = Uint8Array.of(operatorQuestions.application, storeQuestions[what]);
-    return fromBinary(schema, await this.#ask(joinBytes([head, asked]), limits).catch(rethrowLost));
+    return fromBinary(schema, await this.#send(what, asked, limits));
   }
 
-  #ask(bytes: Uint8Array, options: AskOptions): Promise<Uint8Array> {
-    const { requests } = this.#client;
-    return requests.run(options, (request) => request.ask('operator', { group: '', bytes }));
+  #send(kind: RequestKind, request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
+    const head = Uint8Array.of(operatorQuestions.application, storeQuestions[kind]);
+    const isSinglePoll = kind === 'native' && request[0] === messageKinds.poll;
+    const lane = isSinglePoll ? 'poll' : lanes[kind];
+    return this.#ask(joinBytes([head, request]), limits, lane).catch(rethrowLost);
+  }
+
+  #ask(
+    bytes: Uint8Array,
+    options: AskOptions,
+    lane: Lane,
+    namesMember = false,
+  ): Promise<Uint8Array> {
+    return this.#client.requests.run(
+      options,
+      (request) => request.ask('operator', { group: '', bytes }, namesMember),
+      lane,
+    );
   }
 }
 
 type AskOptions = Partial<AttemptLimits>;
+type RequestKind = keyof typeof storeQuestions;
 
-/** Each is answered within a second or so. */
-const changesMsMax = 10_000;
+const lanes: Readonly<Record<RequestKind, Lane>> = {
+  range: 'ordinary',
+  transact: 'ordinary',
+  grantLease: 'lease',
+  keepLease: 'lease',
+  revokeLease: 'lease',
+  changes: 'poll',
+  native: 'batch',
+  watches: 'batch',
+};
 
 const memberLost = new Set<ErrorCode>([
   'closing',
@@ -202,8 +223,8 @@ const memberLost = new Set<ErrorCode>([
 ]);
 
 /**
- * The client tries other members itself unless the request may have been applied. The store can retry
- * those too. If the client itself has closed, that retry fails with `closing`.
+ * The client tries other members itself unless the request may have been applied. The store can
+ * retry those too. If the client itself has closed, that retry fails with `closing`.
  */
 function rethrowLost(error: unknown): never {
   if (!(error instanceof QuorateError) || !error.maybeApplied || !memberLost.has(error.code))

@@ -6,6 +6,7 @@ import { counterPrefix } from '../../primitives/record-keys.ts';
 import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
+import { callOverheadBytes } from '../runtime/pending-bytes.ts';
 
 /** An atomic counter shared by all instances. */
 export class Counter {
@@ -23,22 +24,24 @@ export class Counter {
    * @returns the new value
    * @throws QuorateError `out-of-range` if the sum would exceed ±(2^53 − 1); nothing is added then
    */
-  async add(by = 1, options: CallOptions = {}): Promise<number> {
-    checkInteger(by);
-    checkOptions(options, callOptionNames);
-    return (await this.#core.executor.run(addToCounter, [this.#key, by], options)).value;
+  add(by = 1, options: CallOptions = {}): Promise<number> {
+    return this.#core.pendingBytes.guard(callOverheadBytes, () => {
+      checkInteger(by);
+      checkOptions(options, callOptionNames, this.#core.isStrict);
+      return this.#core.executor.runFor('value', addToCounter, [this.#key, by], options);
+    });
   }
 
   /** The current value; 0 for a new counter. */
   async get(options: CallOptions = {}): Promise<number> {
-    checkOptions(options, callOptionNames);
+    checkOptions(options, callOptionNames, this.#core.isStrict);
     return (await this.#core.executor.run(getCounter, this.#key, options)).value;
   }
 
   /** Sets the counter to an integer. */
   async set(value: number, options: CallOptions = {}): Promise<void> {
     checkInteger(value);
-    checkOptions(options, callOptionNames);
+    checkOptions(options, callOptionNames, this.#core.isStrict);
     await this.#core.executor.run(setCounter, [this.#key, value], options);
   }
 }

@@ -7,12 +7,13 @@ import { wireDuration } from '../check-number.ts';
 import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
+import { callOverheadBytes } from '../runtime/pending-bytes.ts';
 
 /** A fixed window that starts with the first point taken. */
 export interface LimitOptions extends CallOptions {
   /** The points allowed in one window. */
   readonly points: number;
-  /** The window's length. Each length is counted separately, up to eight per key. */
+  /** The window's length, or the time left until a fixed end. A key can carry up to eight limits. */
   readonly perMs: number;
   /** The points that this call takes. A negative cost returns points, and 0 only reads. Default 1. */
   readonly cost?: number;
@@ -42,8 +43,12 @@ export interface LimitAnswer {
 const limitKey = (name: string): string => limitPrefix + wireName(name);
 
 /** @throws QuorateError `out-of-range`, `invalid-name` */
-export async function limit(core: Core, key: string, options: LimitOptions): Promise<LimitAnswer> {
-  checkOptions(options, limitOptionNames);
+export function limit(core: Core, key: string, options: LimitOptions): Promise<LimitAnswer> {
+  return core.pendingBytes.guard(callOverheadBytes, () => take(core, key, options));
+}
+
+function take(core: Core, key: string, options: LimitOptions): Promise<LimitAnswer> {
+  checkOptions(options, limitOptionNames, core.isStrict);
   const { points, perMs, cost = 1 } = options;
   if (!(points >= 0) || !(perMs > 0) || !Number.isFinite(cost)) {
     const text = `a rate limit needs points ≥ 0, perMs > 0 and a finite cost, not ${points}, ${perMs} and ${cost}`;
@@ -55,17 +60,16 @@ export async function limit(core: Core, key: string, options: LimitOptions): Pro
     wireDuration(perMs),
     cost,
   ] as const;
-  const [allowed, used, leftMs] = (await core.executor.run(takeLimit, args, options)).value;
-  return {
+  return core.executor.run(takeLimit, args, options).then(({ value: [allowed, used, leftMs] }) => ({
     allowed,
     used,
     remaining: Math.max(0, points - used),
     resetAt: new Date(core.clock.wallMs() + leftMs),
     retryAfterMs: allowed ? 0 : leftMs,
-  };
+  }));
 }
 
 export async function reset(core: Core, key: string, options: CallOptions): Promise<void> {
-  checkOptions(options, callOptionNames);
+  checkOptions(options, callOptionNames, core.isStrict);
   await core.executor.run(resetLimit, limitKey(key), options);
 }

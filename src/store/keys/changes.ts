@@ -9,14 +9,23 @@ import type { BackendWatch } from '../backends/backend.ts';
 import { Deadline, type Limits } from '../runtime/deadline.ts';
 import { hasCode, isRejection, isTransient } from '../runtime/failures.ts';
 import type { RetryingClient } from '../runtime/retrying-client.ts';
+import { SeenHistory } from './seen-history.ts';
 
 /** Changes buffered for a slow reader. The rest stay in the cluster's history. */
 const bufferedMax = 1_000;
+/** Ends one watch, so that the next begins by checking for a restore. */
+const verifyFirst = Symbol('verify first');
 
 /** A range of keys, as in requests. */
 export interface ByteRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
+}
+
+interface ChangesOptions extends Pick<Limits, 'signal'> {
+  readonly after?: number | undefined;
+  /** `after` comes from the application, so the store may not have reached it yet. */
+  readonly mayBeAhead?: boolean;
 }
 
 /**
@@ -26,11 +35,14 @@ export interface ByteRange {
 export function changesOf(
   client: RetryingClient,
   range: ByteRange,
-  options: Pick<Limits, 'signal'> & { readonly after?: number | undefined } = {},
+  options: ChangesOptions = {},
 ): AsyncQueue<KeyEvent> {
   const deadline = new Deadline(client, { signal: options.signal });
   const stopped = new CancelController();
   let delivered = options.after ?? client.backend.currentRevision;
+  const history = new SeenHistory(client, range.key);
+  if (options.after === undefined || !options.mayBeAhead) history.reached(delivered ?? 0);
+  let isResuming = false;
   let quietUpTo = 0;
   let watch: BackendWatch | undefined;
   let started = (): void => {};
@@ -46,29 +58,42 @@ export function changesOf(
   const told = (events: readonly KeyEvent[], revision: number): boolean => {
     let hasRoom = true;
     for (const event of events) if (event.kv.modRevision > delivered!) hasRoom = feed.push(event);
+    if (events.length > 0 || revision > delivered!) history.reached(revision, events.at(-1));
     delivered = Math.max(delivered!, revision);
     return hasRoom;
   };
   const quiet = (revision: number): void => {
     quietUpTo = revision;
   };
-  const follow = async (): Promise<void> => {
-    // A member that has just restarted is behind, so "now" takes a linearizable read.
-    delivered ??= (
-      await client.range(rangeRequest(range.key, { countOnly: true }), { signal: stopped })
-    ).revision;
+  const watchOnce = async (): Promise<void> => {
+    if (delivered === undefined) {
+      // A member that has just restarted is behind, so "now" takes a linearizable read.
+      const request = rangeRequest(range.key, { countOnly: true });
+      delivered = (await client.range(request, { signal: stopped })).revision;
+      history.reached(delivered);
+    } else if (isResuming) await history.verify(stopped);
+    isResuming = true;
     started();
     const ended = new CancelController();
     watch = client.backend.watch(
       { ...range, startRevision: delivered + 1 },
-      { told, quiet, ended: (error) => ended.fire(error) },
+      {
+        told: (events, revision) => ended.aborted || told(events, revision),
+        quiet,
+        servedBy: (clusterId, mayHaveRestarted) => {
+          if (!history.isFrom(clusterId) || mayHaveRestarted) ended.fire(verifyFirst);
+        },
+        ended: (error) => ended.fire(error),
+      },
     );
     await new Promise((resolve) => whenFired([stopped, ended], resolve));
     watch.close();
-    if (stopped.aborted) return;
+    if (stopped.aborted || ended.reason === verifyFirst) return;
     if (!hasCode(ended.reason, 'compacted') || quietUpTo <= delivered) throw ended.reason;
     delivered = quietUpTo;
-    return follow();
+  };
+  const follow = async (): Promise<void> => {
+    while (!stopped.aborted) await watchOnce();
   };
   const end = (): void => feed.end({ error: deadline.over });
   if (deadline.over !== undefined) {

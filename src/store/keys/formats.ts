@@ -1,7 +1,11 @@
 /** Value formats: text, JSON, bytes and schema-validated JSON. */
+
 import { QuorateError } from '../../base/errors.ts';
+import { stringifyJson } from '../../base/json.ts';
+import { has } from '../../base/prototypes.ts';
 import { checked, type StandardSchema } from '../../machine/standard-schema.ts';
 import { isWellFormed, strictText } from '../key-layout.ts';
+import type { Json, Jsonified } from './jsonified.ts';
 
 /** Encodes and decodes values. Both methods may throw or return a promise. */
 export interface Format<Value, Given = Value> {
@@ -12,14 +16,7 @@ export interface Format<Value, Given = Value> {
 /** A format, or a schema that validates values stored as JSON. */
 export type FormatLike<Value, Given = Value> = Format<Value, Given> | StandardSchema<Given, Value>;
 
-/** Any JSON value. */
-export type Json =
-  | null
-  | boolean
-  | number
-  | string
-  | readonly Json[]
-  | { readonly [name: string]: Json | undefined };
+export type { Json } from './jsonified.ts';
 
 const encoder = new TextEncoder();
 
@@ -47,9 +44,13 @@ export const bytes: Format<Uint8Array> = {
   decode: (value) => new Uint8Array(value),
 };
 
+/** Stores values as JSON. The type that is read says what JSON returns: a `Date` becomes a string. */
+export function json<Value = Json>(options: {
+  readonly strict: true;
+}): Format<Jsonified<Value>, Value>;
 /**
  * Stores values as JSON without validating them. Use a schema instead to check the type at run
- * time.
+ * time. If the type has values that JSON changes, such as a `Date`, pass `{ strict: true }`.
  *
  * @example
  * ```ts
@@ -59,24 +60,26 @@ export const bytes: Format<Uint8Array> = {
  * await users.put('1', { name: 'Ada' });
  * ```
  */
-export function json<Value = Json>(): Format<Value> {
-  return { encode: jsonBytes, decode: (value) => parseJson(value) as Value };
+export function json<Value = Json>(): Format<Value>;
+/** The option only affects types. */
+export function json(): Format<unknown> {
+  return { encode: jsonBytes, decode: parseJson };
 }
 
-/** The format that is meant: a schema is asked whenever a value is written, and when it is read. */
+/** Returns a format as is, or wraps a schema so that it validates on every write and read. */
 export function formatOf<Value, Given>(like: FormatLike<Value, Given>): Format<Value, Given> {
   const isObject = (typeof like === 'object' || typeof like === 'function') && like !== null;
-  if (!isObject || !('~standard' in like || ('encode' in like && 'decode' in like))) {
+  if (!isObject || !(has(like, '~standard') || (has(like, 'encode') && has(like, 'decode')))) {
     const given = isObject ? `{ ${Object.keys(like).join(', ')} }` : String(like);
     const text = `the format must be json(), text, bytes or a schema, not ${given}`;
     throw new QuorateError('invalid-config', text);
   }
-  if (!('~standard' in like)) return like;
+  if (!has(like, '~standard')) return like;
   const schema = like as StandardSchema<unknown, Value>;
   return {
     encode(given) {
       const result = checked(schema, given);
-      // What was given is kept, not what the schema makes of it: that is made anew when it is read.
+      // Store the input, not the schema's output, because the schema transforms it again on read.
       return result instanceof Promise
         ? result.then(() => readableJson(schema, given))
         : readableJson(schema, given);
@@ -111,7 +114,15 @@ function readableJson(
   }
 }
 
-/** Reads a stored value, and names the key where it is not what it should be. */
+/** Waits only for an asynchronous format, so that a write stays ahead of the caller's next one. */
+export function whenEncoded<Result>(
+  encoded: Uint8Array | Promise<Uint8Array>,
+  send: (bytes: Uint8Array) => Promise<Result>,
+): Promise<Result> {
+  return ArrayBuffer.isView(encoded) ? send(encoded) : Promise.resolve(encoded).then(send);
+}
+
+/** Decodes a stored value. If it is invalid, the error names the key. */
 export async function decoded<Value>(
   format: Format<Value, never>,
   key: string,
@@ -143,7 +154,7 @@ export function jsonText(value: unknown): string {
   let written: string | undefined;
   let cause: unknown;
   try {
-    written = JSON.stringify(value);
+    written = stringifyJson(value);
   } catch (error) {
     cause = error;
   }

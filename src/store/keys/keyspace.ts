@@ -6,9 +6,10 @@
 import { joinBytes } from '../../base/join-bytes.ts';
 import { checkOptions, checkOptionsStrictly, type NamesOf } from '../../base/known-options.ts';
 import { latin1 } from '../../base/latin1.ts';
+import { has } from '../../base/prototypes.ts';
 import { isDate, isPlainObject } from '../../base/type-checks.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
-import type { KeyValue, RangeResponse } from '../../mvcc/request.ts';
+import type { KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, toBytes, toText } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { deleteRange, getKey, putKey, write } from '../../primitives/keys.ts';
@@ -16,7 +17,7 @@ import { isRecordKey, lockPrefix } from '../../primitives/record-keys.ts';
 import { checkNumber, durationMsMax, wholeSeconds } from '../check-number.ts';
 import { type Key, keyText } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
-import { hasCode, withOutcome } from '../runtime/failures.ts';
+import { withOutcome } from '../runtime/failures.ts';
 import {
   type CallOptions,
   callOptionNames,
@@ -24,10 +25,20 @@ import {
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
+import { callOverheadBytes, valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
 import { changesOf, checkRevision } from './changes.ts';
-import { decoded, type Format, type FormatLike, formatOf, invalidValue } from './formats.ts';
+import {
+  decoded,
+  type Format,
+  type FormatLike,
+  formatOf,
+  invalidValue,
+  whenEncoded,
+} from './formats.ts';
+import { Pager } from './pager.ts';
 import type { Part } from './part.ts';
 import { type KeyRange, keyRangeNames, type Place, Ranges } from './ranges.ts';
+import { warnIfWatchingRecords } from './record-watch.ts';
 import { type Transaction, transact } from './transaction.ts';
 
 /** A key with its value and revisions. */
@@ -53,8 +64,8 @@ export interface PutOptions extends WriteOptions {
   /** Deletes the key after this time, rounded up to whole seconds. Default: no expiry. */
   readonly ttlMs?: number;
   /**
-   * An approximate TTL: the key expires after one to four times this duration. Keys then expire in
-   * batches, which is much cheaper than `ttlMs`. Default: no expiry.
+   * On plain etcd, an approximate TTL that is much cheaper than `ttlMs`: keys share leases, and expire
+   * after one to four times this duration. On a native store it is the same as `ttlMs`. Default: no expiry.
    */
   readonly keepMs?: number | undefined;
 }
@@ -64,8 +75,8 @@ export interface PutOptions extends WriteOptions {
  */
 export type CompareAndSet<Value, Given> = { readonly value: Given | undefined } & (
   | { readonly expected: Value | undefined }
-  /** The `revision` of an {@link Entry}; 0: there must be no such key. */
-  | { readonly revision: number }
+  /** The `revision` of an {@link Entry}; 0 or undefined: there must be no such key. */
+  | { readonly revision: number | undefined }
 );
 
 /** Options of `entries()`. */
@@ -101,8 +112,8 @@ const watchOptionNames: NamesOf<WatchOptions> = {
 };
 
 const lifetimeBounds = { min: 1, max: durationMsMax };
-const pages = { firstKeys: 32, keysMax: 500, bytes: 4 * 2 ** 20 };
-/** A larger deletion would hold everybody else up. */
+const listedAtOnce = 500;
+/** A larger deletion would block other requests for too long. */
 const deletedAtOnce = 1_000;
 
 /** A set of keys that share a prefix and a value format. */
@@ -132,22 +143,18 @@ export class Keyspace<Value, Given = Value> {
   }
 
   /** Returns the value, or undefined if the key does not exist. */
-  async get(key: Key, options: CallOptions = {}): Promise<Value | undefined> {
-    checkOptions(options, callOptionNames);
-    const at = this.#ranges.wireKey(key);
-    if (needsRange(at)) return (await this.entry(key, options))?.value;
-    const { value, blobs } = await this.#core.executor.run(getKey, at, options);
-    if (value === null) return undefined;
-    try {
-      return await this.#format.decode(blobs[0]!);
-    } catch (cause) {
-      throw invalidValue(toText(at), cause, { revision: value[0] });
-    }
+  get(key: Key, options: CallOptions = {}): Promise<Value | undefined> {
+    return this.#core.pendingBytes.guard(callOverheadBytes, () => {
+      checkOptions(options, callOptionNames, this.#core.isStrict);
+      const at = this.#ranges.wireKey(key);
+      if (needsRange(at)) return this.entry(key, options).then((entry) => entry?.value);
+      return readKey(this.#core, at, this.#format, options);
+    });
   }
 
   /** The value with its revisions, or undefined if the key does not exist. */
   async entry(key: Key, options: CallOptions = {}): Promise<Entry<Value> | undefined> {
-    checkOptions(options, callOptionNames);
+    checkOptions(options, callOptionNames, this.#core.isStrict);
     const at = this.#ranges.wireKey(key);
     if (needsRange(at)) {
       const [found] = (await this.#core.client.range(rangeRequest(toBytes(at)), options)).kvs;
@@ -164,27 +171,29 @@ export class Keyspace<Value, Given = Value> {
   }
 
   /** Writes a key. @returns the revision of the write */
-  async put(key: Key, value: Given, options: PutOptions = {}): Promise<number> {
-    checkOptions(options, putOptionNames);
-    const at = this.#ranges.written(key);
-    const changes = putOf(at, options);
-    const holding = fenceOf(options.holding);
-    const encoded = this.#format.encode(value);
-    // Awaiting only when necessary keeps this write ahead of the caller's next one.
-    const blobs = [ArrayBuffer.isView(encoded) ? encoded : await encoded];
-    const { executor } = this.#core;
-    const { revision } = await (holding === undefined && changes.keepMs === undefined
-      ? executor.run(putKey, [at, changes.ttlMs ?? 0], options, blobs)
-      : executor.run(write, { changes, holding }, options, blobs));
-    return revision;
+  put(key: Key, value: Given, options: PutOptions = {}): Promise<number> {
+    return this.#core.pendingBytes.guard(valueCallOverheadBytes, () => {
+      checkOptions(options, putOptionNames, this.#core.isStrict);
+      const at = this.#ranges.written(key);
+      const changes = putOf(at, options);
+      const holding = fenceOf(options.holding);
+      const { executor } = this.#core;
+      return whenEncoded(this.#format.encode(value), (body) =>
+        holding === undefined && changes.keepMs === undefined
+          ? executor.runFor('revision', putKey, [at, changes.ttlMs ?? 0], options, [body])
+          : executor.runFor('revision', write, { changes, holding }, options, [body]),
+      );
+    });
   }
 
   /** Deletes a key. It also works in a full store. @returns whether the key existed */
-  async delete(key: Key, options: WriteOptions = {}): Promise<boolean> {
-    checkOptions(options, writeOptionNames);
-    const at = this.#ranges.written(key);
-    const args = { changes: { deletes: [at] }, exists: at, holding: fenceOf(options.holding) };
-    return (await this.#core.executor.run(write, args, options)).value;
+  delete(key: Key, options: WriteOptions = {}): Promise<boolean> {
+    return this.#core.pendingBytes.guard(callOverheadBytes, () => {
+      checkOptions(options, writeOptionNames, this.#core.isStrict);
+      const at = this.#ranges.written(key);
+      const args = { changes: { deletes: [at] }, exists: at, holding: fenceOf(options.holding) };
+      return this.#core.executor.runFor('value', write, args, options);
+    });
   }
 
   /**
@@ -198,15 +207,21 @@ export class Keyspace<Value, Given = Value> {
     let deletedSome = false;
     try {
       for (let { key, rangeEnd } of this.#ranges.writtenParts(options)) {
+        const pager = new Pager(deletedAtOnce);
         for (let more = true; more; ) {
-          const page = await client.range(
-            rangeRequest(key, { end: rangeEnd, limit: deletedAtOnce, keysOnly: true }),
-            options,
-          );
-          const last = page.kvs.at(-1);
-          if (last === undefined) break;
-          more = page.more;
-          const end = more ? keyAfter(last.key) : rangeEnd;
+          // Long keys take several pages to list, but the batch stays atomic.
+          let end = key;
+          let count = 0;
+          while (more && count < deletedAtOnce) {
+            const page = await pager.read(deletedAtOnce - count, (limit) =>
+              client.range(rangeRequest(end, { end: rangeEnd, limit, keysOnly: true }), options),
+            );
+            const last = page.kvs.at(-1);
+            count += page.kvs.length;
+            more = page.more && last !== undefined;
+            end = more ? keyAfter(last!.key) : rangeEnd;
+          }
+          if (count === 0) break;
           await executor.run(deleteRange, { key: latin1(key), end: latin1(end), holding }, options);
           deletedSome = true;
           key = end;
@@ -235,7 +250,7 @@ export class Keyspace<Value, Given = Value> {
     change: CompareAndSet<Value, Given>,
     options: PutOptions = {},
   ): Promise<boolean> {
-    checkOptions(options, putOptionNames);
+    checkOptions(options, putOptionNames, this.#core.isStrict);
     const at = this.#ranges.written(key);
     const { value } = change;
     const bytes = value === undefined ? undefined : await this.#format.encode(value);
@@ -247,12 +262,14 @@ export class Keyspace<Value, Given = Value> {
       timeoutMs: endsMs - clock.monotonicMs(),
     });
     for (;;) {
-      let revision = 'revision' in change ? Number(change.revision) : 0;
-      if ('expected' in change && change.expected !== undefined) {
+      let revision = has(change, 'revision') ? Number(change.revision ?? 0) : 0;
+      if (has(change, 'expected') && change.expected !== undefined) {
         const present = await this.entry(key, limits());
         if (present === undefined || !sameValue(present.value, change.expected)) return false;
         revision = present.revision;
       }
+      // No key has such a revision, for example the `NaN` of a missing header.
+      if (!Number.isInteger(revision)) return false;
       const args = {
         changes,
         unchanged: [{ key: at, revision }],
@@ -260,13 +277,14 @@ export class Keyspace<Value, Given = Value> {
       };
       const { value: succeeded } = await executor.run(write, args, limits(), bytes && [bytes]);
       // Another instance may have rewritten the key with the expected value.
-      if (succeeded || 'revision' in change || change.expected === undefined) return succeeded;
+      if (succeeded || has(change, 'revision') || change.expected === undefined) return succeeded;
     }
   }
 
   /**
    * Runs reads and writes as one atomic transaction, committed at a single revision. If a key that
    * `work` read changes before the commit, `work` runs again, so it should have no side effects.
+   * The time spent in `work` counts against an explicit `timeoutMs`, but not against the default one.
    *
    * @returns the result of the last run of `work`
    *
@@ -285,7 +303,7 @@ export class Keyspace<Value, Given = Value> {
     work: (txn: Transaction<Value, Given>) => Result | Promise<Result>,
     options: WriteOptions = {},
   ): Promise<Result> {
-    checkOptions(options, writeOptionNames);
+    checkOptions(options, writeOptionNames, this.#core.isStrict);
     return transact(this.#core, this.part(), work, options);
   }
 
@@ -301,34 +319,22 @@ export class Keyspace<Value, Given = Value> {
    * ```
    */
   async *entries(options: EntriesOptions = {}): AsyncGenerator<Entry<Value>, void> {
-    checkOptions(options, entriesOptionNames);
+    checkOptions(options, entriesOptionNames, this.#core.isStrict);
     const { limit = Number.POSITIVE_INFINITY, reverse = false } = options;
     checkNumber('limit', limit);
     checkRevision(options.revision);
     let { revision = 0 } = options;
     const range = this.#ranges.range(options);
     let { key, rangeEnd } = range;
-    let pageKeys = pages.firstKeys;
+    const pager = new Pager(listedAtOnce);
+    const order = reverse ? ({ sortOrder: 'descend' } as const) : {};
     for (let left = limit; left > 0; ) {
-      const request = rangeRequest(key, {
-        end: rangeEnd,
-        limit: Math.min(left, pageKeys),
-        revision,
-        ...(reverse ? { sortOrder: 'descend' } : {}),
-      });
-      let page: RangeResponse;
-      try {
-        page = await this.#core.client.range(request, options);
-      } catch (error) {
-        const isTooLarge =
-          hasCode(error, 'message-too-large') || hasCode(error, 'request-too-large');
-        if (!isTooLarge || pageKeys === 1) throw error;
-        pageKeys = Math.ceil(pageKeys / 8);
-        continue;
-      }
-      // etcd cannot bound a page by size, so the values so far decide the length of the next.
-      const largest = Math.max(1, ...page.kvs.map(({ value }) => value.length));
-      pageKeys = Math.min(pages.keysMax, Math.ceil(pages.bytes / largest));
+      const page = await pager.read(left, (count) =>
+        this.#core.client.range(
+          rangeRequest(key, { end: rangeEnd, limit: count, revision, ...order }),
+          options,
+        ),
+      );
       if (revision === 0) ({ revision } = page);
       for (const found of page.kvs) {
         if (!this.#ranges.isShown(found.key, range)) continue;
@@ -345,8 +351,8 @@ export class Keyspace<Value, Given = Value> {
   /**
    * Yields each change once and in order, and resumes after reconnects and leader changes.
    *
-   * Throws `compacted` if the history needed to resume is gone: read the entries again and watch
-   * from that revision. Throws `invalid-input` if a value does not match the format: pass
+   * Throws `compacted` if the history needed to resume is gone, also after a restore: read the entries
+   * again and watch from that revision. Throws `invalid-input` if a value does not match the format: pass
    * `details.revision` as `after` to continue.
    *
    * @example
@@ -359,11 +365,12 @@ export class Keyspace<Value, Given = Value> {
    * ```
    */
   watch(options: WatchOptions = {}): AsyncIterableIterator<Change<Value>> {
-    checkOptions(options, watchOptionNames);
+    checkOptions(options, watchOptionNames, this.#core.isStrict);
     checkRevision(options.after);
     const { signal, after } = options;
     const range = this.#ranges.range(options);
-    const changes = changesOf(this.#core.client, range, { signal, after });
+    warnIfWatchingRecords(this.#core, range);
+    const changes = changesOf(this.#core.client, range, { signal, after, mayBeAhead: true });
     const next = async (): Promise<IteratorResult<Change<Value>>> => {
       for (;;) {
         const result = await changes.next();
@@ -374,7 +381,7 @@ export class Keyspace<Value, Given = Value> {
           try {
             return { done: false, value: { type, ...(await this.#entry(kv)) } };
           } catch (error) {
-            // Whoever walks through it leaves without a word.
+            // `for await` does not call `return()` when `next()` rejects, so close the watch here.
             await changes.return();
             throw error;
           }
@@ -428,7 +435,7 @@ function keyAfter(key: Uint8Array): Uint8Array {
   return joinBytes([key, Uint8Array.of(0)]);
 }
 
-/** Whether two values say the same; the order of an object's fields does not count. */
+/** Whether two values are deeply equal, ignoring the order of object fields. */
 function sameValue(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
@@ -447,4 +454,20 @@ function sameValue(a: unknown, b: unknown): boolean {
       sameValue((a as Record<string, unknown>)[name], (b as Record<string, unknown>)[name]),
     )
   );
+}
+
+/** A separate function, so that a pending read retains nothing but its key. */
+function readKey<Value>(
+  { executor }: Core,
+  at: ByteString,
+  format: Format<Value, never>,
+  options: CallOptions,
+): Promise<Value | undefined> {
+  return executor.run(getKey, at, options).then(async ({ value, blobs }) => {
+    try {
+      return value === null ? undefined : await format.decode(blobs[0]!);
+    } catch (cause) {
+      throw invalidValue(toText(at), cause, { revision: value![0] });
+    }
+  });
 }

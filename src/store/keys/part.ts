@@ -2,13 +2,13 @@
 import type { Format } from './formats.ts';
 import type { Ranges } from './ranges.ts';
 
-/** Where keys lie, and what their values are made of. */
+/** A keyspace's location and value format. */
 export interface Part<Value, Given> {
   readonly ranges: Ranges;
   readonly format: Format<Value, Given>;
 }
 
-/** Every keyspace is one. */
+/** Implemented by every keyspace. */
 export interface Parted<Value, Given> {
   part(): Part<Value, Given>;
 }

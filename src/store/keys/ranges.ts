@@ -23,14 +23,14 @@ export interface KeyRange {
 
 export const keyRangeNames: NamesOf<KeyRange> = { key: true, prefix: true, from: true, to: true };
 
-/** Where a keyspace lies. */
+/** The location of a keyspace. */
 export interface Place {
   readonly prefix: Uint8Array;
-  /** Whether it may hold keys of the store's own. */
+  /** Whether it may contain the store's internal keys. */
   readonly own: boolean;
 }
 
-/** The keys that are the store's own. */
+/** The store's internal keys. */
 export const ownKeys: { readonly prefix: Uint8Array; holds(key: Uint8Array): boolean } = {
   prefix: keyBytes(ownPrefix),
   holds(key: Uint8Array): boolean {
@@ -41,7 +41,7 @@ export const ownKeys: { readonly prefix: Uint8Array; holds(key: Uint8Array): boo
   },
 };
 
-/** A single byte 0 as the end of a range: there is none. */
+/** A single zero byte as the end of a range means no upper bound. */
 const noEnd = Uint8Array.of(0);
 
 const printableAscii = /^[ -~]+$/;
@@ -69,7 +69,7 @@ export class Ranges {
       : latin1(this.key(key));
   }
 
-  /** The same for a write. @throws QuorateError also `reserved-key` */
+  /** Like `wireKey`, for a write. @throws QuorateError also `reserved-key` */
   written(key: Key): ByteString {
     const whole = this.wireKey(key);
     if (this.#place.own || !whole.startsWith(ownPrefix)) return whole;
@@ -79,7 +79,7 @@ export class Ranges {
     );
   }
 
-  /** The key as the keyspace calls it. */
+  /** The key without the keyspace's prefix. */
   name(key: Uint8Array): string {
     return keyText(key.subarray(this.#place.prefix.length));
   }
@@ -88,7 +88,7 @@ export class Ranges {
     return { ...this.#place, prefix: joinBytes([this.#place.prefix, keyBytes(prefix)]) };
   }
 
-  /** @throws QuorateError `invalid-config` where the parts contradict each other */
+  /** @throws QuorateError `invalid-config` if the fields contradict each other */
   range({ key, prefix, from, to }: KeyRange): ByteRange {
     const kinds = [key, prefix, from ?? to].filter((given) => given !== undefined);
     if (kinds.length > 1) {
@@ -101,16 +101,16 @@ export class Ranges {
     const all = joinBytes([this.#place.prefix, keyBytes(prefix ?? '')]);
     const first = from === undefined ? all : this.key(from);
     const last = to === undefined ? (prefixEnd(all) ?? noEnd) : this.key(to);
-    // The first of all keys is the single byte 0: there is no empty one.
+    // The lowest key is a single zero byte, because keys cannot be empty.
     return { key: first.length === 0 ? noEnd : first, rangeEnd: last };
   }
 
-  /** The store's own keys are shown to nobody but who asks for them by their names. */
+  /** Internal keys are hidden unless the keyspace or the range starts within their prefix. */
   isShown(key: Uint8Array, range: ByteRange): boolean {
     return this.#place.own || !ownKeys.holds(key) || ownKeys.holds(range.key);
   }
 
-  /** What may be written of a range: all of it but the store's own keys. */
+  /** The writable parts of a range: everything except the store's internal keys. */
   writtenParts(range: KeyRange): readonly ByteRange[] {
     const all = this.range(range);
     if (this.#place.own) return [all];

@@ -1,9 +1,12 @@
 /**
  * A shared setting. Reads come from a local cache, and updates reach all instances asynchronously.
  */
+
 import { CancelController } from '../../base/cancel-signal.ts';
+import { compareBytes } from '../../base/compare-bytes.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { has } from '../../base/prototypes.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { write } from '../../primitives/keys.ts';
@@ -36,7 +39,8 @@ export class Setting<Value, Given = Value> {
   readonly #listeners = new Set<(value: Value) => void>();
   #value: Value;
   #revision = 0;
-  #isStored = false;
+  /** The stored form of the value; undefined while none is stored. */
+  #bytes: Uint8Array | undefined;
   readonly #closed = new CancelController();
 
   private constructor(core: Core, key: string, format: Format<Value, Given>, initial: Value) {
@@ -56,8 +60,8 @@ export class Setting<Value, Given = Value> {
   ): Promise<Setting<Value, Given>> {
     const key = namedKey('setting', name);
     const known = formatOf(format);
-    checkOptions(options ?? {}, settingOptionNames);
-    if (!('initial' in (options ?? {}))) {
+    checkOptions(options ?? {}, settingOptionNames, core.isStrict);
+    if (!has(options ?? {}, 'initial')) {
       throw new QuorateError('invalid-config', `the setting ${name} needs an \`initial\` value`);
     }
     const setting = new Setting(core, key, known, options.initial);
@@ -74,7 +78,7 @@ export class Setting<Value, Given = Value> {
 
   /** Sets the value for all instances. The local `value` is updated before the promise resolves. */
   async set(value: Given, options: WriteOptions = {}): Promise<void> {
-    checkOptions(options, writeOptionNames);
+    checkOptions(options, writeOptionNames, this.#core.isStrict);
     const bytes = await this.#format.encode(value);
     const args = { changes: { puts: [fromText(this.#key)] }, holding: fenceOf(options.holding) };
     const { revision } = await this.#core.executor.run(write, args, options, [bytes]);
@@ -93,9 +97,7 @@ export class Setting<Value, Given = Value> {
     this.#listeners.clear();
   }
 
-  /**
-   * Only told: a schema that makes other values than it is given may well refuse them.
-   */
+  /** Only warns, because a schema that transforms its input may reject its own output. */
   async #checkInitial(): Promise<void> {
     const initial: unknown = this.#initial;
     if (initial === undefined || initial === null) return;
@@ -133,16 +135,19 @@ export class Setting<Value, Given = Value> {
 
   /** Reads the value after a gap in the watch, and notifies listeners only if it has changed. */
   async #catchUp(): Promise<void> {
-    const {
-      kvs: [found],
-      revision,
-    } = await this.#core.client.range(rangeRequest(this.#key), { signal: this.#closed });
-    if (found !== undefined) await this.#hear(found.value, found.modRevision);
-    else if (this.#isStored) await this.#hear(undefined, revision);
-    this.#revision = Math.max(this.#revision, revision);
+    const before = this.#revision;
+    const { kvs, revision } = await this.#core.client.range(rangeRequest(this.#key), {
+      signal: this.#closed,
+    });
+    // A concurrent `set()` is newer. Any other higher revision is from before a restore.
+    if (this.#revision !== before && this.#revision >= revision) return;
+    const [bytes, known] = [kvs[0]?.value, this.#bytes];
+    const isSame = bytes && known ? compareBytes(bytes, known) === 0 : bytes === known;
+    this.#revision = isSame ? revision : revision - 1;
+    await this.#hear(bytes, revision);
   }
 
-  /** What others have written may be no value for this program: then the one before stays. */
+  /** Another writer may store a value that this program rejects. The previous value then stays. */
   async #hear(value: Uint8Array | undefined, revision: number): Promise<void> {
     try {
       await this.#take(value, revision);
@@ -157,11 +162,10 @@ export class Setting<Value, Given = Value> {
     const value =
       bytes === undefined ? this.#initial : await decoded(this.#format, this.#key, bytes);
     if (revision <= this.#revision) return;
-    const isFirst = this.#revision === 0;
     this.#revision = revision;
-    this.#isStored = bytes !== undefined;
+    this.#bytes = bytes;
     this.#value = value;
-    if (!isFirst) for (const listener of this.#listeners) this.#tell(listener);
+    for (const listener of this.#listeners) this.#tell(listener);
   }
 
   #tell(listener: (value: Value) => void): void {

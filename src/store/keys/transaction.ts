@@ -78,34 +78,57 @@ function conditionsOf(reads: Attempt['reads']) {
   return { unchanged, counters };
 }
 
-/** Runs `work` until its reads are still current at commit. The timeout covers all runs of `work`. */
+/** Slow callbacks that keep conflicting would otherwise run thousands of times within the default timeout. */
+const slowRunsMax = 10;
+
+/**
+ * Runs `work` until its reads are still current at commit. An explicit timeout covers the whole call.
+ * The default one leaves out the time spent in `work`.
+ */
 export async function transact<Value, Given, Result>(
   core: Core,
   part: Part<Value, Given>,
   work: (txn: Transaction<Value, Given>) => Result | Promise<Result>,
-  { signal, timeoutMs = core.client.timeoutMs, holding: fence }: WriteOptions,
+  { signal, timeoutMs: givenMs, holding: fence }: WriteOptions,
 ): Promise<Result> {
+  // As in release 0.2, `null` selects the default.
+  const timeoutMs = givenMs ?? undefined;
   const holding = fenceOf(fence);
   const deadline = new Deadline(core.client, { signal, timeoutMs });
-  const limits = (): Limits => ({ signal, timeoutMs: deadline.leftMs });
+  const { clock, client } = core;
+  const startedMs = clock.monotonicMs();
+  let defaultLeftMs = client.timeoutMs;
+  const limits = (): Limits => ({
+    signal,
+    timeoutMs: timeoutMs === undefined ? defaultLeftMs : deadline.leftMs,
+  });
   try {
-    for (;;) {
+    for (let runs = 1; ; runs++) {
       if (deadline.over !== undefined) await deadline.fail();
       const attempt = new Attempt(core, limits);
       const result = await deadline.for(Promise.resolve(work(attempt.view(part))));
       if (attempt.writes.size === 0 && holding === undefined) return result;
       const { changes, blobs } = await deadline.for(attempt.writes.encode());
       const { unchanged, counters } = conditionsOf(attempt.reads);
+      const sentMs = clock.monotonicMs();
       if (
         (await core.executor.run(write, { changes, holding, unchanged, counters }, limits(), blobs))
           .value
       )
         return result;
+      defaultLeftMs -= clock.monotonicMs() - sentMs;
       const record = unchanged.find(({ key }) => isRecordKey(key));
       if (record !== undefined && core.executor.cluster.isNative) {
         throw new QuorateError(
           'reserved-key',
           `"${toText(record.key)}" has no revisions, so a transaction cannot depend on it: read it outside the transaction`,
+        );
+      }
+      const isOverdue = runs >= slowRunsMax && clock.monotonicMs() - startedMs >= client.timeoutMs;
+      if (timeoutMs === undefined && isOverdue) {
+        throw new QuorateError(
+          'timeout',
+          `the transaction conflicted with other writes in all ${runs} runs: shorten its callback, take a lock, or pass a longer timeoutMs`,
         );
       }
     }

@@ -1,11 +1,20 @@
 /** Collects the writes of a handler or transaction, and enforces the size limits call by call. */
+
 import { QuorateError } from '../../base/errors.ts';
+import { stringifyJson } from '../../base/json.ts';
+import { checkOptions, wrongValue } from '../../base/known-options.ts';
+import { readOptions } from '../../base/lenient-options.ts';
+import { warnOnce } from '../../base/warnings.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
 import type { Changes } from '../../primitives/changes.ts';
 import { tooLarge } from '../../primitives/native/protocol.ts';
+import type { ItemEvent } from '../../primitives/queue/events.ts';
 import type { Push } from '../../primitives/queue/push.ts';
+import type { TopicMessage } from '../../primitives/topic.ts';
+import { durationMsMax, wholeSeconds } from '../check-number.ts';
 import type { Key } from '../key-layout.ts';
 import type { ItemOptions } from '../queues/options.ts';
+import { hasFeature } from '../runtime/active-features.ts';
 import type { Core } from '../runtime/core.ts';
 import { text } from './formats.ts';
 import type { Part, Parted } from './part.ts';
@@ -26,14 +35,53 @@ export interface PushTarget<Given> {
   prepare(value: Given, options: ItemOptions): PreparedPush;
 }
 
+/** A message that is ready to be published. */
+export interface PreparedMessage {
+  readonly message: TopicMessage;
+  readonly body: Encoding;
+}
+
+/** A topic, as `writes.publish` needs it. */
+export interface PublishTarget<Given> {
+  /** Encodes a message. */
+  prepareMessage(value: Given): PreparedMessage;
+}
+
+/** Options of `writes.send`. */
+export interface EventOptions {
+  /** Drops the event if the item has already received one with this name and key. Default: none. */
+  readonly idempotencyKey?: string | undefined;
+}
+
+/** A queue or workflow, as `writes.send` needs it. */
+export interface SendTarget {
+  /** Validates and encodes an event. */
+  prepareEvent(id: string, name: string, event: unknown, options: EventOptions): ItemEvent;
+}
+
+/** Options of `writes.put`. */
+export interface LifetimeOptions {
+  /** Deletes the key after this time, rounded up to whole seconds. Default: no expiry. */
+  readonly ttlMs?: number | undefined;
+}
+
 /** Writes that commit together. A call that exceeds the size limits throws. */
 export interface Writes<Given> {
   /** Writes a key. The last write to a key wins. */
-  put(key: Key, value: Given): void;
+  put(key: Key, value: Given, options?: LifetimeOptions): void;
   /** Deletes a key. */
   delete(key: Key): void;
   /** Pushes an item to a queue, and returns its id. */
   push<Item>(queue: PushTarget<Item>, value: NoInfer<Item>, options?: ItemOptions): string;
+  /** Publishes a message to a topic. */
+  publish<Message>(topic: PublishTarget<Message>, value: NoInfer<Message>): void;
+  /** Sends an event to an item, which may be one that is pushed here. It is dropped if there is none. */
+  send(
+    queue: SendTarget,
+    id: string,
+    name: string,
+    ...rest: [event?: unknown, options?: EventOptions]
+  ): void;
   /** The same writes, for the keys of another keyspace. */
   in<Other, OtherGiven>(keyspace: Parted<Other, OtherGiven>): Writes<OtherGiven>;
 }
@@ -44,7 +92,8 @@ export interface EncodedWrites {
 }
 
 const rootPart = { ranges: new Ranges({ prefix: new Uint8Array(0), own: false }), format: text };
-/** Room for the command around the writes. */
+const lifetimeNames = { ttlMs: true };
+/** Space for the command that wraps the writes. */
 const envelopeBytes = 2_048;
 
 export class WriteBuffer {
@@ -53,6 +102,9 @@ export class WriteBuffer {
   /** Undefined stands for a deletion. */
   readonly #keys = new Map<ByteString, Encoding | undefined>();
   readonly #pushes: PreparedPush[] = [];
+  readonly #ttls = new Map<ByteString, number>();
+  readonly #messages: PreparedMessage[] = [];
+  readonly #events: ItemEvent[] = [];
   #bytes = envelopeBytes;
 
   /** @param ownOperations what the store itself writes in the same etcd transaction */
@@ -62,7 +114,7 @@ export class WriteBuffer {
   }
 
   get size(): number {
-    return this.#keys.size + this.#pushes.length;
+    return this.#keys.size + this.#pushes.length + this.#messages.length + this.#events.length;
   }
 
   /** What the buffer holds for a key, if anything. */
@@ -77,13 +129,24 @@ export class WriteBuffer {
 
   view<Given>({ ranges, format }: Part<unknown, Given>): Writes<Given> {
     return {
-      put: (key, value) => this.#set(ranges.written(key), format.encode(value)),
+      put: (key, value, options) =>
+        this.#set(ranges.written(key), format.encode(value), this.#ttlOf(options)),
       delete: (key) => this.#set(ranges.written(key), undefined),
       push: (queue, value, options = {}) => {
         const prepared = queue.prepare(value, options);
-        this.#grow(1, JSON.stringify(prepared.push).length + 4 + sizeOf(prepared.body));
+        this.#grow(1, stringifyJson(prepared.push).length + 4 + sizeOf(prepared.body));
         this.#pushes.push(prepared);
         return prepared.id;
+      },
+      publish: (topic, value) => {
+        const prepared = topic.prepareMessage(value);
+        this.#grow(1, stringifyJson(prepared.message).length + 4 + sizeOf(prepared.body));
+        this.#messages.push(prepared);
+      },
+      send: (queue, id, name, ...[event = null, options = {}]) => {
+        const prepared = queue.prepareEvent(id, name, event, options);
+        this.#grow(1, stringifyJson(prepared).length);
+        this.#events.push(prepared);
       },
       in: (keyspace) => this.view(keyspace.part()),
     };
@@ -99,14 +162,55 @@ export class WriteBuffer {
       if (value !== undefined) values.push(value);
     }
     for (const { body } of this.#pushes) values.push(body);
+    for (const { body } of this.#messages) values.push(body);
     const pushes = this.#pushes.map(({ push }) => push);
-    return { changes: { puts, deletes, pushes }, blobs: await Promise.all(values) };
+    const changes: { -readonly [Name in keyof Changes]: Changes[Name] } = { puts, deletes, pushes };
+    if (this.#messages.length > 0) changes.messages = this.#messages.map(({ message }) => message);
+    if (this.#events.length > 0) changes.events = [...this.#events];
+    const ttls = [...this.#ttls];
+    // A getter, because a store's first call is built before the cluster's features are known.
+    if (ttls.length > 0)
+      Object.defineProperty(changes, 'ttls', {
+        enumerable: true,
+        get: () => this.#supported(ttls),
+      });
+    return { changes, blobs: await Promise.all(values) };
   }
 
-  #set(key: ByteString, value: Encoding | undefined): void {
-    if (this.#keys.has(key)) this.#grow(0, sizeOf(value) - sizeOf(this.#keys.get(key)));
-    else this.#grow(1, key.length + 6 + sizeOf(value));
+  /** Releases up to 0.3 ignored any third argument, so an invalid one only warns. */
+  #ttlOf(options: LifetimeOptions | undefined): number | undefined {
+    if (typeof options !== 'object' || options === null) return undefined;
+    const { isStrict } = this.#core;
+    if (isStrict) checkOptions(options, lifetimeNames, true);
+    const { ttlMs } = readOptions(options, lifetimeNames);
+    if (ttlMs === undefined || ttlMs === null) return undefined;
+    if (ttlMs >= 1 && ttlMs <= durationMsMax) return wholeSeconds(Number(ttlMs));
+    if (isStrict) throw wrongValue('ttlMs', ttlMs, `a number from 1 to ${durationMsMax}`);
+    warnOnce(
+      `invalid option \`ttlMs\` of a put is ignored: it must be a number from 1 to ${durationMsMax}`,
+    );
+    return undefined;
+  }
+
+  #supported(ttls: Changes['ttls']): Changes['ttls'] {
+    const core = this.#core;
+    if (core.isStrict || !core.executor.cluster.isNative || hasFeature(core, 'full-writes'))
+      return ttls;
+    warnOnce(
+      '`ttlMs` is ignored in writes and transactions until every member runs 0.4',
+      core.logger,
+    );
+    return undefined;
+  }
+
+  #set(key: ByteString, value: Encoding | undefined, ttlMs?: number): void {
+    const ttlBytes =
+      (Number(ttlMs !== undefined) - Number(this.#ttls.has(key))) * (key.length + 20);
+    if (this.#keys.has(key)) this.#grow(0, ttlBytes + sizeOf(value) - sizeOf(this.#keys.get(key)));
+    else this.#grow(1, ttlBytes + key.length + 6 + sizeOf(value));
     this.#keys.set(key, value);
+    if (ttlMs === undefined) this.#ttls.delete(key);
+    else this.#ttls.set(key, ttlMs);
   }
 
   #grow(operations: number, bytes: number): void {

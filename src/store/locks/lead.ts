@@ -6,6 +6,8 @@ import type { Core } from '../runtime/core.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { acquire, type Held, type HeldLock } from './lock.ts';
 
+const isEndless = true;
+
 /** Waits for a lock through outages, a full store and changed credentials. @throws `aborted`, `closing` */
 export function campaign(
   core: Core,
@@ -32,7 +34,7 @@ export function lead<Result>(
   options: { readonly signal?: AbortSignal | undefined },
 ): Promise<Result> {
   return core.tasks.run(async () => {
-    checkOptions(options, { signal: 'signal' });
+    checkOptions(options, { signal: 'signal' }, core.isStrict);
     checkWork(work);
     const key = namedKey('lead', name);
     for (;;) {
@@ -53,5 +55,5 @@ export function lead<Result>(
         await held.release();
       }
     }
-  });
+  }, isEndless);
 }

@@ -10,6 +10,7 @@ import { type ByteString, toBytes, toText } from '../../primitives/byte-string.t
 import { after } from '../runtime/deadline.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { RetryingClient } from '../runtime/retrying-client.ts';
+import { ContenderQueue } from './contender-queue.ts';
 
 /** `gone`: the contender's key was deleted, or a signal fired. */
 export type Turn = 'granted' | 'taken' | 'gone';
@@ -26,6 +27,9 @@ interface Waiter extends Contender {
   expired: boolean;
   settle(turn: Turn | Promise<never>): void;
 }
+
+/** Ends a watch whose cluster may have been restored. */
+const readAgain = Symbol('read again');
 
 export class LockWatches {
   readonly #client: RetryingClient;
@@ -74,10 +78,11 @@ export class LockWatches {
 class LockWatch {
   readonly #waiters = new Map<ByteString, Waiter>();
   readonly #stopped = new CancelController();
-  /** Keys and their tokens, oldest first, as of `#revision`. */
-  #contenders = new Map<ByteString, number>();
+  /** As of `#revision`. */
+  #contenders = new ContenderQueue();
   #revision = 0;
   #permitsMax = 1;
+  #permitsMin = Number.POSITIVE_INFINITY;
 
   constructor(client: RetryingClient, prefix: ByteString) {
     const task = {
@@ -87,7 +92,9 @@ class LockWatch {
       isFinal: (error: unknown) => hasCode(error, 'access-denied'),
     };
     client
-      .supervise(task, () => this.#follow(client, prefix))
+      .supervise(task, async () => {
+        while (!this.#stopped.aborted) await this.#follow(client, prefix);
+      })
       .catch((error: unknown) => {
         for (const waiter of this.#waiters.values()) waiter.settle(Promise.reject(error));
       });
@@ -96,6 +103,7 @@ class LockWatch {
   add(waiter: Waiter): void {
     this.#waiters.set(waiter.key, waiter);
     this.#permitsMax = Math.max(this.#permitsMax, waiter.permits);
+    this.#permitsMin = Math.min(this.#permitsMin, waiter.permits);
     this.decide([waiter.key]);
   }
 
@@ -114,13 +122,17 @@ class LockWatch {
 
   /** Grants the lock to the oldest contenders, and settles those of `keys` that cannot get it. */
   decide(keys: Iterable<ByteString>): void {
-    let position = 0;
-    for (const [key, token] of this.#contenders) {
-      const waiter = this.#waiters.get(key);
-      if (waiter?.token === token && position < waiter.permits) waiter.settle('granted');
-      if (++position >= this.#permitsMax) break;
+    const contenders = this.#contenders;
+    const admitted = contenders.admit(this.#permitsMax);
+    const agree = this.#permitsMin === this.#permitsMax;
+    if (agree) for (const key of admitted) this.#grant(key, 0);
+    else {
+      // With different numbers of permits, each waiter's position matters.
+      let position = 0;
+      for (const key of contenders.admitted()) this.#grant(key, position++);
     }
     for (const key of keys) {
+      if (agree && contenders.isAdmitted(key)) this.#grant(key, 0);
       const waiter = this.#waiters.get(key);
       if (waiter === undefined || waiter.token > this.#revision) continue;
       if (this.#contenders.get(key) !== waiter.token) waiter.settle('gone');
@@ -128,24 +140,41 @@ class LockWatch {
     }
   }
 
+  #grant(key: ByteString, position: number): void {
+    const waiter = this.#waiters.get(key);
+    if (waiter === undefined || waiter.token !== this.#contenders.get(key)) return;
+    if (position < waiter.permits) waiter.settle('granted');
+  }
+
   async #follow(client: RetryingClient, prefix: ByteString): Promise<void> {
     const request = rangeRequest(toBytes(prefix), { prefix: true, keysOnly: true });
+    const joined = [...this.#waiters.values()];
     const { kvs, revision } = await client.range(request, { signal: this.#stopped });
     const oldestFirst = kvs.toSorted((a, b) => a.createRevision - b.createRevision);
-    this.#contenders = new Map(
-      oldestFirst.map(({ key, createRevision }) => [latin1(key), createRevision]),
-    );
+    this.#contenders = new ContenderQueue();
+    for (const { key, createRevision } of oldestFirst)
+      this.#contenders.set(latin1(key), createRevision);
     this.#revision = revision;
+    // After a restore, a token can be above the cluster's revision.
+    for (const waiter of joined)
+      if (waiter.token > revision && this.#waiters.get(waiter.key) === waiter)
+        waiter.settle('gone');
     this.decide(this.#waiters.keys());
     if (this.#stopped.aborted) return;
     const ended = new CancelController();
     const watch = client.backend.watch(
       { key: request.key, rangeEnd: request.rangeEnd, startRevision: revision + 1 },
-      { told: (events) => this.#apply(events), ended: (error) => ended.fire(error) },
+      {
+        told: (events) => ended.aborted || this.#apply(events),
+        servedBy: (_, mayHaveRestarted) => {
+          if (mayHaveRestarted) ended.fire(readAgain);
+        },
+        ended: (error) => ended.fire(error),
+      },
     );
     await new Promise((resolve) => whenFired([this.#stopped, ended], resolve));
     watch.close();
-    if (!this.#stopped.aborted) throw ended.reason;
+    if (!this.#stopped.aborted && ended.reason !== readAgain) throw ended.reason;
   }
 
   /** Decides only after all events: a revoked lease deletes a holder and its waiters together. */

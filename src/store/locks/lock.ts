@@ -11,7 +11,7 @@ import { hasCode, isTransient } from '../runtime/failures.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Fence } from '../runtime/options.ts';
-import { leaseGone, type Session } from '../runtime/session.ts';
+import type { Session } from '../runtime/session.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../tracing.ts';
 import type { Contender, Turn } from './lock-watch.ts';
@@ -70,9 +70,9 @@ export function withLock<Result>(
   options: SemaphoreOptions,
 ): Promise<Result> {
   return core.tasks.run(async () => {
-    checkOptions(options, semaphoreOptionNames);
+    checkOptions(options, semaphoreOptionNames, core.isStrict);
     checkWork(work);
-    const held = await traceLockWait(key, () => acquire(core, key, options));
+    const held = await traceLockWait(key, () => acquire(core, key, options, true));
     let result: Result;
     try {
       core.tasks.throwIfEnding();
@@ -89,8 +89,17 @@ export function withLock<Result>(
   });
 }
 
-/** Waits for the lock. @throws QuorateError `lock-taken`, `timeout`, `aborted`, `closing` */
-export async function acquire(core: Core, key: string, options: AcquireOptions): Promise<HeldLock> {
+/**
+ * Waits for the lock.
+ * @param isDrained the caller is a task that a drain waits for, except while others hold the lock
+ * @throws QuorateError `lock-taken`, `timeout`, `aborted`, `closing`
+ */
+export async function acquire(
+  core: Core,
+  key: string,
+  options: AcquireOptions,
+  isDrained = false,
+): Promise<HeldLock> {
   const { client, clock } = core;
   const { signal, waitMs = Number.POSITIVE_INFINITY, permits = 1 } = options;
   checkNumber('waitMs', waitMs);
@@ -105,7 +114,8 @@ export async function acquire(core: Core, key: string, options: AcquireOptions):
   try {
     for (let failures = 1; ; failures++) {
       if (deadline.over !== undefined) await deadline.fail();
-      // The request runs to its end even if the caller leaves, or its key would block the lock.
+      // The request completes even if the caller aborts, or its key would be left blocking the
+      // lock.
       const joining = join(core, prefix, permits);
       let turn: Turn = 'gone';
       try {
@@ -113,7 +123,11 @@ export async function acquire(core: Core, key: string, options: AcquireOptions):
         if (place !== undefined) {
           const leftMs = untilMs - clock.monotonicMs();
           const signals = [deadline.signal, place.session.lost];
-          turn = place.granted ? 'granted' : await core.lockWatches.turnOf(place, leftMs, signals);
+          if (place.granted) turn = 'granted';
+          else {
+            const waiting = core.lockWatches.turnOf(place, leftMs, signals);
+            turn = await (isDrained ? core.tasks.whileBlocked(waiting) : waiting);
+          }
           if (turn === 'granted' && place.session.alive && deadline.over === undefined)
             return new Hold(core, place, signal);
         }
@@ -201,9 +215,9 @@ class Hold implements HeldLock {
       this.#lost = !session.alive;
       this.#unlisten();
       this.#lazy.abort(released);
-      const stopWaiting = whenFired([session.lost], (reason) => {
+      const stopWaiting = whenFired([session.lost], () => {
         // On plain etcd the release itself may discover that the lease was revoked.
-        this.#lost ||= (reason as QuorateError).message === leaseGone;
+        this.#lost ||= session.isLeaseGone;
         resolve();
       });
       void leave(this.#core, this.#place).then((wasGone) => {

@@ -2,8 +2,11 @@
  * Work that completes once across all instances. Its external effects happen at least once. Its `writes`
  * commit together with the record that it is done, so they happen exactly once.
  */
+
 import { QuorateError } from '../../base/errors.ts';
+import { parseJson } from '../../base/json.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { ordinary } from '../../base/prototypes.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { getKey } from '../../primitives/keys.ts';
 import { checkNumber, durationMsMax, wholeSeconds } from '../check-number.ts';
@@ -11,14 +14,14 @@ import { namedKey, strictText } from '../key-layout.ts';
 import { jsonBytes } from '../keys/formats.ts';
 import { WriteBuffer, type Writes } from '../keys/write-buffer.ts';
 import type { Core } from '../runtime/core.ts';
-import { hasCode } from '../runtime/failures.ts';
+import { hasCode, withOutcome } from '../runtime/failures.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
 import { traceLockWait } from '../tracing.ts';
 import { commitCompletion } from './completion.ts';
 import { acquire, type Held, type HeldLock, type LockOptions, lockOptionNames } from './lock.ts';
 
-/** What a handler receives whose writes take effect exactly once. */
+/** The context of a handler whose writes take effect exactly once. */
 export interface Run extends Held {
   /** Committed together with the completion of the run, or not at all. */
   readonly writes: Writes<string>;
@@ -52,33 +55,42 @@ export function once<Result>(
   options: OnceOptions,
 ): Promise<Result> {
   return core.tasks.run(async () => {
-    checkOptions(options, onceOptionNames);
+    checkOptions(options, onceOptionNames, core.isStrict);
     checkWork(work);
     const { signal, waitMs, keepMs } = options;
     const key = namedKey('once', name);
     checkNumber('keepMs', keepMs, { max: durationMsMax });
-    for (let runs = 0; ; runs++) {
-      const before = await readDone(core, key, signal);
-      if (before !== undefined) return resultOf(before, name) as Result;
-      if (runs === runsPerCallMax) {
-        throw new QuorateError(
-          'lock-lost',
-          `once("${name}") lost its lock in ${runs} runs: avoid blocking the event loop, raise sessionTtlMs or use { thread: true }`,
-        );
+    // A run whose completion was sent may have committed its writes.
+    let maybeApplied = false;
+    try {
+      for (let runs = 0; ; runs++) {
+        const before = await readDone(core, key, signal);
+        if (before !== undefined) return resultOf(before, name) as Result;
+        if (runs === runsPerCallMax) {
+          throw new QuorateError(
+            'lock-lost',
+            `once("${name}") lost its lock in ${runs} runs: avoid blocking the event loop, raise sessionTtlMs or use { thread: true }`,
+          );
+        }
+        if (runs > 0)
+          core.logger.warn(
+            { name, runs },
+            'once() lost its lock before recording completion; running it again',
+          );
+        const held = await traceLockWait(key, () => acquire(core, key, { signal, waitMs }, true));
+        try {
+          let done = await readDone(core, key, signal);
+          if (done === undefined) {
+            done = await attempt(core, { key, held, work, keepMs });
+            maybeApplied = true;
+          }
+          if (done !== undefined) return resultOf(done, name) as Result;
+        } finally {
+          await held.release();
+        }
       }
-      if (runs > 0)
-        core.logger.warn(
-          { name, runs },
-          'once() lost its lock before recording completion; running it again',
-        );
-      const held = await traceLockWait(key, () => acquire(core, key, { signal, waitMs }));
-      try {
-        const done =
-          (await readDone(core, key, signal)) ?? (await attempt(core, { key, held, work, keepMs }));
-        if (done !== undefined) return resultOf(done, name) as Result;
-      } finally {
-        await held.release();
-      }
+    } catch (error) {
+      throw maybeApplied ? withOutcome(error, true) : error;
     }
   });
 }
@@ -115,7 +127,7 @@ async function attempt(
       writes,
     };
     return (await commitCompletion(core, held, completion))
-      ? (JSON.parse(strictText(bytes)) as Done)
+      ? (parseJson(strictText(bytes)) as Done)
       : undefined;
   };
   try {
@@ -133,11 +145,11 @@ async function readDone(
   signal: AbortSignal | undefined,
 ): Promise<Done | undefined> {
   const [stored] = (await core.executor.run(getKey, fromText(key), { signal })).blobs;
-  return stored && (JSON.parse(strictText(stored)) as Done);
+  return stored && (parseJson(strictText(stored)) as Done);
 }
 
 function resultOf({ value, lost }: Done, name: string): unknown {
-  if (lost !== true) return value;
+  if (lost !== true) return ordinary(value);
   throw new QuorateError(
     'answer-not-kept',
     `once("${name}") has completed, but its result was too large or not JSON, so it was not stored`,

@@ -46,7 +46,7 @@ export class ContentionBackoff {
     this.#roundTripMs = 0;
     const others = requests.filter(({ lease }) => lease !== this.#lease);
     const neededMs = Math.max(0, ...others.map(({ value }) => Number(keyText(value)) || 0));
-    // The loser's attempt in flight will fail too; only its next one knows this write.
+    // The loser's attempt in flight will fail too; only its next attempt sees this write.
     this.#freeAtMs = this.#client.clock.monotonicMs() + 2 * Math.min(neededMs, roundTripMsMax);
   }
 

@@ -31,6 +31,8 @@ export function laneOf({ rule, args }: Call): LaneSpec | undefined {
     case 'counter-set':
     case 'limit':
       return recordLane((args as readonly [key: string])[0]);
+    case 'limit-hit':
+      return recordLane((args as { key: string }).key);
     case 'claim':
       return { name: `claim ${queue}`, callsMax: 1 };
     case 'complete':
@@ -38,9 +40,11 @@ export function laneOf({ rule, args }: Call): LaneSpec | undefined {
     case 'push':
       return pushLane(queue!);
     case 'write': {
-      const { pushes = [], puts = [], deletes = [] } = changes!;
+      const { pushes = [], puts = [], deletes = [], messages, events } = changes!;
       const isPush =
-        pushes.length === 1 && puts.length + deletes.length === 0 && unchanged === undefined;
+        pushes.length === 1 &&
+        puts.length + deletes.length === 0 &&
+        (unchanged ?? messages ?? events) === undefined;
       return isPush ? pushLane(pushes[0]!.queue) : undefined;
     }
     default:

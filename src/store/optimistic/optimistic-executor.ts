@@ -2,6 +2,7 @@
 
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 import { deleteRequest, putRequest, txnRequest } from '../../mvcc/make-request.ts';
 import type { RangeRequest, RangeResponse, TxnOperation } from '../../mvcc/request.ts';
 import { toBytes, toText } from '../../primitives/byte-string.ts';
@@ -116,7 +117,7 @@ export class OptimisticExecutor {
           )
         )
           return reroute(open);
-        // One call may be at fault, and each has its own outcome.
+        // Retry the calls individually, so that one bad call does not fail the others.
         if (open.length > 1) {
           for (const call of open) await this.#run([call], lane);
           return;
@@ -175,7 +176,7 @@ export class OptimisticExecutor {
       }
       for (const [at, outcome] of outcomes.entries()) {
         calls[at]!.maybeApplied = false;
-        if ('error' in outcome) calls[at]!.reject(outcome.error);
+        if (has(outcome, 'error')) calls[at]!.reject(outcome.error);
         else calls[at]!.resolve({ ...outcome, revision, nowMs: view.nowMs });
       }
       return;

@@ -9,14 +9,14 @@ import { compareOf, putRequest, rangeRequest } from '../../mvcc/make-request.ts'
 import type { Compare, PutRequest, RangeRequest } from '../../mvcc/request.ts';
 import { ownPrefix } from '../key-layout.ts';
 
-/** One key for one write at a time. */
+/** A receipt key, used by one write at a time. */
 export interface Receipt {
   readonly key: string;
-  /** What the key's version is known to be. */
+  /** The key's last known version. */
   version: number;
 }
 
-/** In the place of a write that was withdrawn. */
+/** The receipt's value for a write that was withdrawn. */
 export const withdrawn = 'withdrawn';
 
 /** The receipts of one session. */
@@ -34,12 +34,15 @@ export class Receipts {
     return this.#free.pop() ?? { key: `${prefix}/${this.#made++}`, version: 0 };
   }
 
-  /** Only of a write whose outcome is known: another would be mistaken for it. */
+  /**
+   * Call it only if the write's outcome is known. Otherwise the next write could be mistaken for
+   * it.
+   */
   giveBack(receipt: Receipt): void {
     this.#free.push(receipt);
   }
 
-  /** Holds until the write has taken effect. */
+  /** A compare that succeeds until the write has taken effect. */
   unused({ key, version }: Receipt): Compare {
     return compareOf(key, 'equal', { target: 'version', version });
   }

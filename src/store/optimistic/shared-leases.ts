@@ -1,10 +1,10 @@
 /** Leases shared by many keys whose expiry may be approximate. */
 import type { RetryingClient } from '../runtime/retrying-client.ts';
 
-/** A lease that many keys hang on. */
+/** A lease that many keys are attached to. */
 interface Shared {
   readonly id: Promise<bigint>;
-  /** Until when it lives in any case, by the monotonic clock. */
+  /** The earliest time at which it can expire, on the monotonic clock. */
   readonly livesUntilMs: number;
 }
 
@@ -12,7 +12,7 @@ const ttlSecondsMin = 8;
 
 export class SharedLeases {
   readonly #client: RetryingClient;
-  /** The newest lease of each length, which are powers of two. */
+  /** The newest lease for each TTL. TTLs are powers of two. */
   readonly #leases = new Map<number, Shared>();
 
   constructor(client: RetryingClient) {
@@ -26,7 +26,7 @@ export class SharedLeases {
     return size > 0;
   }
 
-  /** A lease that lives for so long at least, and some four times as long at most. */
+  /** Returns a lease that lasts at least `durationMs`, and at most about four times as long. */
   async atLeast(durationMs: number): Promise<bigint> {
     const { clock, backend } = this.#client;
     const wanted = (2 * durationMs) / 1000;

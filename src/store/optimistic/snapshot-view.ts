@@ -3,6 +3,7 @@
  * fetched aborts the rule with {@link missing}; the executor fetches it and runs the rule again. What a
  * rule read becomes the compares of its transaction.
  */
+import { stringifyJson } from '../../base/json.ts';
 import { compareOf, rangeRequest } from '../../mvcc/make-request.ts';
 import type { Compare, KeyValue, RangeRequest, RangeResponse } from '../../mvcc/request.ts';
 import { type ByteString, toBytes } from '../../primitives/byte-string.ts';
@@ -11,7 +12,7 @@ import type { Lifetime, OptimisticView, ScanOptions } from '../../primitives/vie
 
 export const missing: unique symbol = Symbol('not fetched');
 
-/** Reads at one revision, by the id of their request. */
+/** Cached reads at one revision, keyed by request id. */
 export class Snapshot {
   /** 0 until something has been fetched. */
   revision = 0;
@@ -54,6 +55,10 @@ export class SnapshotView implements OptimisticView {
     this.#hint = hint;
   }
 
+  has(): boolean {
+    return true;
+  }
+
   // etcd checks these three when the transaction commits.
   authorize(): void {}
   requireLease(): void {}
@@ -88,7 +93,7 @@ export class SnapshotView implements OptimisticView {
     to: ByteString,
     options: ScanOptions = {},
   ): Pick<RangeResponse, 'kvs' | 'count'> {
-    const id = `scan ${JSON.stringify([from, to, options])}`;
+    const id = `scan ${stringifyJson([from, to, options])}`;
     return this.#read(id, () => rangeRequest(toBytes(from), { ...options, end: toBytes(to) }));
   }
 

@@ -78,7 +78,7 @@ export class Writer {
       const onlyDeletes = draft.operations.every(({ type }) => type === 'delete-range');
       if (!hasCode(error, 'no-space') || !onlyDeletes || transmission.unsure) throw error;
     }
-    // A full etcd has no room for a receipt, so this cannot be repeated after a lost response.
+    // A full etcd has no space for a receipt, so this cannot be retried after a lost response.
     const request = txnRequest(draft.compare, draft.operations, draft.otherwise());
     return retry(async (limits) => {
       if (transmission.unsure) throw outcomeUnknown('the store is full');
@@ -116,11 +116,11 @@ export class Writer {
       if (earlier === undefined) transmission.mark(false);
       else [written, failure] = [earlier, undefined];
     }
-    // The missing lease may be another one than the session's.
+    // The missing lease is not necessarily the session's.
     const isLeaseGone =
       hasCode(failure, 'lease-not-found') &&
       (await retry((limits) => backend.keepLease(session.lease, limits))) <= 0;
-    if (isReceiptGone || isLeaseGone) return void session.lose(leaseGone);
+    if (isReceiptGone || isLeaseGone) return void session.loseLease();
     receipts.giveBack(receipt);
     if (failure !== undefined) throw failure;
     return written && { ...written, found: written.found.slice(1) };
@@ -152,7 +152,7 @@ export class Writer {
       }
     }
     if (found === undefined) {
-      session.lose(leaseGone);
+      session.loseLease();
       throw outcomeUnknown(leaseGone);
     }
     receipt.version = found.version;

@@ -1,20 +1,19 @@
 /** One attempt at one item: it runs the handler and reports exactly one outcome to the store. */
+import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { tooLarge } from '../../primitives/native/protocol.ts';
+import { progressLengthMax } from '../../primitives/queue/item-texts.ts';
+import { type StepRef, stepResultSizeMax } from '../../primitives/queue/journal.ts';
 import {
   type ClaimRef,
   type GrantDetails,
+  type RetryPolicy,
   timeoutMessage,
 } from '../../primitives/queue/lifecycle.ts';
-import {
-  resumeItem,
-  type StepRef,
-  stepResultSizeMax,
-  suspendItem,
-} from '../../primitives/queue/steps.ts';
+import { resumeItem, suspendItem } from '../../primitives/queue/steps.ts';
 import {
   completeItem,
   failItem,
@@ -27,14 +26,19 @@ import { nameOfWire } from '../key-layout.ts';
 import { decoded, jsonText } from '../keys/formats.ts';
 import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
 import { after } from '../runtime/deadline.ts';
-import { describeError, hasCode, isRejection } from '../runtime/failures.ts';
+import { hasCode, isRejection } from '../runtime/failures.ts';
 import { LazySignal, withSignal } from '../runtime/lazy-signal.ts';
 import { lockScopes } from '../runtime/lock-scopes.ts';
 import type { Session } from '../runtime/session.ts';
 import { type OpenSpan, startItemSpan } from '../tracing.ts';
-import { type ItemRun, PermanentError } from './item-run.ts';
+import { recordFailure } from '../workflows/recorded-failure.ts';
+import type { StepOptions } from '../workflows/step-policy.ts';
+import { encodeDetails } from './error-details.ts';
+import { describeFailure } from './failure-text.ts';
+import { type ItemRun, isPermanent } from './item-run.ts';
 import type { QueueContext } from './queue-context.ts';
-import { type StepHost, StepRunner } from './step-runner.ts';
+import type { StepHost } from './step-calls.ts';
+import { StepRunner } from './step-runner.ts';
 
 export type ItemHandler<Value> = (value: Value, run: ItemRun) => unknown;
 
@@ -42,14 +46,18 @@ export type ItemHandler<Value> = (value: Value, run: ItemRun) => unknown;
 export interface AttemptOwner {
   readonly context: QueueContext;
   readonly handler: ItemHandler<unknown>;
+  /** It starts no more handlers. */
+  readonly quitting: boolean;
+  /** It has aborted its handlers. */
   readonly stopping: boolean;
-  /** The handler has settled or is suspended. */
+  readonly abandonAfterMs: number;
+  /** The handler has settled, is suspended or was abandoned. */
   handlerEnded(): void;
   /** The outcome has committed, or the store has closed. */
   reported(attempt: ItemAttempt): void;
 }
 
-const progressSizeMax = 16 * 1024;
+const slowToStopMs = 4_000;
 /** Stored in place of a result that is too large or not JSON. */
 export const resultNotKept = '';
 
@@ -70,7 +78,11 @@ export class ItemAttempt implements StepHost {
   #steps: StepRunner | undefined;
   #postponeMs: number | undefined;
   #cancelTimeout: Cancel | undefined;
+  /** In a workflow: half of the visibility timeout has passed, and no renewal has been sent. */
+  #isHalfway = false;
   #handlerEnded = false;
+  /** Exists once the signal has fired. Fires when the handler ends. */
+  #stopped: CancelController | undefined;
   #report: Promise<void> | undefined;
 
   constructor(owner: AttemptOwner, session: Session, claim: ClaimRef, details: GrantDetails) {
@@ -88,6 +100,11 @@ export class ItemAttempt implements StepHost {
     return this.#signal.signal;
   }
 
+  get policy(): RetryPolicy {
+    const { policy } = this.context;
+    return { ...policy, attempts: this.#details.attemptsMax ?? policy.attempts };
+  }
+
   /** Whether the outcome is still open. */
   get undecided(): boolean {
     return this.#report === undefined;
@@ -99,10 +116,11 @@ export class ItemAttempt implements StepHost {
     const key = `${queuePrefix}${toText(queue)}/waiting/${toText(this.claim.id)}`;
     lockScopes.handlers++;
     let report: () => Promise<unknown>;
+    let outcome: 'returned' | 'threw' | 'failed' = 'returned';
     try {
       const value = await decoded(format, key, body);
       if (this.#details.hasSteps) await this.#stepRunner().load();
-      if (this.#owner.stopping || this.aborted || !this.session.alive)
+      if (this.#owner.quitting || this.aborted || !this.session.alive)
         report = () => this.#release(0);
       else {
         const { handler } = this.#owner;
@@ -116,9 +134,11 @@ export class ItemAttempt implements StepHost {
             : () => this.#release(postponeMs);
       }
     } catch (error) {
+      const isLast = this.#details.attempt >= this.policy.attempts;
+      outcome = isLast || this.#isPermanent(error) ? 'failed' : 'threw';
       report = () => this.#interruptedOrFailed(error);
     }
-    if (this.#steps !== undefined) await this.#steps.close();
+    if (this.#steps !== undefined) await this.#steps.close(outcome);
     this.#endHandler();
     void this.#decide(report);
   }
@@ -133,6 +153,7 @@ export class ItemAttempt implements StepHost {
     this.aborted = true;
     this.#signal.abort(() => reason);
     this.#steps?.interrupt();
+    if (!this.#handlerEnded && this.#stopped === undefined) void this.#abandonIfStuck();
   }
 
   lose(cancelled: boolean): void {
@@ -157,6 +178,17 @@ export class ItemAttempt implements StepHost {
 
   renewed(): void {
     if (this.undecided) this.#armTimeout(this.context.policy.visibilityMs);
+  }
+
+  keepClaim(): void {
+    if (!this.#isHalfway || !this.undecided || !this.#steps?.calls.isBusy) return;
+    this.#isHalfway = false;
+    const { core, queue } = this.context;
+    const renew = () => core.executor.run(reportProgress, { queue, claim: this.claim });
+    this.#steps.calls.request('renew the claim of a running step', renew).then(
+      () => this.renewed(),
+      (err: unknown) => core.logger.warn({ ...this.#fields, err }, 'could not renew a claim'),
+    );
   }
 
   suspend(pending: readonly StepRef[]): void {
@@ -201,18 +233,27 @@ export class ItemAttempt implements StepHost {
         checkNumber('delayMs', delayMs ?? Number.NaN, { max: durationMsMax });
         this.#postponeMs = Math.max(1, wireDuration(delayMs));
       },
-      step: (name, work) => this.#stepRunner().step(name, work) as Promise<never>,
-      sleep: (name, durationMs) => this.#stepRunner().sleep(name, durationMs),
+      step: (name, work, options?: StepOptions) =>
+        this.#stepRunner().step(name, work, options) as Promise<never>,
+      sleep: (name, durationMs) => this.#stepRunner().sleep(name, durationMs) as Promise<void>,
       waitFor: (name, options) => this.#stepRunner().waitFor(name, options) as Promise<never>,
     };
+    if (this.context.isWorkflow) {
+      const more: Pick<StepRunner, 'sleepUntil' | 'invoke'> = {
+        sleepUntil: (...args) => this.#stepRunner().sleepUntil(...args),
+        invoke: (...args) => this.#stepRunner().invoke(...args),
+      };
+      Object.assign(run, more);
+    }
     return withSignal(run, this.#signal);
   }
 
   #progress(value: unknown): Promise<void> {
     const { core, queue } = this.context;
     const progress = value === undefined ? undefined : jsonText(value);
-    if (progress !== undefined && progress.length > progressSizeMax)
-      throw tooLarge(progress.length, progressSizeMax);
+    if (progress !== undefined && progress.length > progressLengthMax)
+      throw tooLarge(progress.length, progressLengthMax);
+    this.#steps?.progressed();
     const sent = core.executor
       .run(reportProgress, { queue, claim: this.claim, progress })
       .then(() => this.renewed());
@@ -225,18 +266,57 @@ export class ItemAttempt implements StepHost {
   }
 
   #armTimeout(delayMs: number): void {
-    const { core, policy } = this.context;
-    this.#cancelTimeout?.();
-    this.#cancelTimeout = after(core.clock, delayMs, () => {
+    const { core, policy, isWorkflow } = this.context;
+    const timeOut = (): void => {
       const error = new QuorateError('timeout', timeoutMessage(policy));
       void this.#decide(() => this.#fail(error));
       this.abort(error);
-    });
+    };
+    const halfway = (): void => {
+      this.#cancelTimeout = after(core.clock, delayMs / 2, timeOut);
+      this.#isHalfway = true;
+      this.keepClaim();
+    };
+    this.#cancelTimeout?.();
+    this.#isHalfway = false;
+    this.#cancelTimeout = isWorkflow
+      ? after(core.clock, delayMs / 2, halfway)
+      : after(core.clock, delayMs, timeOut);
+  }
+
+  /** Without this, each retry of an item that hangs would take another slot, until none is left. */
+  async #abandonIfStuck(): Promise<void> {
+    const { core, name } = this.context;
+    const { abandonAfterMs } = this.#owner;
+    const stopped = new CancelController();
+    this.#stopped = stopped;
+    const isStuckAfter = async (delayMs: number): Promise<boolean> => {
+      await core.client.rest(delayMs, stopped);
+      return !stopped.aborted && !core.client.closed.aborted;
+    };
+    const fields = { ...this.#fields, abandonAfterMs };
+    if (abandonAfterMs > slowToStopMs) {
+      if (!(await isStuckAfter(slowToStopMs))) return;
+      core.logger.warn(
+        fields,
+        'a queue handler ignores its signal and still holds a slot: pass the signal to what it awaits',
+      );
+    }
+    const leftMs = abandonAfterMs > slowToStopMs ? abandonAfterMs - slowToStopMs : abandonAfterMs;
+    if (!(await isStuckAfter(leftMs))) return;
+    core.logger.error(
+      fields,
+      'abandoned a queue handler that did not stop: its slot is free, but its code may still run',
+    );
+    core.abandonedHandlers.set(name, (core.abandonedHandlers.get(name) ?? 0) + 1);
+    this.#endHandler();
+    void this.#decide(() => this.#release(0));
   }
 
   #endHandler(): void {
     if (this.#handlerEnded) return;
     this.#handlerEnded = true;
+    this.#stopped?.fire(undefined);
     lockScopes.handlers--;
     this.#owner.handlerEnded();
   }
@@ -298,7 +378,7 @@ export class ItemAttempt implements StepHost {
   }
 
   #interruptedOrFailed(err: unknown): Promise<unknown> {
-    if (!this.#owner.stopping || err instanceof PermanentError) return this.#fail(err);
+    if (!this.#owner.stopping || isPermanent(err)) return this.#fail(err);
     this.context.core.logger.info(
       { ...this.#fields, err },
       'a queue item was interrupted by a shutdown and will run again',
@@ -306,20 +386,33 @@ export class ItemAttempt implements StepHost {
     return this.#release(0);
   }
 
+  #isPermanent(err: unknown): boolean {
+    // A workflow's step has used its attempts, and would throw the same again.
+    if (this.context.isWorkflow && this.#steps?.failedStep(err) !== undefined) return true;
+    return isPermanent(err) || hasCode(err, 'step-limit');
+  }
+
   #fail(err: unknown): Promise<unknown> {
     const { core, queue, policy, jitter, name } = this.context;
-    const permanent = err instanceof PermanentError || hasCode(err, 'step-limit');
-    const fields = { ...this.#fields, err };
-    if (permanent || this.#details.attempt >= policy.attempts)
+    const step = this.#steps?.failedStep(err);
+    const isRecorded = step !== undefined && this.context.isWorkflow;
+    const permanent = this.#isPermanent(err);
+    const fields = { ...this.#fields, ...(step !== undefined && { step }), err };
+    if (permanent || this.#details.attempt >= this.policy.attempts)
       core.logger.error(fields, 'a queue item failed and was dead-lettered');
     else core.logger.warn(fields, 'a queue item failed and will be retried');
     this.#span?.fail(err);
-    core.failedAttempts.set(name, (core.failedAttempts.get(name) ?? 0) + 1);
+    if (!isRecorded) core.failedAttempts.set(name, (core.failedAttempts.get(name) ?? 0) + 1);
     const args = {
       queue,
       claim: this.claim,
       policy,
-      ...describeError(err),
+      ...describeFailure(err),
+      errorDetails:
+        core.executor.cluster.isNative && core.executor.cluster.has('queue-controls')
+          ? encodeDetails(err)
+          : undefined,
+      ...(core.executor.cluster.has('workflows') && { step, failure: recordFailure(err) }),
       permanent,
       jitter: jitter * core.client.backend.random.fraction(),
     };

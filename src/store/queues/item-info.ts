@@ -1,4 +1,5 @@
 /** Items and queues as the API reports them. */
+import { ordinary } from '../../base/prototypes.ts';
 import { toText } from '../../primitives/byte-string.ts';
 import { type Described, listQueues, queueStats } from '../../primitives/queue/inspect.ts';
 import type { ItemState } from '../../primitives/queue/lifecycle.ts';
@@ -8,10 +9,12 @@ import { decoded, type Json } from '../keys/formats.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
 import type { CallOptions } from '../runtime/options.ts';
+import { failureMessage } from '../workflows/recorded-failure.ts';
+import { decodeDetails, type ErrorDetails } from './error-details.ts';
 import type { QueueContext } from './queue-context.ts';
 
 /** A dead-lettered item. */
-export interface FailedItem<Value> {
+export interface FailedItem<Value> extends ErrorDetails {
   readonly id: string;
   /** Undefined if the payload does not match the queue's format. */
   readonly value: Value | undefined;
@@ -32,10 +35,18 @@ export interface StepInfo {
   /** When the sleep ends or the wait times out. */
   readonly wakeAt: Date | undefined;
   readonly result: Json | undefined;
+  /** The message of a workflow step's last failure, which is final if the step has ended. */
+  readonly error?: string;
+  /** With `error`: how many attempts have failed. */
+  readonly attempts?: number;
+  /** When its next attempt is due. */
+  readonly retryAt?: Date;
+  /** The item that `run.invoke()` waits for. */
+  readonly child?: { readonly queue: string; readonly id: string };
 }
 
 /** An item in any state. Its dates are derived from cluster time and this process's clock. */
-export interface ItemInfo<Value> {
+export interface ItemInfo<Value> extends ErrorDetails {
   readonly id: string;
   readonly state: ItemState;
   /** Undefined if the payload does not match the queue's format, or was dropped in a full store. */
@@ -50,6 +61,8 @@ export interface ItemInfo<Value> {
   /** The message and stack of the last failure. */
   readonly error: string | undefined;
   readonly stack: string | undefined;
+  /** The step whose error failed the item. */
+  readonly failedStep?: string;
   readonly steps: readonly StepInfo[];
   /** Undefined on plain etcd. */
   readonly pushedAt: Date | undefined;
@@ -78,7 +91,8 @@ export async function queueInfo(
 ): Promise<QueueInfo> {
   const { counts, totals, oldestAgeMs, settings } = (await executor.run(queueStats, queue, options))
     .value;
-  return { name: nameOfWire(queue), counts, totals, oldestAgeMs, paused: settings.paused === true };
+  const paused = settings.paused === true;
+  return ordinary({ name: nameOfWire(queue), counts, totals, oldestAgeMs, paused });
 }
 
 export async function allQueues(core: Core, options: CallOptions): Promise<QueueInfo[]> {
@@ -95,7 +109,7 @@ export async function allQueues(core: Core, options: CallOptions): Promise<Queue
 export async function itemInfo<Value>(
   { core, format, name }: QueueContext<Value>,
   item: Described,
-  reply: Reply<unknown>,
+  reply: Pick<Reply<unknown>, 'nowMs' | 'blobs'>,
 ): Promise<ItemInfo<Value>> {
   const offsetMs = core.clock.wallMs() - reply.nowMs;
   const dateOf = (timeMs: number | undefined): Date | undefined =>
@@ -120,6 +134,8 @@ export async function itemInfo<Value>(
     result: parsed(item.result),
     error,
     stack,
+    ...decodeDetails(item.errorDetails),
+    ...(item.failedStep !== undefined && { failedStep: item.failedStep }),
     steps: steps.map((step) => ({
       name: step.name,
       kind: step.kind,
@@ -128,6 +144,14 @@ export async function itemInfo<Value>(
       endedAt: dateOf(step.endedMs),
       wakeAt: dateOf(step.wakeMs),
       result: parsed(step.result),
+      ...(step.failure !== undefined && {
+        error: failureMessage(step.failure),
+        attempts: step.failures ?? 1,
+      }),
+      ...(step.retryAtMs !== undefined && { retryAt: dateOf(step.retryAtMs)! }),
+      ...(step.child && {
+        child: { queue: nameOfWire(step.child.queue), id: nameOfWire(step.child.id) },
+      }),
     })),
     pushedAt: dateOf(item.pushedMs),
     startedAt: dateOf(item.startedMs),

@@ -1,39 +1,15 @@
 /** The public types of a queue handler's second argument. */
-import type { Json } from '../keys/formats.ts';
+import type { Json, Jsonified } from '../keys/jsonified.ts';
 import type { Writes } from '../keys/write-buffer.ts';
 import type { Run } from '../locks/once.ts';
 
-type NotJson = undefined | symbol | ((...args: never[]) => unknown);
-type Element<Value> = Value extends NotJson ? null : Jsonified<Value>;
-
-/** The type of a value after a round trip through JSON: a `Date` becomes a string, and methods are gone. */
-export type Jsonified<Value> = unknown extends Value
-  ? Value
-  : Value extends Json
-    ? Value
-    : Value extends { toJSON(): infer Converted }
-      ? Jsonified<Converted>
-      : Value extends bigint
-        ? never
-        : Value extends NotJson
-          ? undefined
-          : Value extends ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
-            ? Record<string, never>
-            : Value extends readonly unknown[]
-              ? { [Index in keyof Value]: Element<Value[Index]> }
-              : Value extends object
-                ? {
-                    [Name in keyof Value as Value[Name] extends NotJson ? never : Name]: Jsonified<
-                      Value[Name]
-                    >;
-                  }
-                : undefined;
+export type { Jsonified } from '../keys/jsonified.ts';
 
 /** What the callback of a durable step receives. */
 export interface StepRun {
   /** The same on every attempt of this step. Use it as an idempotency key. */
   readonly id: string;
-  /** The signal of the item's run. */
+  /** Fires with the run's signal, when the step times out, and when the handler returns before it. */
   readonly signal: AbortSignal;
   /** Committed together with the step's result. */
   readonly writes: Writes<string>;
@@ -69,7 +45,24 @@ export interface ItemRun extends Run {
   ): Promise<Jsonified<Event> | undefined>;
 }
 
+/** Shared by all copies of the package, as in a monorepo or a bundle. */
+const permanent = Symbol.for('quorate.PermanentError');
+
 /** Throw this from a queue handler to dead-letter the item without using its remaining attempts. */
 export class PermanentError extends Error {
   override readonly name = 'PermanentError';
+
+  static {
+    Object.defineProperty(PermanentError.prototype, permanent, { value: true });
+  }
+}
+
+/** Like `instanceof PermanentError`, for any copy of the class. */
+export function isPermanent(error: unknown): boolean {
+  try {
+    return typeof error === 'object' && error !== null && Reflect.get(error, permanent) === true;
+  } catch {
+    // A Proxy can throw. The failure must still be recorded.
+    return false;
+  }
 }

@@ -1,7 +1,7 @@
 /** The options of queues, items and workers, and their translation into command arguments. */
 
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
 import { warnOnce } from '../../base/warnings.ts';
 import type { RetryPolicy } from '../../primitives/queue/lifecycle.ts';
 import { defaultRetention, type QueueSettings } from '../../primitives/queue/queue-state.ts';
@@ -30,6 +30,11 @@ export interface QueueOptions {
   readonly retryMs?: number;
   /** Shortens each backoff by a random share of up to this much, from 0 to 1. Default 0. */
   readonly jitter?: number;
+  /**
+   * How long a handler keeps its slot after its signal has fired. It may then overlap with the next
+   * attempt of its item. May be Infinity. Default 60,000.
+   */
+  readonly abandonAfterMs?: number;
   /** The most items that run at once across all instances. Default Infinity. */
   readonly concurrency?: number;
   /** The same for each group. With 1, a group's items run in order, also across retries. Default Infinity. */
@@ -46,8 +51,17 @@ export interface QueueOptions {
 export interface ItemOptions {
   /** How long to wait before the item may start. Default 0. */
   readonly delayMs?: number;
-  /** Pushing an id that the queue still retains does nothing. Default: a generated id. */
+  /** When the item may start, by this process's clock. With `delayMs`, the later one counts. Default: now. */
+  readonly runAt?: Date | number;
+  /** Identifies the item for as long as the queue retains it. Default: a generated id. */
   readonly id?: string;
+  /**
+   * What happens if the id is in use. `replace` replaces a waiting or finished item, and queues one
+   * successor behind a running one. `throw` rejects with `item-exists`. Default `ignore`.
+   */
+  readonly ifExists?: 'ignore' | 'replace' | 'throw';
+  /** How often this item is started before it is dead-lettered. Default: the worker's `attempts`. */
+  readonly attempts?: number;
   /** An integer; lower numbers start first. Default 0. */
   readonly priority?: number;
   /** Groups take turns, and `groupConcurrency` applies to each. Default: no group. */
@@ -57,19 +71,24 @@ export interface ItemOptions {
 /** Options of `push()`. */
 export interface PushOptions extends WriteOptions, ItemOptions {}
 
-/** Options of `work()`. */
-export interface QueueWorkOptions {
-  /** The most handlers that this worker runs at once, up to 10,000. Default 1. */
-  readonly concurrency?: number;
-  /** Stops the worker and aborts the signals of its handlers. Default: none. */
-  readonly signal?: AbortSignal;
+/** Options of `retry()`. */
+export interface RetryOptions extends WriteOptions {
+  /** Forgets the latest step of this name and all after it, so that they run again. Default: none. */
+  readonly from?: string;
 }
 
-const queueOptionNames: NamesOf<QueueOptions> = {
+/** Options of `send()`. */
+export interface SendOptions extends WriteOptions {
+  /** An item takes only the first event of a name with this key. Default: none. */
+  readonly idempotencyKey?: string;
+}
+
+export const queueOptionNames: NamesOf<QueueOptions> = {
   visibilityMs: true,
   attempts: true,
   retryMs: true,
   jitter: true,
+  abandonAfterMs: true,
   concurrency: true,
   groupConcurrency: true,
   rateLimit: true,
@@ -78,21 +97,23 @@ const queueOptionNames: NamesOf<QueueOptions> = {
 };
 export const itemOptionNames: NamesOf<ItemOptions> = {
   delayMs: true,
+  runAt: true,
+  ifExists: true,
+  attempts: true,
   id: true,
   priority: true,
   group: true,
 };
 export const pushOptionNames: NamesOf<PushOptions> = { ...writeOptionNames, ...itemOptionNames };
-export const workOptionNames: NamesOf<QueueWorkOptions> = {
-  concurrency: 'number',
-  signal: 'signal',
-};
 
 export interface QueueConfig {
   readonly policy: RetryPolicy;
   readonly jitter: number;
+  readonly abandonAfterMs: number;
   /** Undefined if the options contain nothing to store. */
   readonly settings: QueueSettings | undefined;
+  /** Whether all settings come from converted values. See {@link isConverted}. */
+  readonly areSettingsConverted: boolean;
 }
 
 const unlimited = {
@@ -102,8 +123,12 @@ const unlimited = {
 };
 
 /** @throws QuorateError `invalid-config` */
-export function queueConfigOf(options: QueueOptions): QueueConfig {
-  checkOptions(options, queueOptionNames);
+export function queueConfigOf(
+  options: QueueOptions,
+  leniently: OptionReader,
+  isStrict: boolean,
+): QueueConfig {
+  checkOptions(options, queueOptionNames, isStrict);
   const { visibilityMs = 30_000, attempts = 5, retryMs = 1_000 } = options;
   checkNumber('visibilityMs', visibilityMs, { min: 1 });
   checkNumber('attempts', attempts, { min: 1 });
@@ -113,10 +138,10 @@ export function queueConfigOf(options: QueueOptions): QueueConfig {
     groupConcurrency: leniently('groupConcurrency', options.groupConcurrency, limitOf),
     rateLimit: leniently('rateLimit', options.rateLimit, rateOf),
     keepCompleted: leniently('keepCompleted', options.keepCompleted, (name, keep) =>
-      retentionOf(name, keep, defaultRetention),
+      retentionOf(name, numbersOf(keep), defaultRetention),
     ),
     keepFailed: leniently('keepFailed', options.keepFailed, (name, keep) =>
-      retentionOf(name, keep, unlimited),
+      retentionOf(name, numbersOf(keep), unlimited),
     ),
   }).filter(([, value]) => value);
   return {
@@ -126,8 +151,39 @@ export function queueConfigOf(options: QueueOptions): QueueConfig {
       retryMs: wireDuration(retryMs),
     },
     jitter: leniently('jitter', options.jitter, shareOf) ?? 0,
+    abandonAfterMs: leniently('abandonAfterMs', options.abandonAfterMs, durationOf) ?? 60_000,
+    areSettingsConverted: given.every(([name]) => isConverted(name, options)),
     settings: given.length === 0 ? undefined : Object.fromEntries(given),
   };
+}
+
+/**
+ * Whether an option has a form that earlier releases ignored. A backend that lacks the option must keep
+ * ignoring it, or a program that works there would start to throw.
+ */
+export function isConverted(name: string, options: object): boolean {
+  const given: unknown = Reflect.get(options, name);
+  if (given === undefined || given === null) return false;
+  if (name.startsWith('keep')) return Object.values(given).some((each) => typeof each === 'string');
+  if (name === 'id' || name === 'group')
+    return typeof given !== 'string' && typeof given !== 'number';
+  if (name !== 'rateLimit') return typeof given === 'string';
+  const { points, perMs } = given as Rate;
+  return typeof points !== 'number' || typeof perMs !== 'number';
+}
+
+export function warnNotNative(queue: string, names: readonly string[]): void {
+  for (const name of names) {
+    warnOnce(
+      `the option \`${name}\` of queue ${JSON.stringify(queue)} is ignored: it needs Quorate members of 0.3 or newer, and a finalized store`,
+    );
+  }
+}
+
+export function warnUnsupported(queue: string, name: string): void {
+  warnOnce(
+    `the option \`${name}\` of queue ${JSON.stringify(queue)} has no effect until every member runs Quorate 0.4 or newer, and the store is finalized`,
+  );
 }
 
 /** Converts an option unless it is absent. */
@@ -140,50 +196,117 @@ export type OptionReader = <Given, Value>(
 export const strictly: OptionReader = (name, given, convert) =>
   given === undefined || given === null ? undefined : convert(name, given);
 
-/** For options that release 0.2 ignored: a program that passed an invalid value keeps working. */
-export const leniently: OptionReader = (name, given, convert) => {
-  try {
-    return strictly(name, given, convert);
-  } catch (error) {
-    if (!(error instanceof QuorateError)) throw error;
-    // Without the value, which may differ on every push.
-    warnOnce(`invalid option \`${name}\` is ignored: it must be ${expected[name]}`);
-    return undefined;
-  }
-};
+/** For options that an earlier release ignored: a program that passed an invalid value keeps working. */
+export function lenientReader(queue: string): OptionReader {
+  return (name, given, convert) => {
+    try {
+      return strictly(name, given, convert);
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      // Without the value, which may differ on every push.
+      const text = `invalid option \`${name}\` of queue ${JSON.stringify(queue)} is ignored: it must be ${expected[name]}`;
+      warnOnce(text);
+      return undefined;
+    }
+  };
+}
 
 const expected: Readonly<Record<string, string>> = {
   id: 'a string of 1 to 1,024 bytes',
   group: 'a string of 1 to 1,024 bytes',
   priority: `an integer from -${priorityMax} to ${priorityMax}`,
+  runAt: 'a valid Date or a time in milliseconds, at most 100 years ahead',
+  ifExists: 'ignore, replace or throw',
+  attempts: 'an integer from 1, or Infinity',
+  onFailed: 'a function',
+  onCancelled: 'a function',
   jitter: 'a number from 0 to 1',
+  abandonAfterMs: 'a number from 0, or Infinity',
+  drainMs: 'a number from 0, or Infinity',
   concurrency: 'an integer from 1, or Infinity',
   groupConcurrency: 'an integer from 1, or Infinity',
-  rateLimit: '{ points, perMs }, both 1 or more',
+  rateLimit: '{ points, perMs }, both 1 or more, or Infinity',
   keepCompleted: '{ count, ageMs, bytes }, each 0 or more',
   keepFailed: '{ count, ageMs, bytes }, each 0 or more',
 };
 
-/** JavaScript callers often pass a numeric database id. */
-export const nameOf = (_: string, name: string): string =>
-  wireName(Number.isSafeInteger(name) ? String(name) : name);
+/** JavaScript callers often pass a database id: a number, a bigint or a MongoDB ObjectId. */
+export function idText(id: string): string {
+  const given: unknown = id;
+  if (Number.isSafeInteger(given) || typeof given === 'bigint') return String(given);
+  if (typeof given !== 'object' || given === null) return id;
+  const { toHexString } = given as { toHexString?: unknown };
+  return typeof toHexString === 'function' ? toHexString.call(given) : id;
+}
 
-export function priorityOf(name: string, priority: number): number {
+export const nameOf = (_: string, name: string): string => wireName(idText(name));
+
+/** Environment variables are strings. */
+function numberOf(given: number): number {
+  const isNumeric = typeof given === 'string' && /^\s*(-?\d+(\.\d+)?|Infinity)\s*$/.test(given);
+  return isNumeric ? Number(given) : given;
+}
+
+function numbersOf(given: Retention): Retention {
+  if (typeof given !== 'object' || !Object.values(given).some((each) => typeof each === 'string'))
+    return given;
+  return Object.fromEntries(Object.entries(given).map(([name, each]) => [name, numberOf(each)]));
+}
+
+export function priorityOf(name: string, given: number): number {
+  const priority = numberOf(given);
   checkInteger(name, priority, -priorityMax, priorityMax);
   return priority;
 }
 
-function shareOf(name: string, share: number): number {
+export function durationOf(name: string, given: number): number {
+  const durationMs = numberOf(given);
+  checkNumber(name, durationMs);
+  return durationMs;
+}
+
+/** An ISO string needs its offset, or it would depend on the time zone. */
+const isoTime = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
+
+/** Milliseconds since 1970. */
+export function timeOf(name: string, given: Date | number, nowMs: number): number {
+  const value: unknown = typeof given === 'object' ? given.valueOf?.() : numberOf(given);
+  const timeMs = typeof value === 'string' && isoTime.test(value) ? Date.parse(value) : value;
+  if (typeof timeMs === 'number' && timeMs - nowMs <= durationMsMax) return timeMs;
+  throw wrongValue(name, given, expected.runAt!);
+}
+
+/** Undefined stands for the default. */
+export function ifExistsOf(name: string, given: string): 'replace' | 'throw' | undefined {
+  if (given === 'replace' || given === 'throw') return given;
+  if (given === 'ignore') return undefined;
+  throw wrongValue(name, given, expected.ifExists!);
+}
+
+export function functionOf<Given>(name: string, given: Given): Given {
+  if (typeof given === 'function') return given;
+  throw wrongValue(name, given, 'a function');
+}
+
+function shareOf(name: string, given: number): number {
+  const share = numberOf(given);
   checkNumber(name, share, { max: 1 });
   return share;
 }
 
-function limitOf(name: string, limit: number): number {
+export function limitOf(name: string, given: number): number {
+  const limit = numberOf(given);
   if (limit !== Number.POSITIVE_INFINITY) checkInteger(name, limit, 1);
   return wireCount(limit);
 }
 
-function rateOf(name: string, { points = 0, perMs = 0 }): QueueSettings['rateLimit'] {
-  checkNumber(name, perMs, { min: 1 });
-  return { points: limitOf(name, points), perMs: wireDuration(perMs) };
+/** `max` and `duration` are BullMQ's names. */
+type Rate = { readonly [Name in 'points' | 'perMs' | 'max' | 'duration']?: number };
+
+function rateOf(name: string, given: Rate | number): QueueSettings['rateLimit'] {
+  if (numberOf(given as number) === Number.POSITIVE_INFINITY)
+    return { points: Number.MAX_SAFE_INTEGER, perMs: 1 };
+  const { max = 0, duration = 0, points = max, perMs = duration } = given as Rate;
+  checkNumber(name, numberOf(perMs), { min: 1 });
+  return { points: limitOf(name, points), perMs: wireDuration(numberOf(perMs)) };
 }

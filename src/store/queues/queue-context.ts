@@ -2,12 +2,20 @@
 import type { ByteString } from '../../primitives/byte-string.ts';
 import type { Format } from '../keys/formats.ts';
 import type { Core } from '../runtime/core.ts';
+import { hasCode } from '../runtime/failures.ts';
 import type { QueueConfig } from './options.ts';
 
 export interface QueueContext<Value = unknown> extends QueueConfig {
   readonly core: Core;
   readonly name: string;
+  readonly isWorkflow: boolean;
+  readonly stepTimeoutMs?: number | undefined;
   /** The name as commands carry it. */
   readonly queue: ByteString;
   readonly format: Format<Value, never>;
+}
+
+/** Whether to drop an option that the backend lacks, with a warning. */
+export function mayIgnore(core: Core, error: unknown): boolean {
+  return hasCode(error, 'native-store-required') && !core.isStrict;
 }

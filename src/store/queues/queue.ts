@@ -2,36 +2,53 @@
  * A job queue with at-least-once delivery. A handler's `writes` commit together with the completion of
  * its item, so they take effect exactly once.
  */
-import { CancelController, whenFired } from '../../base/cancel-signal.ts';
-import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, type NamesOf, wrongValue } from '../../base/known-options.ts';
-import { pushItem, write } from '../../primitives/keys.ts';
+
+import {
+  checkOptions,
+  checkOptionsStrictly,
+  type NamesOf,
+  wrongValue,
+} from '../../base/known-options.ts';
+import { has } from '../../base/prototypes.ts';
+import { write } from '../../primitives/keys.ts';
+import type { ItemEvent } from '../../primitives/queue/events.ts';
 import { getItem, listItems, type Page } from '../../primitives/queue/inspect.ts';
 import { type ItemState, itemStates } from '../../primitives/queue/lifecycle.ts';
 import {
   cancelItem,
   configureQueue,
   discardItem,
+  type Purged,
+  purgeableStates,
+  purgeItems,
   retryItem,
 } from '../../primitives/queue/manage.ts';
-import { sendEvent, stepResultSizeMax } from '../../primitives/queue/steps.ts';
-import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
+import { sendEvent } from '../../primitives/queue/steps.ts';
+import { checkNumber } from '../check-number.ts';
 import { escaped, wireName } from '../key-layout.ts';
-import { type Format, type FormatLike, formatOf, type Json, jsonText } from '../keys/formats.ts';
-import { type PreparedPush, WriteBuffer } from '../keys/write-buffer.ts';
+import { type Format, type FormatLike, formatOf, type Json } from '../keys/formats.ts';
+import {
+  type EncodedWrites,
+  type EventOptions,
+  type PreparedPush,
+  WriteBuffer,
+} from '../keys/write-buffer.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Core } from '../runtime/core.ts';
-import { aborted, type Limits } from '../runtime/deadline.ts';
 import { hasCode, withOutcome } from '../runtime/failures.ts';
 import {
   type CallOptions,
   callOptionNames,
   fenceOf,
+  noOptions,
   type WriteOptions,
   writeOptionNames,
 } from '../runtime/options.ts';
+import { valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
-import { activeTrace, tracePush } from '../tracing.ts';
+import { tracePush } from '../tracing.ts';
+import { describeEvent } from './describe-event.ts';
+import { hooksOf, runHook, subscribe } from './hooks.ts';
 import type { ItemHandler } from './item-attempt.ts';
 import {
   type FailedItem,
@@ -42,23 +59,28 @@ import {
 } from './item-info.ts';
 import type { ItemRun, Jsonified } from './item-run.ts';
 import {
+  durationOf,
   type ItemOptions,
+  idText,
   itemOptionNames,
-  leniently,
-  nameOf,
+  lenientReader,
   type OptionReader,
   type PushOptions,
-  priorityOf,
   pushOptionNames,
   type QueueOptions,
-  type QueueWorkOptions,
   queueConfigOf,
+  type RetryOptions,
+  type SendOptions,
   strictly,
-  workOptionNames,
 } from './options.ts';
+import { PendingPush } from './pending-push.ts';
+import { describePush } from './push-args.ts';
 import type { QueueContext } from './queue-context.ts';
 import { resultOf } from './result-watch.ts';
+import { StoredSettings } from './stored-settings.ts';
+import { type QueueWorkOptions, workOptionNames } from './work-options.ts';
 import { Worker } from './worker.ts';
+import { workerSignals } from './worker-signals.ts';
 
 /** Options of `list()`. */
 export interface ListOptions extends CallOptions {
@@ -82,33 +104,47 @@ export class Queue<Value, Given = Value> {
   readonly name: string;
   readonly #context: QueueContext<Value>;
   readonly #format: Format<Value, Given>;
-  /** Calls that wait for the settings to be stored, oldest first. */
-  readonly #configuring = new Set<() => void>();
-  #configured: boolean;
+  readonly #settings: StoredSettings;
+  readonly #leniently: OptionReader;
 
   /** Use `Store.queue`. */
-  constructor(core: Core, name: string, format: FormatLike<Value, Given>, options: QueueOptions) {
-    const config = queueConfigOf(options);
+  constructor(
+    core: Core,
+    name: string,
+    format: FormatLike<Value, Given>,
+    options: QueueOptions,
+    workflow?: Pick<QueueContext, 'stepTimeoutMs'>,
+  ) {
+    this.#leniently = core.isStrict ? strictly : lenientReader(name);
+    const config = queueConfigOf(options, this.#leniently, core.isStrict);
     this.name = name;
     this.#format = formatOf(format);
-    this.#context = { ...config, core, name, queue: wireName(name), format: this.#format };
-    this.#configured = config.settings === undefined;
+    const isWorkflow = workflow !== undefined;
+    const policy = isWorkflow ? { ...config.policy, isWorkflow } : config.policy;
+    const queue = wireName(name);
+    this.#context = {
+      ...config,
+      ...workflow,
+      policy,
+      core,
+      name,
+      isWorkflow,
+      queue,
+      format: this.#format,
+    };
+    this.#settings = new StoredSettings(this.#context);
   }
 
-  /** Adds an item. @returns its id */
-  push(value: Given, options: PushOptions = {}): Promise<string> {
-    return tracePush(this.name, async () => {
-      checkOptions(options, pushOptionNames);
-      const { id, push, body } = this.#prepare(value, options, leniently);
-      const blobs = [await body];
-      if (!this.#configured) await this.#configure(options);
-      const { executor } = this.#context.core;
-      const holding = fenceOf(options.holding);
-      await (holding === undefined
-        ? executor.run(pushItem, push, options, blobs)
-        : executor.run(write, { changes: { pushes: [push] }, holding }, options, blobs));
-      return id;
-    });
+  /** Adds an item. @returns its id @throws QuorateError `item-exists` with `ifExists: 'throw'` */
+  push(value: Given, options: PushOptions = noOptions): Promise<string> {
+    return this.#context.core.pendingBytes.guard(valueCallOverheadBytes, () =>
+      tracePush(this.name, () => {
+        checkOptions(options, pushOptionNames, this.#isStrict);
+        const prepared = this.#prepare(value, options, this.#leniently);
+        const pending = new PendingPush(this.#context, prepared, options);
+        return pending.start(prepared.body, this.#settings);
+      }),
+    );
   }
 
   /**
@@ -120,12 +156,12 @@ export class Queue<Value, Given = Value> {
     options: WriteOptions = {},
   ): Promise<string[]> {
     return tracePush(this.name, async () => {
-      checkOptions(options, writeOptionNames);
+      checkOptions(options, writeOptionNames, this.#isStrict);
       const { core } = this.#context;
       const buffer = new WriteBuffer(core, 0);
       const writes = buffer.root();
       const ids = Array.from(items, (item) => {
-        if (!('value' in Object(item)))
+        if (!has(Object(item), 'value'))
           throw wrongValue(
             'an item of pushMany()',
             item,
@@ -134,21 +170,13 @@ export class Queue<Value, Given = Value> {
         const { value, ...itemOptions } = item;
         return writes.push<Given>(this, value, itemOptions);
       });
-      const { changes, blobs } = await buffer.encode();
-      if (!this.#configured) await this.#configure(options);
-      await core.executor.run(
-        write,
-        { changes, holding: fenceOf(options.holding) },
-        options,
-        blobs,
-      );
-      return ids;
+      return this.#pushAll(ids, await buffer.encode(), options);
     });
   }
 
   /** Used by `writes.push`; it does not push anything by itself. */
   prepare(value: Given, options: ItemOptions): PreparedPush {
-    checkOptions(options, itemOptionNames);
+    checkOptions(options, itemOptionNames, this.#isStrict);
     return this.#prepare(value, options, strictly);
   }
 
@@ -160,39 +188,46 @@ export class Queue<Value, Given = Value> {
    */
   async work(
     work: (value: Value, run: ItemRun) => unknown,
-    options: QueueWorkOptions = {},
+    options: QueueWorkOptions<Value> = {},
   ): Promise<void> {
-    checkOptions(options, workOptionNames);
+    checkOptions(options, workOptionNames, this.#isStrict);
     checkWork(work);
     const { concurrency = 1, signal } = options;
     checkNumber('concurrency', concurrency, { min: 1, max: concurrencyMax });
     const { core, name } = this.#context;
-    const stop = new CancelController();
-    const unlisten = whenFired([core.tasks.ending, signal], (reason) =>
-      stop.fire(core.tasks.ending.aborted ? reason : aborted(reason)),
-    );
-    const worker = new Worker(
-      this.#context,
-      work as ItemHandler<unknown>,
-      Math.floor(concurrency),
-      stop,
-    );
+    const read = this.#leniently;
+    const drainMs = read('drainMs', options.drainMs, durationOf) ?? 0;
+    const abandonAfterMs =
+      read('abandonAfterMs', options.abandonAfterMs, durationOf) ?? this.#context.abandonAfterMs;
+    const hooks = hooksOf(options, read);
+    const { quit, stop, dispose } = workerSignals(core, signal, drainMs);
+    const shared = { concurrency: Math.floor(concurrency), abandonAfterMs, quit, stop };
+    const worker = new Worker(this.#context, work as ItemHandler<unknown>, shared);
     try {
-      if (!this.#configured) {
-        const isFinal = (error: unknown): boolean => hasCode(error, 'native-store-required');
+      if (!this.#settings.areStored || hooks.length > 0) {
+        const isFinal = (error: unknown): boolean =>
+          hasCode(error, 'native-store-required') || hasCode(error, 'invalid-name');
         const task = {
           action: 'store the options of a queue',
           fields: { queue: name },
-          signal: stop,
+          signal: quit,
           isFinal,
         };
-        await core.client.supervise(task, () => this.#configure({ signal: stop }));
+        await core.client.supervise(task, () =>
+          Promise.all([
+            // Hooks come first, because a new retention may remove their items.
+            ...hooks.map((hook) => subscribe(this.#context, hook, { signal: quit })),
+            this.#settings.store({ signal: quit }),
+          ]),
+        );
       }
-      await core.tasks.run(() => worker.run());
+      await core.tasks.run(() =>
+        Promise.all([worker.run(), ...hooks.map((hook) => runHook(this.#context, hook, shared))]),
+      );
     } catch (error) {
-      if (!stop.aborted || !(hasCode(error, 'closing') || hasCode(error, 'aborted'))) throw error;
+      if (!quit.aborted || !(hasCode(error, 'closing') || hasCode(error, 'aborted'))) throw error;
     } finally {
-      unlisten();
+      dispose();
     }
   }
 
@@ -204,15 +239,15 @@ export class Queue<Value, Given = Value> {
 
   /** The number of retained items in each state. */
   async counts(options: CallOptions = {}): Promise<QueueInfo['counts']> {
-    checkOptions(options, callOptionNames);
+    checkOptions(options, callOptionNames, this.#isStrict);
     return (await queueInfo(this.#context.core, this.#context.queue, options)).counts;
   }
 
   /** The item, or undefined if the queue does not retain one with this id. */
   async get(id: string, options: CallOptions = {}): Promise<ItemInfo<Value> | undefined> {
-    checkOptions(options, callOptionNames);
+    checkOptions(options, callOptionNames, this.#isStrict);
     const { core, queue } = this.#context;
-    const reply = await core.executor.run(getItem, { queue, id: wireName(id) }, options);
+    const reply = await core.executor.run(getItem, { queue, id: wireName(idText(id)) }, options);
     return reply.value === null ? undefined : itemInfo(this.#context, reply.value, reply);
   }
 
@@ -225,13 +260,13 @@ export class Queue<Value, Given = Value> {
     id: string,
     options: CallOptions = {},
   ): Promise<Jsonified<Result>> {
-    checkOptions(options, callOptionNames);
-    return resultOf(this.#context, id, options) as Promise<Jsonified<Result>>;
+    checkOptions(options, callOptionNames, this.#isStrict);
+    return resultOf(this.#context, idText(id), options) as Promise<Jsonified<Result>>;
   }
 
   /** The items in a state, in the order in which they entered it. Pages are read as they are needed. */
   async *list(state: ItemState, options: ListOptions = {}): AsyncGenerator<ItemInfo<Value>, void> {
-    checkOptions(options, listOptionNames);
+    checkOptions(options, listOptionNames, this.#isStrict);
     if (!itemStates.includes(state))
       throw wrongValue('state', state, `one of ${itemStates.join(', ')}`);
     checkNumber('limit', options.limit);
@@ -258,24 +293,63 @@ export class Queue<Value, Given = Value> {
 
   /** The dead-lettered items, oldest first. */
   async *failed(options: CallOptions = {}): AsyncGenerator<FailedItem<Value>, void> {
-    checkOptions(options, callOptionNames);
+    checkOptions(options, callOptionNames, this.#isStrict);
     const { signal, timeoutMs } = options;
-    for await (const { id, attempts, error = '', value } of this.list('failed', {
-      signal,
-      timeoutMs,
-    })) {
-      yield { id, attempts, error, value };
+    for await (const { id, attempts, error = '', value, code, cause, errors } of this.list(
+      'failed',
+      {
+        signal,
+        timeoutMs,
+      },
+    )) {
+      const details = Object.entries({ code, cause, errors }).filter(
+        ([, each]) => each !== undefined,
+      );
+      yield { id, attempts, error, value, ...Object.fromEntries(details) };
     }
   }
 
-  /** Gives a failed item all its attempts again. It keeps its id and steps. @returns whether it was failed */
-  retry(id: string, options: WriteOptions = {}): Promise<boolean> {
-    return this.#manage(retryItem, id, options);
+  /**
+   * Gives a failed item all its attempts again. It keeps its id and steps. A failed step runs again,
+   * unless the handler caught its failure and went on to other steps.
+   * @returns whether it was failed
+   * @throws QuorateError `invalid-name` if the item has no step named `from`
+   */
+  async retry(id: string, options: RetryOptions = {}): Promise<boolean> {
+    checkOptions(options, { ...writeOptionNames, from: true }, this.#isStrict);
+    const { from, ...rest } = options;
+    if (from !== undefined) escaped(from);
+    return this.#manage(retryItem, id, rest, from === undefined ? {} : { from });
   }
 
-  /** Deletes a failed item. @returns whether there was one */
+  /** Deletes a completed, failed or cancelled item, which frees its id. @returns whether there was one */
   discard(id: string, options: WriteOptions = {}): Promise<boolean> {
     return this.#manage(discardItem, id, options);
+  }
+
+  /**
+   * Deletes the items that are in a state when the call starts, a few at a time. Unfinished ones count
+   * as cancelled. `timeoutMs` applies to each request.
+   * @returns how many were deleted
+   */
+  async purge(state: Exclude<ItemState, 'running'>, options: WriteOptions = {}): Promise<number> {
+    checkOptionsStrictly(options, writeOptionNames);
+    if (!purgeableStates.includes(state))
+      throw wrongValue('state', state, `one of ${purgeableStates.join(', ')}`);
+    const { core, queue } = this.#context;
+    const holding = fenceOf(options.holding);
+    let deleted = 0;
+    let until: string | undefined;
+    do {
+      const reply: Reply<Purged> = await core.executor
+        .run(purgeItems, { queue, state, until, holding }, options)
+        .catch((error: unknown) => {
+          throw deleted > 0 ? withOutcome(error, true) : error;
+        });
+      deleted += reply.value.count;
+      until = reply.value.until;
+    } while (until !== undefined);
+    return deleted;
   }
 
   /**
@@ -294,20 +368,20 @@ export class Queue<Value, Given = Value> {
     id: string,
     name: string,
     event: unknown = null,
-    options: WriteOptions = {},
+    options: SendOptions = {},
   ): Promise<boolean> {
-    checkOptions(options, writeOptionNames);
-    escaped(name);
-    const { core, queue } = this.#context;
-    const value = jsonText(event);
-    if (value.length > stepResultSizeMax) {
-      throw new QuorateError(
-        'step-limit',
-        `event "${name}" has ${value.length} characters of JSON, and the limit is ${stepResultSizeMax}: store it under a key and send the key`,
-      );
-    }
-    const args = { queue, id: wireName(id), name, value, holding: fenceOf(options.holding) };
-    return (await core.executor.run(sendEvent, args, options)).value;
+    checkOptions(options, { ...writeOptionNames, idempotencyKey: true }, this.#isStrict);
+    const args = {
+      ...describeEvent(this.#context.queue, [id, name, event], options),
+      holding: fenceOf(options.holding),
+    };
+    return (await this.#context.core.executor.run(sendEvent, args, options)).value;
+  }
+
+  /** Used by `writes.send`; it does not send anything by itself. */
+  prepareEvent(id: string, name: string, event: unknown, options: EventOptions): ItemEvent {
+    checkOptions(options, { idempotencyKey: true }, this.#isStrict);
+    return describeEvent(this.#context.queue, [id, name, event], options);
   }
 
   /** Stops all instances from starting items. Running items finish, and pushes are still accepted. */
@@ -320,51 +394,34 @@ export class Queue<Value, Given = Value> {
     return this.#setPaused(false, options);
   }
 
-  #prepare(value: Given, options: ItemOptions, read: OptionReader): PreparedPush {
-    const { delayMs } = options;
-    checkNumber('delayMs', delayMs, { max: durationMsMax });
-    const { core, queue } = this.#context;
-    const chosenId = read('id', options.id, nameOf);
-    const priority = read('priority', options.priority, priorityOf);
-    const group = read('group', options.group, nameOf);
-    const inOrder = !delayMs && !priority && group === undefined;
-    const id =
-      chosenId === undefined ? core.itemIds.next(delayMs ?? 0, inOrder) : String(options.id);
-    const push = {
-      queue,
-      id: chosenId ?? id,
-      chosen: chosenId !== undefined || undefined,
-      delayMs: delayMs ? wireDuration(delayMs) : undefined,
-      priority,
-      group,
-      trace: activeTrace(),
-    };
-    return { id, push, body: this.#format.encode(value) };
-  }
-
-  /** The first success releases all waiting pushes, so that later ones cannot overtake them. */
-  #configure(limits: Limits): Promise<void> {
-    const { core, queue, settings = {} } = this.#context;
+  /** Separate from `pushMany`, so that the pending call does not keep the caller's values alive. */
+  #pushAll(
+    ids: string[],
+    { changes, blobs }: EncodedWrites,
+    options: WriteOptions,
+  ): Promise<string[]> {
     return new Promise((resolve, reject) => {
-      const stored = core.executor.run(configureQueue, { queue, settings }, limits);
-      this.#configuring.add(resolve);
-      stored.then(
-        () => {
-          this.#configured = true;
-          for (const proceed of this.#configuring) proceed();
-          this.#configuring.clear();
-        },
-        (error: unknown) => {
-          this.#configuring.delete(resolve);
-          // The push that waits for this has not been sent.
-          reject(withOutcome(error, false));
-        },
-      );
+      const proceed = (): void => {
+        const args = { changes, holding: fenceOf(options.holding) };
+        const receiver = { resolve: () => resolve(ids), reject };
+        this.#context.core.executor.send(write, args, options, blobs, receiver);
+      };
+      this.#settings.before({ proceed, reject }, options, { rule: write, args: changes, blobs });
     });
   }
 
+  #prepare(value: Given, options: ItemOptions, read: OptionReader): PreparedPush {
+    return Object.assign(describePush(this.#context, options, read), {
+      body: this.#format.encode(value),
+    });
+  }
+
+  get #isStrict(): boolean {
+    return this.#context.core.isStrict;
+  }
+
   async #setPaused(paused: boolean, options: WriteOptions): Promise<void> {
-    checkOptions(options, writeOptionNames);
+    checkOptions(options, writeOptionNames, this.#isStrict);
     const { core, queue } = this.#context;
     await core.executor.run(
       configureQueue,
@@ -373,14 +430,20 @@ export class Queue<Value, Given = Value> {
     );
   }
 
-  async #manage(rule: typeof retryItem, id: string, options: WriteOptions): Promise<boolean> {
-    checkOptions(options, writeOptionNames);
+  async #manage(
+    rule: typeof cancelItem,
+    given: string,
+    options: WriteOptions,
+    more = {},
+  ): Promise<boolean> {
+    checkOptions(options, writeOptionNames, this.#isStrict);
+    const id = idText(given);
     if (typeof id !== 'string' || id === '') return false;
     const { core, queue } = this.#context;
     return (
       await core.executor.run(
         rule,
-        { queue, id: wireName(id), holding: fenceOf(options.holding) },
+        { queue, id: wireName(id), holding: fenceOf(options.holding), ...more },
         options,
       )
     ).value;

@@ -2,22 +2,31 @@
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { ByteString } from '../../primitives/byte-string.ts';
+import { ticketsPerCall } from '../../primitives/queue/awaiting.ts';
 import { itemOutcomes, type Outcome, whenFinished } from '../../primitives/queue/inspect.ts';
 import { wireName } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
 import { Deadline } from '../runtime/deadline.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
 import type { CallOptions } from '../runtime/options.ts';
+import { decodeDetails, reviveError } from './error-details.ts';
 import { resultNotKept } from './item-attempt.ts';
 import type { QueueContext } from './queue-context.ts';
+import { TicketReturns, takeTickets } from './result-tickets.ts';
 
 interface Waiter {
   readonly id: ByteString;
+  /** Undefined until the cluster knows of the waiter; 0 if it waits by id alone. */
+  ticket?: number;
+  isAnswered?: boolean;
   resolve(outcome: Outcome): void;
   reject(error: unknown): void;
 }
 
 const idsPerQuery = 250;
+/** Each finish makes all waiters check again. With many, that may take a fifth of the time. */
+const restFactor = 4;
+const restMsMax = 1_000;
 const watches = new WeakMap<Core, Map<ByteString, ResultWatch>>();
 
 /** @throws QuorateError `item-failed`, `item-cancelled`, `item-not-found`, `answer-not-kept`, `timeout` */
@@ -39,7 +48,7 @@ export async function resultOf(
   });
   watch.add(waiter);
   try {
-    const { state, result, error } = await deadline.for(outcome);
+    const { state, result, error, stack, errorDetails } = await deadline.for(outcome);
     if (state === undefined)
       throw new QuorateError(
         'item-not-found',
@@ -47,7 +56,8 @@ export async function resultOf(
       );
     if (state === 'failed')
       throw new QuorateError('item-failed', `${subject} failed: ${error}`, {
-        details: { id, error },
+        details: { id, error, ...decodeDetails(errorDetails) },
+        cause: reviveError(error ?? '', stack, errorDetails),
       });
     if (state === 'cancelled') throw new QuorateError('item-cancelled', `${subject} was cancelled`);
     if (result === resultNotKept)
@@ -70,17 +80,50 @@ class ResultWatch {
   readonly #context: QueueContext;
   readonly #waiters = new Set<Waiter>();
   readonly #stopped = new CancelController();
+  readonly #returns: TicketReturns;
+  /** Waiters that have not requested a ticket yet. */
+  #arrivals: Waiter[] = [];
   #following = false;
 
   constructor(context: QueueContext) {
     this.#context = context;
+    this.#returns = new TicketReturns(context);
   }
 
   add(waiter: Waiter): void {
     this.#waiters.add(waiter);
-    // Its item may have finished before the running poll began.
-    if (this.#following)
-      return void this.#supervise(() => this.#check([waiter])).catch(waiter.reject);
+    if (this.#arrivals.push(waiter) > 1) return;
+    void Promise.resolve().then(() => {
+      const arrivals = this.#arrivals;
+      this.#arrivals = [];
+      for (let at = 0; at < arrivals.length; at += ticketsPerCall) {
+        const waiters = arrivals.slice(at, at + ticketsPerCall);
+        this.#supervise(() => this.#admit(waiters)).catch((error: unknown) => {
+          for (const { reject } of waiters) reject(error);
+        });
+      }
+    });
+  }
+
+  async #admit(waiters: readonly Waiter[]): Promise<void> {
+    for (;;) {
+      const rest = waiters.filter((each) => each.ticket === undefined && this.#waiters.has(each));
+      if (rest.length === 0) break;
+      const tickets = await takeTickets(
+        this.#context,
+        rest.map(({ id }) => id),
+      );
+      for (const [at, ticket] of tickets.entries()) {
+        if (this.#waiters.has(rest[at]!)) rest[at]!.ticket = ticket;
+        else this.#returns.add(ticket);
+      }
+    }
+    if (!this.#following) return this.#startFollowing();
+    // Their items may have finished before the running poll began.
+    while ((await this.#check(waiters)) === null);
+  }
+
+  #startFollowing(): void {
     this.#following = true;
     this.#supervise(() => this.#follow()).catch((error: unknown) => {
       this.#following = false;
@@ -91,6 +134,7 @@ class ResultWatch {
   /** Returns whether that was the last waiter, which stops the watch. */
   remove(waiter: Waiter): boolean {
     this.#waiters.delete(waiter);
+    this.#returns.add(waiter.ticket ?? 0);
     if (this.#waiters.size === 0) this.#stopped.fire(undefined);
     return this.#stopped.aborted;
   }
@@ -109,24 +153,42 @@ class ResultWatch {
   async #follow(): Promise<void> {
     const { core, queue } = this.#context;
     while (!this.#stopped.aborted) {
-      const waiters = [...this.#waiters];
+      const waiters = [...this.#waiters].filter(({ ticket }) => ticket !== undefined);
+      const startedMs = core.clock.monotonicMs();
       // -1: a response was cut short, so check again at once.
       let known = Number.POSITIVE_INFINITY;
-      for (let at = 0; at < waiters.length; at += idsPerQuery) {
+      // Even without waiters, the poll needs the total.
+      for (let at = 0; at === 0 || at < waiters.length; at += idsPerQuery) {
         known = Math.min(known, (await this.#check(waiters.slice(at, at + idsPerQuery))) ?? -1);
       }
-      if (known >= 0) await core.executor.poll(whenFinished, { queue, known }, this.#stopped);
+      if (known < 0) continue;
+      const restMs = Math.min(restFactor * (core.clock.monotonicMs() - startedMs), restMsMax);
+      const left = waiters.filter(({ isAnswered }) => !isAnswered).length;
+      // Rest only after a round that settled few waiters. A productive one is worth its cost.
+      if (left > idsPerQuery && left > 0.9 * waiters.length && restMs > 0)
+        await core.client.rest(restMs, this.#stopped);
+      await core.executor.poll(whenFinished, { queue, known }, this.#stopped);
     }
   }
 
-  async #check(waiters: readonly Waiter[]): Promise<number | null> {
+  /** Returns the total of finished items, or null if the response was cut short. */
+  async #check(given: readonly Waiter[]): Promise<number | null> {
     const { core, queue } = this.#context;
+    const waiters = given.filter((each) => !each.isAnswered && this.#waiters.has(each));
+    const tickets = waiters.map(({ ticket = 0 }) => ticket);
     const { value } = await core.executor.run(itemOutcomes, {
       queue,
       ids: waiters.map(({ id }) => id),
+      tickets: tickets.some(Boolean) ? tickets : undefined,
     });
-    const outcomes = new Map(value.outcomes.map((outcome) => [outcome.id, outcome]));
-    for (const { id, resolve } of waiters) if (outcomes.has(id)) resolve(outcomes.get(id)!);
+    const keyOf = ({ id, ticket = 0 }: Waiter | Outcome): string => `${ticket}/${id}`;
+    const outcomes = new Map(value.outcomes.map((outcome) => [keyOf(outcome), outcome]));
+    for (const waiter of waiters) {
+      const outcome = outcomes.get(keyOf(waiter));
+      if (outcome === undefined) continue;
+      waiter.isAnswered = true;
+      waiter.resolve(outcome);
+    }
     return value.finished;
   }
 }

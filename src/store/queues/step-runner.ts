@@ -1,150 +1,172 @@
 /**
- * Durable steps during one attempt. A recorded step returns its stored result. A sleep or wait that has
- * not ended returns a promise that never settles, so suspending triggers no `catch` or `finally`, and
- * the handler's frames are garbage-collected.
+ * Durable steps during one attempt. A recorded step returns its stored result. A call that has to wait
+ * returns a promise that never settles, so suspending triggers no `catch` or `finally`, and the
+ * handler's frames are garbage-collected.
  */
+
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { checkOptions, wrongValue } from '../../base/known-options.ts';
+import { wrongValue } from '../../base/known-options.ts';
+import { warnOnce } from '../../base/warnings.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
-import type { ClaimRef } from '../../primitives/queue/lifecycle.ts';
-import {
-  readSteps,
-  recordStep,
-  type Step,
-  type StepRef,
-  stepResultSizeMax,
-  stepsMax,
-} from '../../primitives/queue/steps.ts';
+import { keyOf, type Step, type StepRef, stepsMax } from '../../primitives/queue/journal.ts';
+import { readSteps } from '../../primitives/queue/steps.ts';
 import { nativeRequired } from '../../primitives/view.ts';
-import { checkNumber, wireDuration } from '../check-number.ts';
+import { wireDuration } from '../check-number.ts';
 import { escaped } from '../key-layout.ts';
-import { jsonText } from '../keys/formats.ts';
-import { type EncodedWrites, WriteBuffer } from '../keys/write-buffer.ts';
-import type { Reply } from '../runtime/calls.ts';
+import type { PushTarget } from '../keys/write-buffer.ts';
 import { after } from '../runtime/deadline.ts';
-import { hasCode, isRejection } from '../runtime/failures.ts';
-import { type LockScope, lockScopes } from '../runtime/lock-scopes.ts';
+import { ownCauseOf } from '../runtime/failures.ts';
+import { lockScopes } from '../runtime/lock-scopes.ts';
 import { checkWork } from '../runtime/task-tracker.ts';
-import { traceStep } from '../tracing.ts';
-import type { StepRun } from './item-run.ts';
-import type { QueueContext } from './queue-context.ts';
+import { reviveFailure } from '../workflows/recorded-failure.ts';
+import { type StepOptions, stepPolicyOf } from '../workflows/step-policy.ts';
+import type { ItemOptions } from './options.ts';
+import { sleepMsOf, timeMsOf, waitMsOf } from './pause-times.ts';
+import { type Contender, RaceTracker, track } from './race-tracker.ts';
+import { type StepCall, StepCalls, type StepHost, type StepWork } from './step-calls.ts';
 
-export interface StepHost {
-  readonly context: QueueContext;
-  readonly id: string;
-  readonly claim: ClaimRef;
-  readonly signal: AbortSignal;
-  /** Whether the signal has fired, without creating it. */
-  readonly aborted: boolean;
-  /** Lock scopes up to this number were opened before the handler started. */
-  readonly scopesBefore: number;
-  /** The store has restarted the visibility timeout. */
-  renewed(): void;
-  /** The claim turned out to be gone. */
-  lose(cancelled: boolean): void;
-  /** The handler can do nothing more in this attempt. Without pending steps it was interrupted. */
-  suspend(pending: readonly StepRef[]): void;
-  /** The handler went on after it was suspended. */
-  resume(lingerMs: number): void;
-}
-
-/** A call of `step`, `sleep` or `waitFor` that has not returned. */
-interface StepCall {
-  readonly ref: StepRef;
-  readonly locks: readonly LockScope[];
-  /** Whether a step's callback was running, which may be the caller. */
-  readonly mayBeNested: boolean;
-  resolve(result: unknown): void;
-}
-
-const keyOf = ({ kind, name, occurrence }: StepRef): string => `${kind}/${occurrence}/${name}`;
 const nestedGraceMs = 30_000;
 const lingerMarginMs = 50;
-/** Of the visibility timeout. */
+/** A fraction of the visibility timeout. */
 const lingerShareMax = 0.8;
+/** Most steps end sooner, and need no concurrent long poll. */
+const listenAfterMs = 20;
 
 export class StepRunner {
+  readonly calls: StepCalls;
   readonly #host: StepHost;
+  readonly #races = new RaceTracker();
   readonly #recorded = new Map<string, Step>();
   readonly #occurrences = new Map<string, number>();
-  /** The names of steps that have not returned yet. */
-  readonly #names = new Set<string>();
-  /** Sleeps and waits that have not ended, and calls that were interrupted. */
+  /** By name: the latest step, until it returns. */
+  readonly #named = new Map<string, Contender>();
+  /** The calls that have no outcome yet. */
+  readonly #open = new Map<Contender, StepCall>();
+  /** Those of them that wait for the store, or were interrupted. */
   readonly #parked = new Set<StepCall>();
   readonly #returning: { readonly step: Step; readonly call: StepCall }[] = [];
+  /** What steps have thrown, with their names. */
+  readonly #thrown = new Map<unknown, string>();
+  readonly #finished = new CancelController();
   #count = 0;
   /** Calls that have neither returned nor been parked. */
   #active = 0;
-  /** Step callbacks that have not settled. */
-  #callbacks = 0;
   #lastOrder = 0;
+  /** All steps that ended up to this order have been read. */
+  #loadedOrder = 0;
+  /** The previous run crashed, and the handler has not got past what it had recorded. */
+  #followsCrash = false;
   /** Whether other calls were open when the last one returned, as in a race. */
   #overlapped = false;
   #lingerMs = 0;
   #cancelTimer: Cancel | undefined;
   /** After a suspension: since when the handler has been idle. */
   #idleSinceMs: number | undefined;
+  #listening = false;
   #interrupted = false;
   #closed = false;
   #onIdle: (() => void) | undefined;
 
   constructor(host: StepHost) {
     this.#host = host;
+    this.calls = new StepCalls(host, () => this.#listen());
   }
 
-  /** Reads the item's journal. */
+  /** Reads what is new in the item's journal. */
   async load(): Promise<void> {
     const { context, claim } = this.#host;
-    const { steps = [], lingerMs = 0 } =
-      (await this.#request('load the steps of a queue item', () =>
-        context.core.executor.run(readSteps, { queue: context.queue, claim }),
-      )) ?? {};
-    for (const step of steps) this.#recorded.set(keyOf(step), step);
+    const { core, queue, isWorkflow } = context;
+    const after = isWorkflow || this.#hasWorkflows ? this.#loadedOrder : undefined;
+    const reply = await this.calls.request('load the steps of a queue item', () =>
+      core.executor.run(readSteps, { queue, claim, after }),
+    );
+    const { steps = [], lingerMs = 0, ended = 0, hasCrashed = false } = reply?.value ?? {};
+    for (const step of steps) {
+      if (step.superseded || this.#recorded.get(keyOf(step))?.order === undefined)
+        this.#recorded.set(keyOf(step), step);
+    }
+    if (this.#occurrences.size === 0) this.#followsCrash = hasCrashed;
     this.#count = Math.max(this.#count, steps.length);
+    this.#loadedOrder = Math.max(this.#loadedOrder, ended);
     this.#lingerMs = lingerMs;
   }
 
-  async step(name: string, work: (step: StepRun) => unknown): Promise<unknown> {
-    checkWork(work);
-    if (this.#names.has(name)) {
-      throw new QuorateError(
-        'invalid-name',
-        `step "${name}" is already running: give parallel steps distinct names`,
-      );
-    }
-    this.#names.add(name);
-    try {
-      return await this.#perform('step', name, (ref) =>
-        traceStep(ref, () => this.#execute(ref, work)),
-      );
-    } finally {
-      this.#names.delete(name);
-    }
+  step(name: string, work: StepWork, options?: StepOptions): Promise<unknown> {
+    return this.#perform('step', name, true, () => {
+      const { context, policy: defaults } = this.#host;
+      checkWork(work);
+      if (context.isWorkflow) {
+        const policy = stepPolicyOf(
+          { ...defaults, timeoutMs: context.stepTimeoutMs },
+          options,
+          context.core.isStrict,
+        );
+        const isSuspect = this.#followsCrash;
+        return ({ ref, subject }) => {
+          const isKnown = this.#recorded.has(keyOf(ref));
+          return this.calls.attempt(subject, work, policy, { isKnown, isSuspect });
+        };
+      }
+      if (options !== undefined && context.core.isStrict)
+        throw wrongValue(
+          'options',
+          options,
+          'omitted: only the steps of store.workflow() have any',
+        );
+      if (options !== undefined) this.#warn('passes options to run.step(), which are ignored');
+      return ({ subject }) => this.calls.runOnce(subject, work);
+    });
   }
 
-  async sleep(name: string, durationMs: number): Promise<void> {
-    if (typeof durationMs !== 'number' || Number.isNaN(durationMs))
-      throw wrongValue('durationMs', durationMs, 'a number');
-    // "Until a date" is negative when the handler runs again after that date.
-    await this.#perform('sleep', name, (ref) =>
-      this.#record(ref, wireDuration(Math.max(0, durationMs))),
-    );
+  sleep(name: string, durationMs: number): Promise<unknown> {
+    return this.#pause('sleep', name, () => sleepMsOf(durationMs));
   }
 
-  async waitFor(name: string, options: { readonly timeoutMs?: number } = {}): Promise<unknown> {
-    checkOptions(options, { timeoutMs: true });
-    const { timeoutMs } = options;
-    checkNumber('timeoutMs', timeoutMs, { min: Number.NEGATIVE_INFINITY });
-    const durationMs = timeoutMs === undefined ? undefined : wireDuration(Math.max(0, timeoutMs));
-    return this.#perform('wait', name, (ref) => this.#record(ref, durationMs));
+  sleepUntil(name: string, date: Date | string | number): Promise<unknown> {
+    const { clock } = this.#host.context.core;
+    return this.#pause('sleep', name, () => sleepMsOf(timeMsOf(date) - clock.wallMs()));
   }
 
-  /** The handler has settled. Resolves when the running steps are recorded or have failed. */
-  close(): Promise<void> {
+  waitFor(name: string, options: { readonly timeoutMs?: number } = {}): Promise<unknown> {
+    return this.#pause('wait', name, () => waitMsOf(options, this.#host.context.core.isStrict));
+  }
+
+  invoke(
+    name: string,
+    queue: PushTarget<unknown>,
+    value: unknown,
+    options: ItemOptions = {},
+  ): Promise<unknown> {
+    return this.#perform('step', name, false, () => {
+      if (typeof queue?.prepare !== 'function')
+        throw wrongValue('queue', queue, 'the result of store.queue() or store.workflow()');
+      const { ifExists } = options ?? {};
+      if (ifExists)
+        throw wrongValue('ifExists', ifExists, 'left out: invoke() waits for a known id');
+      return ({ subject }) => this.calls.invoke(subject, () => queue.prepare(value, options));
+    });
+  }
+
+  /** The step that threw this error or its cause, if any. */
+  failedStep(error: unknown): string | undefined {
+    let inner = error;
+    for (let depth = 0; depth < 8 && !this.#thrown.has(inner); depth++)
+      inner = ownCauseOf(inner) ?? inner;
+    return this.#thrown.get(inner);
+  }
+
+  /**
+   * The handler has settled. Resolves when no step is running: those of a handler that returned are
+   * aborted, and those of one that threw may finish, so that the next attempt need not repeat them.
+   * The loser of a race does not delay a final failure.
+   */
+  close(outcome: 'returned' | 'threw' | 'failed'): Promise<void> {
     // Without a race, it was a timeout or a signal around the whole handler that settled it.
     if (this.#overlapped) this.#resume();
     this.#closed = true;
+    if (outcome === 'returned') this.calls.abandon();
+    if (outcome === 'failed') this.calls.dismiss(this.#losers());
     return new Promise((resolve) => {
       this.#onIdle = resolve;
       this.#check();
@@ -153,18 +175,72 @@ export class StepRunner {
 
   /** The run's signal has fired. */
   interrupt(): void {
+    this.calls.interrupt();
     this.#interrupted ||= this.#lingerMs > 0;
     this.#check();
   }
 
+  progressed(): void {
+    this.calls.progressed();
+    if (this.#active > 0 && !this.#host.aborted) this.#check();
+  }
+
+  get #hasWorkflows(): boolean {
+    return this.#host.context.core.executor.cluster.has('workflows');
+  }
+
+  /** @param prepare validates the call's arguments */
   #perform(
     kind: StepRef['kind'],
     name: string,
-    start: (ref: StepRef) => Promise<Step | undefined>,
+    isExclusive: boolean,
+    prepare: () => StepCall['start'],
   ): Promise<unknown> {
     const host = this.#host;
+    let ref: StepRef;
+    let start: StepCall['start'];
+    try {
+      start = prepare();
+      ref = this.#nextRef(kind, name, isExclusive);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+    if (this.#thrown.size > 0 && !host.context.isWorkflow && !this.#closed)
+      this.#warn('went on after a step threw. That step is not recorded, and runs again on resume');
+    this.#resume();
+    this.#cancelTimer?.();
+    this.#active++;
+    const contender = this.#races.begin(ref);
+    if (isExclusive) this.#named.set(name, contender);
+    const promise = new Promise((resolve, reject) => {
+      const call: StepCall = {
+        ref,
+        contender,
+        subject: { step: ref, caught: this.#races.caught },
+        locks: lockScopes.enclosing(host.scopesBefore),
+        mayBeNested: this.calls.isBusy,
+        start,
+        resolve,
+        reject,
+      };
+      this.#open.set(contender, call);
+      this.#advance(call);
+    });
+    // A recorded failure can come before the handler awaits the step, and must not end the process.
+    if (host.context.isWorkflow || this.#recorded.get(keyOf(ref))?.failure) promise.catch(() => {});
+    return track(promise, contender);
+  }
+
+  #nextRef(kind: StepRef['kind'], name: string, isExclusive: boolean): StepRef {
+    const twin = isExclusive ? this.#named.get(name) : undefined;
+    if (twin !== undefined && twin.returnedAt === undefined && !this.#races.hasLost(twin)) {
+      throw new QuorateError(
+        'invalid-name',
+        `step "${name}" is already running: give parallel steps distinct names`,
+      );
+    }
     const counter = `${kind}/${escaped(name)}`;
-    if (!host.context.core.executor.cluster.isNative) throw nativeRequired('durable steps');
+    if (!this.#host.context.core.executor.cluster.isNative) throw nativeRequired('durable steps');
     const ref = { kind, name, occurrence: this.#occurrences.get(counter) ?? 0 };
     this.#occurrences.set(counter, ref.occurrence + 1);
     if (!this.#recorded.has(keyOf(ref)) && ++this.#count > stepsMax) {
@@ -173,122 +249,140 @@ export class StepRunner {
         `step "${name}" exceeds the maximum of ${stepsMax} steps in one item: continue in a new item`,
       );
     }
-    this.#resume();
-    this.#cancelTimer?.();
-    this.#active++;
-    return new Promise((resolve, reject) => {
-      const locks = lockScopes.enclosing(host.scopesBefore);
-      const call = { ref, locks, mayBeNested: this.#callbacks > 0, resolve };
-      this.#advance(call, start).catch((error: unknown) => {
-        reject(error);
-        this.#returned();
-      });
+    return ref;
+  }
+
+  #warn(what: string): void {
+    const { name, core } = this.#host.context;
+    const text = `a handler of queue "${name}" ${what}: use store.workflow(), which retries each step and records its failure`;
+    warnOnce(text, core.logger);
+  }
+
+  #pause(kind: 'sleep' | 'wait', name: string, read: () => number | undefined): Promise<unknown> {
+    return this.#perform(kind, name, false, () => {
+      const durationMs = read();
+      return ({ subject, supersedes }) =>
+        this.calls.pause(subject, durationMs, supersedes?.length ? supersedes : undefined);
     });
   }
 
-  async #advance(
-    call: StepCall,
-    start: (ref: StepRef) => Promise<Step | undefined>,
-  ): Promise<void> {
-    const known = this.#recorded.get(keyOf(call.ref));
-    if (known?.order !== undefined && !this.#closed) return this.#deliver(call, known);
+  /** The call must be counted as active. */
+  #advance(call: StepCall): void {
+    this.#proceed(call).catch((error: unknown) => {
+      if (!this.#open.delete(call.contender)) return;
+      if (call.ref.kind === 'step') this.#thrown.set(error, call.ref.name);
+      call.reject(error);
+      this.#races.end(call.contender);
+      this.#returned();
+    });
+  }
+
+  async #proceed(call: StepCall): Promise<void> {
+    const key = keyOf(call.ref);
+    const wasClosed = this.#closed;
+    if (call.ref.kind !== 'step') {
+      // What a wait supersedes depends on the calls that begin with it. Sleeps keep their place among them.
+      await undefined;
+      if (call.ref.kind === 'wait') call.supersedes ??= this.#supersede(call);
+      if (!this.#open.has(call.contender)) return;
+    }
+    const known = this.#recorded.get(key);
+    if (known?.order !== undefined && !wasClosed) return this.#deliver(call, known);
+    if (known?.superseded) return this.#park(call);
     // Throwing here would run the handler's compensation code for a mere shutdown.
-    const step = this.#closed || this.#host.aborted ? undefined : await start(call.ref);
+    const isInterrupted = wasClosed || this.#host.aborted;
+    const pending = call.supersedes?.length ? undefined : this.calls.stillPending(known);
+    const step = isInterrupted ? undefined : (pending ?? (await call.start(call)));
+    if (!this.#open.has(call.contender)) return;
+    this.#interrupted ||= step === undefined && !this.calls.isDismissed(call.ref);
     if (step?.order === undefined) {
-      this.#interrupted ||= step === undefined;
-      this.#parked.add(call);
-      this.#active--;
-      return this.#check();
+      if (step?.kind === 'step') this.#recorded.set(key, step);
+      call.listens = step?.kind === 'wait' || step?.child !== undefined;
+      return this.#park(call, step?.dueInMs);
     }
-    // A sleep or wait may have ended while this step ran. It returns first, as it will in a replay.
-    if (this.#parked.size > 0 && step.order > this.#lastOrder + 1) await this.load();
-    for (const parked of this.#parked) {
-      const earlier = this.#recorded.get(keyOf(parked.ref));
-      if (earlier?.order === undefined || earlier.order > step.order) continue;
-      this.#parked.delete(parked);
-      this.#active++;
-      this.#deliver(parked, earlier);
-    }
+    // Other calls may have ended while this one ran. They return first, as they will in a replay.
+    const isNext = step.order <= this.#lastOrder + 1;
+    if (this.#parked.size > 0 && !isNext) await this.#catchUp();
     this.#deliver(call, step);
   }
 
-  async #execute(ref: StepRef, work: (step: StepRun) => unknown): Promise<Step | undefined> {
-    const host = this.#host;
-    const { core } = host.context;
-    const buffer = new WriteBuffer(core);
-    const startedMs = core.clock.monotonicMs();
-    let value: unknown;
-    this.#callbacks++;
-    try {
-      value = await work({
-        id: `${escaped(host.context.name)}/${escaped(host.id)}/${escaped(ref.name)}/${ref.occurrence}`,
-        get signal() {
-          return host.signal;
-        },
-        writes: buffer.root(),
+  #supersede({ contender }: StepCall): number[] {
+    const { isWorkflow } = this.#host.context;
+    if (!isWorkflow && !this.#hasWorkflows) return [];
+    return this.#races.supersededBy(contender, isWorkflow).flatMap((earlier) => {
+      const call =
+        this.#open.get(earlier) ??
+        this.#returning.find((each) => each.call.contender === earlier)?.call;
+      if (call !== undefined) call.isSuperseded = true;
+      return this.#recorded.get(keyOf(earlier.ref))?.superseded ? [] : earlier.ref.occurrence;
+    });
+  }
+
+  /**
+   * A call that becomes due while the run is active for another reason must not wait for a
+   * suspension.
+   */
+  #park(call: StepCall, dueInMs?: number): void {
+    this.#parked.add(call);
+    this.#active--;
+    if (dueInMs !== undefined && !this.#closed) {
+      call.cancelWake = after(this.#host.context.core.clock, Math.max(1, dueInMs), () => {
+        if (this.#closed || this.#host.aborted || call.isSuperseded) return;
+        this.#unpark(call);
+        this.#advance(call);
       });
-    } catch (err) {
-      if (!host.aborted) throw err;
-      core.logger.info(
-        { err, queue: host.context.name, id: host.id, step: ref.name },
-        'a step was interrupted',
-      );
-      return undefined;
-    } finally {
-      this.#callbacks--;
     }
-    const result = value === undefined ? undefined : resultText(ref, value);
-    if (result !== undefined && result.length > stepResultSizeMax) {
-      throw new QuorateError(
-        'step-limit',
-        `the result of step "${ref.name}" has ${result.length} characters of JSON, and the limit is ${stepResultSizeMax}: store it under a key and return the key`,
-      );
-    }
-    const writes = buffer.size === 0 ? undefined : await buffer.encode();
-    const step = await this.#record(
-      ref,
-      wireDuration(core.clock.monotonicMs() - startedMs),
-      result,
-      writes,
-    );
-    return step && { ...step, result };
+    if (call.listens) this.#listen();
+    this.#check();
   }
 
-  /** Resolves to undefined if the claim has ended. */
-  async #record(
-    step: StepRef,
-    durationMs: number | undefined,
-    result?: string,
-    writes?: EncodedWrites,
-  ): Promise<Step | undefined> {
-    const { context, claim } = this.#host;
-    const { core, queue } = context;
-    const args = { queue, claim, step, durationMs, result, changes: writes?.changes };
-    const recorded = await this.#request('record a step', () =>
-      core.executor.run(recordStep, args, {}, writes?.blobs),
-    );
-    this.#host.renewed();
-    return recorded;
+  #unpark(call: StepCall): void {
+    if (!this.#parked.delete(call)) return;
+    call.cancelWake?.();
+    this.#cancelTimer?.();
+    this.#active++;
   }
 
-  /** Retries through outages. Resolves to undefined if the claim has ended. */
-  async #request<Value>(
-    action: string,
-    send: () => Promise<Reply<Value>>,
-  ): Promise<Value | undefined> {
-    const { context, id } = this.#host;
-    const task = { action, fields: { queue: context.name, id }, isFinal: isRejection };
-    try {
-      return (await context.core.client.supervise(task, send)).value;
-    } catch (error) {
-      if (!hasCode(error, 'lock-lost') && !hasCode(error, 'closing')) throw error;
-      this.#host.lose(error.details.cancelled === true);
-      return undefined;
+  /** While a step's callback keeps the run from suspending, watches for events and children. */
+  #listen(): void {
+    const isNeeded = (): boolean =>
+      this.calls.isBusy &&
+      !this.#closed &&
+      !this.#host.aborted &&
+      this.#parked.size > 0 &&
+      [...this.#parked].some(({ listens, isSuperseded }) => listens && !isSuperseded);
+    if (this.#listening || !isNeeded() || !this.#hasWorkflows) return;
+    const { core, name } = this.#host.context;
+    const { id } = this.#host;
+    const follow = async (): Promise<void> => {
+      await core.client.rest(listenAfterMs, this.#finished);
+      while (isNeeded()) {
+        const reply = await this.calls.whenEnded(this.#loadedOrder, this.#finished);
+        if (reply === undefined) break;
+        if (reply.value !== null && !this.#closed) await this.#catchUp();
+      }
+      this.#listening = false;
+    };
+    this.#listening = true;
+    follow().catch((err: unknown) =>
+      core.logger.warn({ err, queue: name, id }, 'events now reach this run only between steps'),
+    );
+  }
+
+  /** Returns the calls that have ended in the store. */
+  async #catchUp(): Promise<void> {
+    await this.load();
+    if (this.#finished.aborted) return;
+    for (const call of [...this.#open.values()]) {
+      const step = this.#recorded.get(keyOf(call.ref));
+      if (step?.order !== undefined) this.#deliver(call, step);
     }
   }
 
   /** Returns calls one per turn, in the order in which they ended, so races keep their winner. */
   #deliver(call: StepCall, step: Step): void {
+    if (!this.#open.delete(call.contender)) return;
+    this.#unpark(call);
     this.#lastOrder = Math.max(this.#lastOrder, step.order!);
     if (this.#returning.push({ step, call }) > 1) return;
     // A new step that ran alone has nothing to be ordered with.
@@ -298,10 +392,21 @@ export class StepRunner {
 
   #returnNext(): void {
     const { call, step } = this.#returning.sort((a, b) => b.step.order! - a.step.order!).pop()!;
-    call.resolve(step.result === undefined ? undefined : JSON.parse(step.result));
+    if (!call.isSuperseded) this.#settle(call, step);
     if (this.#returning.length > 0)
       this.#host.context.core.clock.endOfTurn(() => this.#returnNext());
     this.#returned();
+  }
+
+  #settle(call: StepCall, { name, order = 0, result, failure }: Step): void {
+    this.#followsCrash &&= order <= this.#loadedOrder;
+    if (failure === undefined) call.resolve(result === undefined ? undefined : JSON.parse(result));
+    else {
+      const error = reviveFailure(failure);
+      this.#thrown.set(error, name);
+      call.reject(error);
+    }
+    this.#races.end(call.contender, failure === undefined ? undefined : order);
   }
 
   #returned(): void {
@@ -312,7 +417,7 @@ export class StepRunner {
   /** Suspends the run once nothing but parked calls is left. */
   #check(): void {
     this.#cancelTimer?.();
-    if (this.#active > 0) return this.#watchNested();
+    if (this.#active > 0) return this.#host.aborted ? this.#watchNested() : this.#watchLosers();
     if (this.#closed) return this.#finish();
     if (this.#parked.size === 0) return;
     const { clock } = this.#host.context.core;
@@ -329,13 +434,29 @@ export class StepRunner {
     else this.#cancelTimer = after(clock, this.#lingerMs, suspend);
   }
 
+  #losers(): StepRef[] {
+    return [...this.#open.values()]
+      .filter((call) => !this.#parked.has(call) && this.#races.hasLostRace(call.contender))
+      .map(({ ref }) => ref);
+  }
+
+  /** A plain queue's step has no timeout, so one that lost a race and hangs would time out the item. */
+  #watchLosers(): void {
+    const { isWorkflow, core, policy } = this.#host.context;
+    if (isWorkflow || (this.#parked.size === 0 && !this.#closed)) return;
+    this.#cancelTimer = after(core.clock, lingerShareMax * policy.visibilityMs, () => {
+      const losers = this.#losers();
+      if (losers.length === this.#active) this.calls.dismiss(losers);
+    });
+  }
+
   /**
    * A step that awaits a parked call would keep its worker slot forever. It looks like a slow parallel
    * step, so it gets some time after the signal before the run is abandoned.
    */
   #watchNested(): void {
-    const { aborted, context } = this.#host;
-    if (!aborted || ![...this.#parked].some(({ mayBeNested }) => mayBeNested)) return;
+    const { context } = this.#host;
+    if (![...this.#parked].some(({ mayBeNested }) => mayBeNested)) return;
     const { client, logger } = context.core;
     const cancelled = new CancelController();
     this.#cancelTimer = () => cancelled.fire(undefined);
@@ -352,13 +473,16 @@ export class StepRunner {
   }
 
   #finish(): void {
-    for (const { locks } of this.#parked)
+    this.#finished.fire(undefined);
+    for (const { locks, cancelWake } of this.#parked) {
+      cancelWake?.();
       for (const lock of locks) lock.abandon(() => this.#resume());
+    }
     this.#parked.clear();
     this.#onIdle?.();
   }
 
-  /** Asks for another run if the handler turns out to have been suspended too early. */
+  /** Requests another run if the handler turns out to have been suspended too early. */
   #resume(): void {
     if (this.#idleSinceMs === undefined) return;
     const { core, policy } = this.#host.context;
@@ -366,15 +490,5 @@ export class StepRunner {
     const wantedMs = Math.min(2 * neededMs, lingerShareMax * policy.visibilityMs);
     this.#idleSinceMs = undefined;
     this.#host.resume(wireDuration(Math.max(neededMs, wantedMs)));
-  }
-}
-
-/** Fails the item for good, because a retry would repeat the step's side effect and fail again. */
-function resultText({ name }: StepRef, value: unknown): string {
-  try {
-    return jsonText(value);
-  } catch (cause) {
-    const text = `the result of step "${name}" is not JSON: return only the fields that you need (${Object(cause).message})`;
-    throw new QuorateError('step-limit', text, { cause });
   }
 }

@@ -2,8 +2,15 @@
  * A worker claims as many items as it has free slots, in one command. On a native backend that command
  * shares a log entry with the completions that freed the slots. An idle worker writes nothing.
  */
-import { type CancelController, whenFired } from '../../base/cancel-signal.ts';
-import { type Claimed, claimItems, whenReady } from '../../primitives/queue/work.ts';
+
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
+import { isolations } from '../../primitives/queue/lifecycle.ts';
+import {
+  type Claimed,
+  claimItems,
+  whenReady,
+  whenRegularReady,
+} from '../../primitives/queue/work.ts';
 import { nameOfWire } from '../key-layout.ts';
 import type { Reply } from '../runtime/calls.ts';
 import type { Session } from '../runtime/session.ts';
@@ -11,26 +18,38 @@ import { CancelWatch } from './cancel-watch.ts';
 import { type AttemptOwner, ItemAttempt, type ItemHandler } from './item-attempt.ts';
 import { KeyScan } from './key-scan.ts';
 import type { QueueContext } from './queue-context.ts';
+import type { WorkerSignals } from './worker-signals.ts';
+
+export interface WorkerOptions extends WorkerSignals {
+  readonly concurrency: number;
+  readonly abandonAfterMs: number;
+}
 
 const claimMax = 256;
 /** How often a busy worker checks whether another one has taken the item that must run alone. */
 const isolationPollMs = 250;
+/** While suspects wait, how often an idle worker checks whether it is its turn. */
+const turnPollMs = 2_000;
+const featureCheckMs = 10_000;
 
 export class Worker implements AttemptOwner {
   readonly context: QueueContext;
   readonly handler: ItemHandler<unknown>;
+  readonly abandonAfterMs: number;
   readonly #concurrency: number;
+  readonly #quit: CancelController;
   readonly #stop: CancelController;
   /** Attempts whose outcome has not committed. */
   readonly #attempts = new Set<ItemAttempt>();
   readonly #cancels: CancelWatch;
   readonly #scan: KeyScan;
-  /** Handlers that have not settled, even if their attempt has timed out. */
+  /** Handlers that have not settled or been abandoned, even if their attempt has timed out. */
   #handlers = 0;
-  /** The isolation of the running item, or 0. */
-  #isolation = 0;
+  /** The isolation of the running item. */
+  #isolation: number = isolations.none;
   /** The isolation that the queue's next item needs. */
-  #needed = 0;
+  #needed: number = isolations.none;
+  #featureCheckAtMs: number;
   #session: Session | undefined;
   #unlistenSession = (): void => {};
   #onChange: (() => void) | undefined;
@@ -38,37 +57,44 @@ export class Worker implements AttemptOwner {
   constructor(
     context: QueueContext,
     handler: ItemHandler<unknown>,
-    concurrency: number,
-    stop: CancelController,
+    { concurrency, abandonAfterMs, quit, stop }: WorkerOptions,
   ) {
     this.context = context;
     this.handler = handler;
     this.#concurrency = concurrency;
+    this.abandonAfterMs = abandonAfterMs;
+    this.#featureCheckAtMs = context.core.clock.monotonicMs() + featureCheckMs;
+    this.#quit = quit;
     this.#stop = stop;
     this.#cancels = new CancelWatch(context, this.#attempts, stop);
-    this.#scan = new KeyScan(context, stop);
+    this.#scan = new KeyScan(context, quit);
+  }
+
+  get quitting(): boolean {
+    return this.#quit.aborted;
   }
 
   get stopping(): boolean {
     return this.#stop.aborted;
   }
 
-  /** Resolves after the stop signal, once every attempt is reported. */
+  /** Resolves after the quit signal, once every attempt is reported. */
   async run(): Promise<void> {
     const { core, name } = this.context;
     whenFired([this.#stop], (reason) => {
       for (const attempt of this.#attempts) if (attempt.undecided) attempt.abort(reason);
       this.#changed();
     });
+    whenFired([this.#quit], () => this.#changed());
     const unregister = core.tasks.onGraceEnd(() =>
       Promise.all([...this.#attempts].map((attempt) => attempt.handBack())),
     );
-    const task = { action: 'claim queue items', fields: { queue: name }, signal: this.#stop };
-    while (!this.stopping) {
+    const task = { action: 'claim queue items', fields: { queue: name }, signal: this.#quit };
+    while (!this.#quit.aborted) {
       if (this.#freeSlots() > 0) await core.client.persist(task, () => this.#round());
       else await this.#nextChange();
     }
-    // During an outage the reports go on in the background.
+    // During an outage the reports continue in the background.
     const isBusy = ({ undecided, session }: ItemAttempt): boolean => undecided || session.alive;
     while ([...this.#attempts].some(isBusy)) await this.#nextChange();
     unregister();
@@ -82,13 +108,13 @@ export class Worker implements AttemptOwner {
 
   reported(attempt: ItemAttempt): void {
     this.#attempts.delete(attempt);
-    if (this.#isolation === 2) this.context.core.quarantine.taken = false;
-    this.#isolation = 0;
+    if (this.#isolation === isolations.process) this.context.core.quarantine.taken = false;
+    this.#isolation = isolations.none;
     this.#changed();
   }
 
   #freeSlots(): number {
-    if (this.#isolation > 0) return 0;
+    if (this.#isolation > isolations.none) return 0;
     // Native commands apply in order, so a claim may follow completions that have not committed yet.
     const claimsMax = this.#concurrency * (this.context.core.executor.cluster.isNative ? 2 : 1);
     return Math.min(this.#concurrency - this.#handlers, claimsMax - this.#attempts.size, claimMax);
@@ -98,29 +124,72 @@ export class Worker implements AttemptOwner {
     const { core, queue } = this.context;
     const session =
       core.sessions.live ??
-      (await core.client.retry({ signal: this.#stop }, () => core.sessions.current()));
-    if (this.stopping || this.#freeSlots() <= 0) return;
+      (await core.client.retry({ signal: this.#quit }, () => core.sessions.current()));
+    if (this.#mayLackFeatures()) await this.#checkFeatures();
+    if (this.#quit.aborted || this.#freeSlots() <= 0) return;
     const offered = this.#offer();
-    if (offered === 2) core.quarantine.taken = true;
+    if (offered === isolations.process) core.quarantine.taken = true;
     let reply: Reply<Claimed>;
     try {
       reply = await this.#claim(session, offered);
       this.#start(session, reply);
     } finally {
-      if (offered === 2 && this.#isolation < 2) core.quarantine.taken = false;
+      if (offered === isolations.process && this.#isolation < isolations.process)
+        core.quarantine.taken = false;
     }
-    const { grants, isolation, drained } = reply.value;
-    this.#needed = grants.length === 0 ? isolation : 0;
-    if (this.#needed > this.#offer()) await this.#nextChange(isolationPollMs);
+    const { grants, isolation, drained, suspects, heldBack } = reply.value;
+    this.#needed = grants.length === 0 ? (suspects ?? isolation) : isolations.none;
+    if (suspects !== undefined && drained) {
+      const offersMore = offered < this.#needed && this.#needed <= this.#offer();
+      if (!offersMore) await this.#nextTurn(heldBack === true);
+    } else if (suspects !== undefined && isolation === isolations.none) return;
+    else if (this.#needed > this.#offer()) await this.#nextChange(isolationPollMs);
     else if (drained && reply.value.cancelled === undefined) await this.#scan.whenReady(reply);
     else if (drained)
-      while ((await core.executor.poll(whenReady, queue, this.#stop)).value === null);
+      while ((await core.executor.poll(whenReady, queue, this.#quit)).value === null);
+  }
+
+  #takesTurns(): boolean {
+    const { cluster } = this.context.core.executor;
+    return cluster.isNative && cluster.has('queue-controls');
+  }
+
+  /** A new store knows nothing yet, and one that started during an upgrade must learn of its end. */
+  #mayLackFeatures(): boolean {
+    const { clock, executor } = this.context.core;
+    if (!executor.cluster.isNative) return executor.cluster.mode === undefined;
+    return !this.#takesTurns() && clock.monotonicMs() >= this.#featureCheckAtMs;
+  }
+
+  async #checkFeatures(): Promise<void> {
+    const { client, clock, executor } = this.context.core;
+    await client.retry({ signal: this.#quit }, (limits) => executor.cluster.check(limits));
+    this.#featureCheckAtMs = clock.monotonicMs() + featureCheckMs;
+  }
+
+  /** Waits until a claim may get something, while suspects are waiting. */
+  async #nextTurn(isHeldBack: boolean): Promise<void> {
+    const { core, queue } = this.context;
+    if (this.#quit.aborted) return;
+    if (isHeldBack) return this.#nextChange(isolationPollMs);
+    const ended = new CancelController();
+    try {
+      await Promise.race([
+        this.#nextChange(turnPollMs),
+        core.executor.poll(whenRegularReady, queue, ended),
+      ]);
+    } finally {
+      ended.fire(undefined);
+      this.#changed();
+    }
   }
 
   /** The isolation that this worker can provide now. */
   #offer(): number {
-    if (this.#attempts.size > 0) return 0;
-    return this.#needed === 2 && !this.context.core.quarantine.taken ? 2 : 1;
+    if (this.#attempts.size > 0) return isolations.none;
+    return this.#needed === isolations.process && !this.context.core.quarantine.taken
+      ? isolations.process
+      : isolations.worker;
   }
 
   /** A claim has no timeout: items granted to a caller that stopped waiting would be stuck. */
@@ -134,6 +203,7 @@ export class Worker implements AttemptOwner {
       max: this.#freeSlots(),
       policy,
       isolation,
+      takesTurns: this.#takesTurns() || undefined,
       fromMs,
     };
     try {
@@ -172,7 +242,7 @@ export class Worker implements AttemptOwner {
       started.push(attempt);
       this.#handlers++;
       this.#isolation = value.isolation;
-      if (value.isolation > 0) {
+      if (value.isolation > isolations.none) {
         core.logger.warn(
           { queue: name, id: attempt.id, attempt: details.attempt },
           'a queue item was running when its worker died; retrying it alone',

@@ -1,27 +1,41 @@
 /**
- * Sends calls to a native backend in batches, one batch at a time. Calls therefore apply in the order
- * in which they were made, and a batch's sequence number is enough to make its retries harmless.
+ * Sends calls to a native backend in batches. Calls apply in the order in which they were made, and a
+ * batch's sequence number makes its retries harmless.
+ *
+ * Under light load, a batch is sent while earlier ones are in flight. Members apply such a pipelined
+ * batch only directly after all of its predecessor. So if a batch is cut short or certainly not
+ * applied, none after it can ever apply, and their calls return to the queue. A batch that may have
+ * been applied is repeated unchanged. Outcomes are handled in order, and pipelining resumes once
+ * nothing is in flight.
  */
+
 import { QuorateError } from '../../base/errors.ts';
+import type { Feature } from '../../base/features.ts';
+import { stringifyJson } from '../../base/json.ts';
 import {
   batchCallsMax,
+  batchesInFlightMax,
   decodeMessage,
   encodeMessage,
+  errorOf,
   isWireError,
   messageKinds,
   type Response,
   sameCall,
   tooLarge,
 } from '../../primitives/native/protocol.ts';
+import { claimItems } from '../../primitives/queue/work.ts';
+import type { Shape } from '../../primitives/shape.ts';
 import type { Call, PendingCalls } from './calls.ts';
-import { isTransient, mayBeApplied } from './failures.ts';
+import type { ClusterMode } from './cluster-mode.ts';
+import { hasCode, isTransient, mayBeApplied } from './failures.ts';
 import type { RetryingClient } from './retrying-client.ts';
 
 export interface BatcherInit {
   readonly client: RetryingClient;
   readonly pending: PendingCalls;
   /** What the client knows about the cluster. */
-  readonly cluster: { nowMs: number; requestBytesMax: number };
+  readonly cluster: ClusterMode;
   /** Takes back calls because the cluster is not native any more. */
   fallBack(calls: readonly Call[]): void;
 }
@@ -29,9 +43,29 @@ export interface BatcherInit {
 interface Batch {
   readonly calls: Call[];
   readonly request: Uint8Array;
+  readonly isPipelined: boolean;
+  /** Whether a failed attempt may have been applied, or may still be. */
+  isUnsure: boolean;
+  isAnswered: boolean;
+  /** The outcome of the current attempt. Undefined until the next one starts. */
+  attempt: Promise<Outcome> | undefined;
 }
 
+interface Received {
+  readonly header: Response;
+  readonly blobs: readonly Uint8Array[];
+}
+
+type Outcome = Received | { readonly header: undefined; readonly error: unknown };
+
+/**
+ * With this many pending calls, or in a closed loop, a store waits for each batch before it sends the
+ * next. A batch costs more than the calls in it, so small ones would lower the throughput.
+ */
+export const busyCallsMin = 12;
 const batchBytesMax = 512 * 1024;
+/** Members without `store-guards` do not bound a response, and each claim can return megabytes. */
+const unguardedClaimsMax = 8;
 const attemptMsMax = 7_000;
 const noBlobs: readonly Uint8Array[] = [];
 
@@ -43,6 +77,14 @@ export class Batcher {
   #queue: Call[] = [];
   #taken = 0;
   #running = false;
+  /** The unacknowledged batches, with consecutive sequence numbers. */
+  readonly #window: Batch[] = [];
+  #hasFailed = false;
+  #isPipeliningDue = false;
+  /** The number of pending calls at recent responses, decaying. */
+  #load = 0;
+  /** Halved while members reject batches as too large, until the call at fault is alone. */
+  #callsMax = batchCallsMax;
 
   constructor(init: BatcherInit, kind: 'commands' | 'queries') {
     const { random } = init.client.backend;
@@ -53,51 +95,193 @@ export class Batcher {
 
   add(call: Call): void {
     this.#queue.push(call);
-    if (!this.#running) void this.#run();
+    if (this.#running) this.#pipelineSoon();
+    else void this.#run();
   }
 
   async #run(): Promise<void> {
-    const { client, pending } = this.#init;
+    const { client } = this.#init;
+    const window = this.#window;
     this.#running = true;
-    // A batch that may have been applied is repeated unchanged. Any other is rebuilt from live calls.
-    let unsure: Batch | undefined;
-    for (let failures = 0; unsure !== undefined || this.#queue.length > 0; ) {
-      await new Promise<void>((resolve) => {
-        client.clock.endOfTurn(resolve);
-        client.backend.expectRequest?.();
-      });
-      while (this.#writes && client.held !== undefined) await client.held;
-      if (unsure?.calls.every(({ settled }) => settled)) unsure = undefined;
-      const batch: Batch | undefined = unsure ?? this.#take();
-      if (batch === undefined) continue;
-      const wasUnsure: boolean = unsure !== undefined;
-      unsure = undefined;
-      for (const call of batch.calls) call.maybeApplied = this.#writes;
-      try {
-        const response = await client.backend.native(batch.request, {
-          signal: client.closed,
-          timeoutMs: attemptMsMax,
-        });
-        this.#settle(batch.calls, response, wasUnsure);
-        pending.lastFailure = undefined;
-        failures = 0;
-      } catch (error) {
-        const isUnsure: boolean = this.#writes && (wasUnsure || mayBeApplied(error));
-        for (const call of batch.calls) call.maybeApplied = isUnsure;
-        if (!isTransient(error)) {
-          for (const call of batch.calls) call.reject(error);
+    let wasAnswered = false;
+    for (let failures = 0; window.length > 0 || this.#queue.length > 0; ) {
+      if (window[0]?.attempt === undefined) {
+        await new Promise<void>((resolve) => this.#atEndOfTurn(resolve));
+        while (this.#writes && client.held !== undefined) await client.held;
+        // The next batch has a higher number, after which these can no longer apply.
+        if (window.every(({ calls }) => calls.every(({ settled }) => settled))) window.length = 0;
+        if (window.length === 0 && this.#needsPreparation() && !(await this.#prepare())) {
+          await client.rest(client.backoffMs(Math.min(++failures, 4)));
           continue;
         }
-        pending.lastFailure = error;
-        if (isUnsure) unsure = batch;
-        this.#putBack(isUnsure ? [] : batch.calls);
+        if (window.length === 0) this.#hasFailed = false;
+        const next = window[0] ?? this.#take();
+        if (next === undefined) continue;
+        this.#attempt(next);
+      }
+      const batch = window[0]!;
+      const outcome = await batch.attempt!;
+      batch.attempt = undefined;
+      const followsSuccess = batch.isPipelined && wasAnswered;
+      wasAnswered = outcome.header !== undefined;
+      if (outcome.header !== undefined) {
+        this.#settle(batch, outcome);
+        failures = 0;
+      } else if (this.#fail(batch, outcome.error)) {
+        // Its predecessor has just succeeded, so the outage that failed both is probably over.
+        if (followsSuccess) continue;
         // Every call of this store waits behind the retry, so the backoff stays short.
         await client.rest(client.backoffMs(Math.min(++failures, 4)));
       }
+      this.#pipelineSoon();
     }
+    this.#callsMax = batchCallsMax;
     this.#running = false;
   }
 
+  #atEndOfTurn(callback: () => void): void {
+    const { clock, backend } = this.#init.client;
+    clock.endOfTurn(callback);
+    backend.expectRequest?.();
+  }
+
+  #pipelineSoon(): void {
+    if (this.#isPipeliningDue || !this.#mayPipeline()) return;
+    this.#isPipeliningDue = true;
+    this.#atEndOfTurn(() => {
+      this.#isPipeliningDue = false;
+      const batch = this.#mayPipeline() ? this.#take() : undefined;
+      if (batch !== undefined) this.#attempt(batch);
+    });
+  }
+
+  #mayPipeline(): boolean {
+    const { client, cluster, pending } = this.#init;
+    const window = this.#window;
+    if (window.length === 0 || window.length === batchesInFlightMax) return false;
+    if (this.#hasFailed || Math.max(this.#load, pending.count) >= busyCallsMin) return false;
+    if (pending.isClosedLoop || this.#taken === this.#queue.length) return false;
+    if (window.reduce((sum, { request }) => sum + request.length, 0) > batchBytesMax) return false;
+    if (!this.#writes) return true;
+    return cluster.has('store-pipelining') && !cluster.isTimeStale && client.held === undefined;
+  }
+
+  #attempt(batch: Batch): void {
+    for (const call of batch.calls) call.maybeApplied = this.#writes;
+    batch.attempt = this.#exchange(batch);
+  }
+
+  async #exchange(batch: Batch): Promise<Outcome> {
+    let outcome: Outcome;
+    let isAnswered = false;
+    try {
+      const response = await this.#send(batch.request);
+      isAnswered = true;
+      outcome = decodeMessage(response, responseTo(batch));
+      batch.isAnswered = true;
+      if (!batch.isPipelined) return outcome;
+      if (outcome.header.results?.length && !this.#isEarlyRead(batch)) return outcome;
+    } catch (error) {
+      batch.isUnsure ||= this.#writes && (isAnswered || this.#leavesDoubt(error, batch));
+      outcome = { header: undefined, error };
+    }
+    const at = this.#window.indexOf(batch);
+    if (at >= 0) this.#hasFailed = true;
+    // Its calls need not wait for the earlier batches to know that they were not applied.
+    if (at > 0 && !batch.isUnsure) this.#takeBack(at);
+    return outcome;
+  }
+
+  /** Reads that overtook earlier ones are repeated, or the later call could return older data. */
+  #isEarlyRead(batch: Batch): boolean {
+    if (this.#writes) return false;
+    return this.#window[this.#window.indexOf(batch) - 1]?.isAnswered === false;
+  }
+
+  /** Handles the failure of the oldest batch. Returns whether to back off. */
+  #fail(batch: Batch, error: unknown): boolean {
+    const { calls, isUnsure, isPipelined } = batch;
+    const isPassing = isTransient(error);
+    if (!isUnsure) this.#takeBack(0);
+    if (!isUnsure && isTooLarge(error) && calls.length > 1) this.#callsMax = calls.length >> 1;
+    else if (isPassing) this.#init.pending.lastFailure = error;
+    // Sent alone, a pipelined batch may succeed: the cluster may not have activated the feature.
+    else if (isUnsure || !isPipelined) this.#reject(batch, error);
+    return isPassing;
+  }
+
+  #reject(batch: Batch, error: unknown): void {
+    this.#hasFailed = true;
+    if (this.#window[0] === batch) this.#window.shift();
+    for (const call of batch.calls) call.reject(error);
+  }
+
+  /** Returns the calls of the batches from `at` on to the queue. None of them can ever apply. */
+  #takeBack(at: number): void {
+    this.#hasFailed = true;
+    const calls = this.#window.splice(at).flatMap(({ calls }) => calls);
+    for (const call of calls) call.maybeApplied = false;
+    this.#putBack(calls);
+  }
+
+  #send(request: Uint8Array): Promise<Uint8Array> {
+    const { backend, closed } = this.#init.client;
+    return backend.native(request, { signal: closed, timeoutMs: attemptMsMax });
+  }
+
+  /** Whether a batch that failed with this error may have been applied. */
+  #leavesDoubt(error: unknown, { calls }: Batch): boolean {
+    if (!(error instanceof QuorateError) || mayBeApplied(error)) return true;
+    // Release 0.3 reports a response that is too large like a request that is.
+    return isTooLarge(error) && calls.length > 1 && !this.#init.cluster.has('store-guards');
+  }
+
+  #needsPreparation(): boolean {
+    while (this.#queue[this.#taken]?.settled) this.#taken++;
+    const next = this.#queue[this.#taken];
+    if (next === undefined) return false;
+    return !this.#isSupported(next) || (this.#writes && this.#init.cluster.isTimeStale);
+  }
+
+  #isSupported({ feature }: Call): boolean {
+    return feature === undefined || this.#init.cluster.has(feature);
+  }
+
+  /** Updates what the next batch needs to know about the cluster. Returns false if that failed. */
+  async #prepare(): Promise<boolean> {
+    const { client, cluster, pending } = this.#init;
+    const waiting = this.#queue.slice(this.#taken);
+    try {
+      if (this.#writes && cluster.isTimeStale) await this.#refreshTime();
+      if (waiting.every((call) => this.#isSupported(call))) return true;
+      await cluster.check({ signal: client.closed, timeoutMs: attemptMsMax });
+    } catch (error) {
+      pending.lastFailure = error;
+      if (!isTransient(error)) for (const call of waiting) call.reject(error);
+      this.#putBack([]);
+      return false;
+    }
+    for (const call of waiting)
+      if (!this.#isSupported(call)) call.reject(upgradeRequired(call.feature!));
+    return true;
+  }
+
+  /**
+   * A batch with an old `sinceMs` cannot be retried, because its receipt might have expired. An empty
+   * batch gets the current time and also logs it, so that the next leader continues from there.
+   */
+  async #refreshTime(): Promise<void> {
+    const { header } = decodeMessage<Response>(await this.#send(this.#encodeCommands('', [])));
+    if (header.finalized !== false) this.#init.cluster.sawTime(header.nowMs);
+  }
+
+  #encodeCommands(calls: string, blobs: readonly Uint8Array[]): Uint8Array {
+    let head = `"client":"${this.#id}","sequence":${++this.#sequence},"sinceMs":${this.#init.cluster.nowMs}`;
+    if (this.#window.length > 0) head += `,"unacknowledged":${this.#window.length}`;
+    return encodeMessage(messageKinds.commands, `{${head},"calls":[${calls}]}`, blobs);
+  }
+
+  /** Moves the next calls from the queue into a new batch of the window. */
   #take(): Batch | undefined {
     const { cluster } = this.#init;
     // JSON is measured in characters, which take up to three bytes.
@@ -105,16 +289,18 @@ export class Batcher {
     const calls: Call[] = [];
     const blobs: Uint8Array[] = [];
     let json = '';
+    let claimsLeft = cluster.has('store-guards') ? batchCallsMax : unguardedClaimsMax;
     for (
       let size = 0;
-      this.#taken < this.#queue.length && calls.length < batchCallsMax;
+      this.#taken < this.#queue.length && calls.length < this.#callsMax;
       this.#taken++
     ) {
       const call = this.#queue[this.#taken]!;
       if (call.settled) continue;
-      const part = isRepeated(call, calls.at(-1))
-        ? `${sameCall}`
-        : `["${call.rule.name}",${JSON.stringify(call.args)},${call.blobs.length}]`;
+      if (!this.#isSupported(call)) break;
+      if (call.rule.name === claimItems.name && claimsLeft-- === 0) break;
+      const part = encodeCall(call, calls.at(-1));
+      if (part === undefined) continue;
       size += part.length;
       for (const blob of call.blobs) size += blob.length + 4;
       if (size > sizeMax && calls.length > 0) break;
@@ -127,13 +313,23 @@ export class Batcher {
     }
     if (calls.length === 0) return undefined;
     const request = this.#writes
-      ? encodeMessage(
-          messageKinds.commands,
-          `{"client":"${this.#id}","sequence":${++this.#sequence},"sinceMs":${cluster.nowMs},"calls":[${json}]}`,
-          blobs,
-        )
+      ? this.#encodeCommands(json, blobs)
       : encodeMessage(messageKinds.queries, `{"calls":[${json}]}`);
-    if (request.length <= cluster.requestBytesMax) return { calls, request };
+    if (request.length <= cluster.requestBytesMax) {
+      const isPipelined = this.#window.length > 0;
+      const batch = {
+        calls,
+        request,
+        isPipelined,
+        isUnsure: false,
+        isAnswered: false,
+        attempt: undefined,
+      };
+      this.#window.push(batch);
+      return batch;
+    }
+    // Its number is used up, so no batch can follow the ones in flight.
+    this.#hasFailed = true;
     for (const call of calls) call.reject(tooLarge(request.length, cluster.requestBytesMax));
     return undefined;
   }
@@ -144,23 +340,30 @@ export class Batcher {
     this.#taken = 0;
   }
 
-  #settle(calls: readonly Call[], response: Uint8Array, wasUnsure: boolean): void {
-    const { header, blobs } = decodeMessage<Response>(response);
+  /** Handles the response to the oldest batch. */
+  #settle(batch: Batch, { header, blobs }: Received): void {
+    const { pending } = this.#init;
+    const { calls } = batch;
     const { nowMs, results = [] } = header;
-    if (header.results === undefined && wasUnsure) {
-      throw new QuorateError(
-        'outcome-unknown',
-        'the cluster no longer knows whether this write was applied: read the state before you retry',
-      );
+    if (results.length === 0 && batch.isUnsure) {
+      const text =
+        'the cluster no longer knows whether this write was applied: read the state before you retry';
+      return this.#reject(batch, new QuorateError('outcome-unknown', text));
     }
+    pending.sawResponse();
+    this.#load = Math.max(Math.min(pending.count, 4 * busyCallsMin), 0.75 * this.#load);
+    if (results.length < calls.length && this.#window.length > 1) this.#takeBack(1);
+    this.#window.shift();
     for (const call of calls) call.maybeApplied = false;
     if (header.finalized === false) return this.#init.fallBack(calls);
-    if (this.#writes) this.#init.cluster.nowMs = nowMs;
+    if (this.#writes) this.#init.cluster.sawTime(nowMs);
+    this.#callsMax = Math.min(2 * this.#callsMax, batchCallsMax);
     let blob = 0;
     for (let at = 0; at < results.length; at++) {
       const result = results[at]!;
       if (isWireError(result)) {
-        calls[at]!.reject(new QuorateError(result.code, result.message, result));
+        calls[at]!.maybeApplied = result.maybeApplied === true;
+        calls[at]!.reject(errorOf(result));
         continue;
       }
       const own = result[2] === 0 ? noBlobs : blobs.slice(blob, blob + result[2]);
@@ -169,6 +372,37 @@ export class Batcher {
     }
     if (results.length < calls.length) this.#putBack(calls.slice(results.length));
   }
+}
+
+function responseTo({ calls }: Batch): Shape<Response> {
+  return (header): header is Response => {
+    if (typeof header !== 'object' || header === null) return false;
+    const { results = [] } = header as Response;
+    return Array.isArray(results) && results.length <= calls.length && !results.includes(null);
+  };
+}
+
+/** Returns undefined, and rejects the call, if it is too long for a string. */
+function encodeCall(call: Call, previous: Call | undefined): string | undefined {
+  if (isRepeated(call, previous)) return `${sameCall}`;
+  try {
+    return `["${call.rule.name}",${stringifyJson(call.args)},${call.blobs.length}]`;
+  } catch (cause) {
+    const text = 'the request is too large to encode: split it, or store large data elsewhere';
+    call.reject(
+      cause instanceof RangeError ? new QuorateError('request-too-large', text, { cause }) : cause,
+    );
+    return undefined;
+  }
+}
+
+function isTooLarge(error: unknown): boolean {
+  return hasCode(error, 'request-too-large') || hasCode(error, 'message-too-large');
+}
+
+function upgradeRequired(feature: Feature): QuorateError {
+  const text = `this call needs the cluster feature "${feature}", which is not active: upgrade every member, and keep each online until all have started`;
+  return new QuorateError('native-store-required', text, { details: { feature } });
 }
 
 function isRepeated({ rule, args, blobs }: Call, previous: Call | undefined): boolean {

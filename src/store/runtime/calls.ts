@@ -3,11 +3,13 @@
  * listeners per call would cost more than the call itself.
  */
 import { whenFired } from '../../base/cancel-signal.ts';
+import type { Feature } from '../../base/features.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { AnyRule } from '../../primitives/view.ts';
 import { checkNumber } from '../check-number.ts';
 import { aborted, after, type Limits, storeClosed, timedOut } from './deadline.ts';
 import { withOutcome } from './failures.ts';
+import type { PendingBytes } from './pending-bytes.ts';
 import type { RetryingClient } from './retrying-client.ts';
 
 export interface Reply<Value> {
@@ -19,39 +21,73 @@ export interface Reply<Value> {
   readonly nowMs: number;
 }
 
+/** Gets the outcome of a call. Its methods run while a response is handled, and must not throw. */
+export interface Receiver<Value> {
+  resolve(reply: Reply<Value>): void;
+  reject(error: unknown): void;
+}
+
+/** Settles a promise with one field of the reply. A `then` for that would cost a second promise. */
+export class FieldReceiver<Value, Field extends keyof Reply<Value>> implements Receiver<Value> {
+  readonly promise: Promise<Reply<Value>[Field]>;
+  reject!: (error: unknown) => void;
+  readonly #field: Field;
+  #resolve!: (result: Reply<Value>[Field]) => void;
+
+  constructor(field: Field) {
+    this.#field = field;
+    this.promise = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.reject = reject;
+    });
+  }
+
+  resolve(reply: Reply<Value>): void {
+    this.#resolve(reply[this.#field]);
+  }
+}
+
 export class Call {
   readonly rule: AnyRule;
   readonly args: unknown;
   readonly blobs: readonly Uint8Array[];
-  readonly promise: Promise<Reply<unknown>>;
   settled = false;
   /** Whether any attempt so far may have taken effect, or may still. */
   maybeApplied = false;
   onSettled: (() => void) | undefined;
+  /** What it counts towards `pendingBytesMax`. */
+  bytes = 0;
+  tracker: PendingCalls | undefined;
   timeoutMs = 0;
   deadlineMs = 0;
   unlisten: Cancel | undefined;
   previous: { next: Call | undefined } | undefined;
   next: Call | undefined;
-  #resolve!: (reply: Reply<unknown>) => void;
-  #reject!: (error: unknown) => void;
+  readonly #receiver: Receiver<unknown>;
 
-  constructor(rule: AnyRule, args: unknown, blobs: readonly Uint8Array[]) {
+  constructor(
+    rule: AnyRule,
+    args: unknown,
+    blobs: readonly Uint8Array[],
+    receiver: Receiver<unknown>,
+  ) {
     this.rule = rule;
     this.args = args;
     this.blobs = blobs;
-    this.promise = new Promise((resolve, reject) => {
-      this.#resolve = resolve;
-      this.#reject = reject;
-    });
+    this.#receiver = receiver;
+  }
+
+  /** The feature that every member must support before this call is sent. */
+  get feature(): Feature | undefined {
+    return this.rule.needs?.(this.args) ?? this.rule.since;
   }
 
   resolve(reply: Reply<unknown>): void {
-    if (this.#settle()) this.#resolve(reply);
+    if (this.#settle()) this.#receiver.resolve(reply);
   }
 
   reject(error: unknown): void {
-    if (this.#settle()) this.#reject(withOutcome(error, this.maybeApplied));
+    if (this.#settle()) this.#receiver.reject(withOutcome(error, this.maybeApplied));
   }
 
   #settle(): boolean {
@@ -61,21 +97,30 @@ export class Call {
     if (this.next !== undefined) this.next.previous = this.previous;
     this.previous = undefined;
     this.next = undefined;
+    this.tracker?.untrack(this);
     this.unlisten?.();
     this.onSettled?.();
     return true;
   }
 }
 
+const closedLoopResponses = 16;
+
 export class PendingCalls {
   /** Why the latest attempt failed, for the message of a timeout. */
   lastFailure: unknown;
+  count = 0;
   readonly #client: RetryingClient;
+  readonly #bytes: PendingBytes;
   readonly #head: { next: Call | undefined } = { next: undefined };
+  #isResponding = false;
+  /** The responses since a call was last made in a turn without a response. */
+  #responses = 0;
   #timerAtMs = Number.POSITIVE_INFINITY;
   #cancelTimer: Cancel = () => {};
 
-  constructor(client: RetryingClient) {
+  constructor(client: RetryingClient, bytes: PendingBytes) {
+    this.#bytes = bytes;
     this.#client = client;
     client.closed.addEventListener('abort', () => {
       this.#cancelTimer();
@@ -97,6 +142,15 @@ export class PendingCalls {
       clock.endOfTurn(() => call.reject(error));
       return false;
     }
+    const bytes = this.#bytes.admit(call);
+    if (typeof bytes !== 'number') {
+      clock.endOfTurn(() => call.reject(bytes));
+      return false;
+    }
+    call.bytes = bytes;
+    call.tracker = this;
+    this.count++;
+    if (!this.#isResponding) this.#responses = 0;
     call.timeoutMs = timeoutMs;
     call.deadlineMs = clock.monotonicMs() + timeoutMs;
     call.previous = this.#head;
@@ -106,6 +160,26 @@ export class PendingCalls {
     if (signal) call.unlisten = whenFired([signal], (reason) => call.reject(aborted(reason)));
     if (call.deadlineMs < this.#timerAtMs) this.#arm(call.deadlineMs);
     return true;
+  }
+
+  /** Whether callers only make calls in reaction to responses, as in a closed-loop workload. */
+  get isClosedLoop(): boolean {
+    return this.#responses >= closedLoopResponses;
+  }
+
+  sawResponse(): void {
+    this.lastFailure = undefined;
+    this.#responses++;
+    if (this.#isResponding) return;
+    this.#isResponding = true;
+    this.#client.clock.endOfTurn(() => {
+      this.#isResponding = false;
+    });
+  }
+
+  untrack(call: Call): void {
+    this.count--;
+    this.#bytes.release(call.bytes);
   }
 
   #arm(atMs: number): void {

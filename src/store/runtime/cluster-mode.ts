@@ -1,5 +1,6 @@
 /** Finds out whether the cluster runs store commands natively, and notices when an upgrade is finalized. */
 import { QuorateError } from '../../base/errors.ts';
+import type { Feature } from '../../base/features.ts';
 import { rangeRequest, txnRequest } from '../../mvcc/make-request.ts';
 import {
   decodeMessage,
@@ -8,15 +9,18 @@ import {
   messageKinds,
   type Status,
 } from '../../primitives/native/protocol.ts';
+import { receiptRetentionMs } from '../../primitives/native/receipts.ts';
 import type { AttemptLimits } from '../backends/backend.ts';
 import { ownPrefix } from '../key-layout.ts';
 import type { Limits } from './deadline.ts';
-import { hasCode, isTransient } from './failures.ts';
+import { hasCode, isTransient, mayBeApplied, withOutcome } from './failures.ts';
 import type { RetryingClient } from './retrying-client.ts';
 
 /** How often a store on the optimistic path checks again while it is in use. */
 export const recheckMs = 3_000;
 const confirmedForMs = 250;
+/** Leaves a batch most of the time for which the cluster keeps its receipt. */
+const timeFreshForMs = receiptRetentionMs / 10;
 const nativeOperationsMax = 20_000;
 /** etcd's default `--max-txn-ops`. The store adds at least two operations of its own. */
 const etcdOperationsMax = 128;
@@ -24,11 +28,13 @@ const etcdOperationsMax = 128;
 export class ClusterMode {
   /** `etcd` also covers members of release 0.2. Undefined before the first response. */
   mode: Status['mode'] | 'etcd' | undefined;
-  /** The latest cluster time seen. */
+  /** The latest cluster time that the leader reported. */
   nowMs = 0;
   requestBytesMax = embeddedRequestBytesMax;
   readonly #client: RetryingClient;
+  #features: readonly string[] = [];
   #optimisticOperationsMax: number | undefined;
+  #timeSeenAt = { monotonicMs: 0, wallMs: 0 };
   #checkedMs = 0;
   #confirmedMs = 0;
 
@@ -38,6 +44,24 @@ export class ClusterMode {
 
   get isNative(): boolean {
     return this.mode === 'native';
+  }
+
+  /** The wall clock counts too, because the monotonic one may stop while the machine is suspended. */
+  get isTimeStale(): boolean {
+    const { clock } = this.#client;
+    const { monotonicMs, wallMs } = this.#timeSeenAt;
+    return Math.max(clock.monotonicMs() - monotonicMs, clock.wallMs() - wallMs) > timeFreshForMs;
+  }
+
+  sawTime(nowMs: number): void {
+    const { clock } = this.#client;
+    this.nowMs = nowMs;
+    this.#timeSeenAt = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+  }
+
+  /** Whether every member supported the feature at the latest check. */
+  has(feature: Feature): boolean {
+    return this.#features.includes(feature);
   }
 
   /** A cluster without native commands has to restart before it can be finalized, which takes a while. */
@@ -69,20 +93,37 @@ export class ClusterMode {
 
   /** Checks again in the background if the last check is old. */
   refresh(): void {
+    if (!this.isNative) this.refreshFeatures();
+  }
+
+  /** Like {@link ClusterMode.refresh}, but also on a native cluster, whose members may be upgraded. */
+  refreshFeatures(): void {
     const { clock, closed, backend } = this.#client;
-    if (this.isNative || clock.monotonicMs() - this.#checkedMs < recheckMs) return;
+    if (clock.monotonicMs() - this.#checkedMs < recheckMs) return;
     this.#checkedMs = clock.monotonicMs();
     this.check({ signal: closed, timeoutMs: recheckMs }).catch((err: unknown) => {
-      backend.logger.debug({ err }, 'could not check whether the store was finalized');
+      backend.logger.debug({ err }, "could not check the cluster's mode and features");
     });
   }
 
   /** Resolves when existing data is converted. @throws QuorateError `native-store-required` */
   async finalize(limits: Limits): Promise<void> {
+    let maybeApplied = false;
+    const attempt = async (attemptLimits: AttemptLimits): Promise<Status | undefined> => {
+      const before = maybeApplied;
+      maybeApplied = true;
+      try {
+        return await this.#request(messageKinds.finalize, attemptLimits);
+      } catch (error) {
+        // Members treat the request as a read, so their transient errors do not rule out a change.
+        maybeApplied = before || mayBeApplied(error) || isTransient(error);
+        throw error;
+      }
+    };
     for (;;) {
-      const status = await this.#client.retry(limits, (attempt) =>
-        this.#request(messageKinds.finalize, attempt),
-      );
+      const status = await this.#client.retry(limits, attempt).catch((error: unknown) => {
+        throw withOutcome(error, maybeApplied);
+      });
       if (status?.mode !== 'native') {
         const text =
           'cannot finalize the store: every member must be a Quorate member of this release, and must have been online since its upgrade';
@@ -97,6 +138,8 @@ export class ClusterMode {
   #learn(status: Status | undefined): void {
     this.#checkedMs = this.#client.clock.monotonicMs();
     this.#confirmedMs = this.#checkedMs;
+    this.#features = status?.features ?? [];
+    if (status?.mode === 'native') this.requestBytesMax = status.requestBytesMax;
     // A slow response from before the finalize step must not undo it.
     if (this.isNative) return;
     if (status?.mode === 'finalizable' && this.mode !== 'finalizable') {
@@ -106,9 +149,7 @@ export class ClusterMode {
       );
     }
     this.mode = status?.mode ?? 'etcd';
-    if (status?.mode !== 'native') return;
-    this.nowMs = status.nowMs;
-    this.requestBytesMax = status.requestBytesMax;
+    if (status?.mode === 'native') this.sawTime(status.nowMs);
   }
 
   async #request(kind: number, limits: AttemptLimits): Promise<Status | undefined> {

@@ -6,6 +6,7 @@ import type { Backend } from '../backends/backend.ts';
 import { LockWatches } from '../locks/lock-watch.ts';
 import { ItemIds } from '../queues/item-ids.ts';
 import { Executor } from './executor.ts';
+import { PendingBytes, pendingBytesDefault } from './pending-bytes.ts';
 import { RetryingClient } from './retrying-client.ts';
 import { SessionKeeper } from './session.ts';
 import { TaskTracker } from './task-tracker.ts';
@@ -14,15 +15,21 @@ export interface CoreOptions {
   readonly instance: string;
   readonly timeoutMs: number;
   readonly sessionTtlMs: number;
+  readonly strict?: boolean | undefined;
+  readonly pendingBytesMax?: number | undefined;
 }
 
 export class Core {
   /** The name by which other instances know this one. */
   readonly instance: string;
+  /** Whether an option that would be ignored with a warning is an error. */
+  readonly isStrict: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly client: RetryingClient;
+  readonly sessionTtlMs: number;
   readonly sessions: SessionKeeper;
+  readonly pendingBytes: PendingBytes;
   readonly executor: Executor;
   readonly tasks: TaskTracker;
   readonly lockWatches: LockWatches;
@@ -31,16 +38,27 @@ export class Core {
   readonly quarantine = { taken: false };
   /** Failed attempts of this instance by queue, for the metrics. */
   readonly failedAttempts = new Map<string, number>();
+  /** The number of handlers that this instance abandoned, by queue. */
+  readonly abandonedHandlers = new Map<string, number>();
 
-  constructor(backend: Backend, { instance, timeoutMs, sessionTtlMs }: CoreOptions) {
+  constructor(backend: Backend, options: CoreOptions) {
+    const {
+      instance,
+      timeoutMs,
+      sessionTtlMs,
+      pendingBytesMax = pendingBytesDefault.max,
+    } = options;
     this.instance = instance;
+    this.isStrict = options.strict === true;
     this.clock = backend.clock;
     this.logger = backend.logger;
     this.client = new RetryingClient(backend, timeoutMs);
+    this.sessionTtlMs = sessionTtlMs;
     this.sessions = new SessionKeeper(this.client, sessionTtlMs, async (lease, ttlSeconds) => {
       await this.executor.run(openSession, { lease, ttlSeconds });
     });
-    this.executor = new Executor(this.client, this.sessions);
+    this.pendingBytes = new PendingBytes(backend.clock, pendingBytesMax);
+    this.executor = new Executor(this.client, this.sessions, this.pendingBytes);
     this.tasks = new TaskTracker(this.client);
     this.lockWatches = new LockWatches(this.client);
     this.itemIds = new ItemIds(backend);

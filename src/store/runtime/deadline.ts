@@ -28,9 +28,9 @@ export function after(clock: Clock, delayMs: number, callback: () => void): Canc
 }
 
 export class Deadline {
-  /** Fires when it has passed. */
+  /** Fires when the deadline has passed. */
   readonly signal = new CancelController();
-  /** Why it has passed. */
+  /** The error that ended the wait. */
   over: QuorateError | undefined;
   readonly #clock: Clock;
   readonly #endsMs: number;

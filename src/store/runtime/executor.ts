@@ -1,25 +1,20 @@
 /** Runs the store's rules: inside the cluster if it supports them, otherwise optimistically from here. */
+
 import type { CancelSignal } from '../../base/cancel-signal.ts';
-import { QuorateError } from '../../base/errors.ts';
-import {
-  decodeMessage,
-  encodeMessage,
-  messageKinds,
-  type Response,
-} from '../../primitives/native/protocol.ts';
-import { type AnyRule, nativeRequired, type Rule } from '../../primitives/view.ts';
+import type { AnyRule, Rule } from '../../primitives/view.ts';
 import { OptimisticExecutor } from '../optimistic/optimistic-executor.ts';
 import { Batcher } from './batcher.ts';
-import { Call, PendingCalls, type Reply } from './calls.ts';
+import { Call, FieldReceiver, PendingCalls, type Receiver, type Reply } from './calls.ts';
 import { ClusterMode } from './cluster-mode.ts';
 import type { Limits } from './deadline.ts';
 import { isTransient } from './failures.ts';
+import type { PendingBytes } from './pending-bytes.ts';
+import { Polls } from './polls.ts';
 import type { RetryingClient } from './retrying-client.ts';
 import type { SessionKeeper } from './session.ts';
 
 const noBlobs: readonly Uint8Array[] = [];
 const attemptMsMax = 7_000;
-const pollMsDefault = 4_000;
 
 export class Executor {
   readonly cluster: ClusterMode;
@@ -28,12 +23,13 @@ export class Executor {
   readonly #commands: Batcher;
   readonly #queries: Batcher;
   readonly #optimistic: OptimisticExecutor;
+  readonly #polls: Polls;
   /** Calls made before the cluster's mode is known. */
   #early: Call[] = [];
 
-  constructor(client: RetryingClient, sessions: SessionKeeper) {
+  constructor(client: RetryingClient, sessions: SessionKeeper, pendingBytes: PendingBytes) {
     const cluster = new ClusterMode(client);
-    const pending = new PendingCalls(client);
+    const pending = new PendingCalls(client, pendingBytes);
     const reroute = (calls: readonly Call[]): void => {
       for (const call of calls) this.#route(call);
     };
@@ -47,11 +43,12 @@ export class Executor {
     this.#commands = new Batcher({ client, pending, cluster, fallBack }, 'commands');
     this.#queries = new Batcher({ client, pending, cluster, fallBack }, 'queries');
     this.#optimistic = new OptimisticExecutor({ client, pending, cluster, sessions, reroute });
+    this.#polls = new Polls(client, cluster, (rule, args, limits) => this.run(rule, args, limits));
   }
 
   /**
    * Runs one operation. It takes effect at most once, however often it has to be sent.
-   * @throws QuorateError `timeout`, `aborted`, `closing`, or the rule's rejection
+   * @throws QuorateError `timeout`, `aborted`, `closing`, `store-overloaded`, or the rule's rejection
    */
   run<Args, Result, Value>(
     rule: Rule<Args, Result, Value>,
@@ -59,32 +56,49 @@ export class Executor {
     limits: Limits = {},
     blobs: readonly Uint8Array[] = noBlobs,
   ): Promise<Reply<Value>> {
-    const call = new Call(rule as AnyRule, args, blobs);
-    if (this.#pending.track(call, limits)) this.#route(call);
-    return call.promise as Promise<Reply<Value>>;
+    let receiver!: Receiver<Value>;
+    const reply = new Promise<Reply<Value>>((resolve, reject) => {
+      receiver = { resolve, reject };
+    });
+    this.send(rule, args, limits, blobs, receiver);
+    return reply;
   }
 
-  /** One long poll on a native cluster. The value is null if nothing happened in time. */
-  async poll<Args, Value>(
+  /** Like {@link Executor.run}, but resolves to one field of the reply. */
+  runFor<Field extends 'value' | 'revision', Args, Result, Value>(
+    field: Field,
+    rule: Rule<Args, Result, Value>,
+    args: NoInfer<Args>,
+    limits: Limits,
+    blobs: readonly Uint8Array[] = noBlobs,
+  ): Promise<Reply<Value>[Field]> {
+    const receiver = new FieldReceiver<Value, Field>(field);
+    this.send(rule, args, limits, blobs, receiver);
+    return receiver.promise;
+  }
+
+  /** Like {@link Executor.run}, for a caller that has its own promise. */
+  send<Args, Result, Value>(
+    rule: Rule<Args, Result, Value>,
+    args: NoInfer<Args>,
+    limits: Limits,
+    blobs: readonly Uint8Array[],
+    receiver: Receiver<Value>,
+  ): void {
+    const call = new Call(rule as AnyRule, args, blobs, receiver);
+    if (this.#pending.track(call, limits)) this.#route(call);
+  }
+
+  /**
+   * Waits on a native cluster until a query has a result. That may take forever, so fire the signal when
+   * the result is no longer needed. The value is null if the wait ended early.
+   */
+  poll<Args, Value>(
     rule: Rule<Args, Value>,
     args: NoInfer<Args>,
     signal: CancelSignal,
   ): Promise<Reply<Value>> {
-    const { backend } = this.#client;
-    const waitMs = backend.pollMs ?? pollMsDefault;
-    const request = encodeMessage(
-      messageKinds.poll,
-      JSON.stringify({ calls: [[rule.name, args, 0]], waitMs }),
-    );
-    const response = await this.#client.retry(
-      { signal, timeoutMs: waitMs + attemptMsMax },
-      (limits) => backend.native(request, limits),
-    );
-    const { header, blobs } = decodeMessage<Response>(response);
-    const result = header.results?.[0];
-    if (result === undefined) throw nativeRequired('long polls');
-    if ('code' in result) throw new QuorateError(result.code, result.message, result);
-    return { value: result[0] as Value, revision: result[1], blobs, nowMs: header.nowMs };
+    return this.#polls.poll(rule as AnyRule, args, signal) as Promise<Reply<Value>>;
   }
 
   #route(call: Call): void {

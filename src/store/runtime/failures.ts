@@ -40,43 +40,79 @@ const rejections: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'access-denied',
   'reserved-key',
   'step-limit',
+  'item-exists',
   'native-store-required',
   'malformed-message',
   'subscriber-behind',
 ]);
 
-/** The failure passes by itself or on another member, so every call retries it until its timeout. */
-export function isTransient(error: unknown): boolean {
-  return error instanceof QuorateError && transient.has(error.code);
+/** A handler can throw anything, and `instanceof` itself throws for a revoked Proxy. */
+export function isQuorateError(error: unknown): error is QuorateError {
+  try {
+    return error instanceof QuorateError;
+  } catch {
+    return false;
+  }
 }
 
-/** The request itself is at fault. Other errors, such as a full store, can end with an operator's help. */
+/** The `cause` of an error. Calls no getter, and never throws. */
+export function ownCauseOf(error: unknown): unknown {
+  try {
+    if (!(error instanceof Error)) return undefined;
+    return Object.getOwnPropertyDescriptor(error, 'cause')?.value;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Whether the failure resolves by itself or on another member. Calls retry these until their
+ * timeout.
+ */
+export function isTransient(error: unknown): boolean {
+  return isQuorateError(error) && transient.has(error.code);
+}
+
+/**
+ * Whether the request itself is at fault. An operator can resolve other errors, such as a full
+ * store.
+ */
 export function isRejection(error: unknown): boolean {
-  return !(error instanceof QuorateError) || rejections.has(error.code);
+  return !isQuorateError(error) || rejections.has(error.code);
 }
 
 export function hasCode(error: unknown, code: ErrorCode): error is QuorateError {
-  return error instanceof QuorateError && error.code === code;
+  return isQuorateError(error) && error.code === code;
 }
 
 export function mayBeApplied(error: unknown): boolean {
-  return error instanceof QuorateError && error.maybeApplied;
+  return isQuorateError(error) && error.maybeApplied;
 }
 
 /** The same error, with `maybeApplied` describing the whole call instead of its last attempt. */
 export function withOutcome(error: unknown, maybeApplied: boolean): unknown {
-  if (!(error instanceof QuorateError) || error.maybeApplied === maybeApplied) return error;
+  if (!isQuorateError(error) || error.maybeApplied === maybeApplied) return error;
   const { code, message, details, cause } = error;
   return new QuorateError(code, message, { maybeApplied, details, cause });
 }
 
 /** The message and stack of anything thrown, cut to a size that can always be stored. */
 export function describeError(thrown: unknown): { error: string; stack: string | undefined } {
+  try {
+    return readError(thrown);
+  } catch {
+    // A getter or `toString` threw. The failure must still be recorded.
+    return { error: unprintable, stack: undefined };
+  }
+}
+
+const unprintable = 'an object was thrown';
+
+function readError(thrown: unknown): { error: string; stack: string | undefined } {
   const { message, stack } = Object(thrown) as { message?: unknown; stack?: unknown };
   const printable =
     thrown === null || typeof thrown !== 'object' || typeof thrown.toString === 'function';
-  const error =
-    typeof message === 'string' ? message : printable ? String(thrown) : 'an object was thrown';
+  const error = typeof message === 'string' ? message : printable ? String(thrown) : unprintable;
   return {
     error: error.slice(0, 4_000),
     stack: typeof stack === 'string' ? stack.slice(0, 8_000) : undefined,

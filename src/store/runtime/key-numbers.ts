@@ -1,6 +1,6 @@
 /**
- * Numbers that tell apart one session's keys under a prefix. They are reused, because every deleted key
- * slows down scans of its prefix until the next compaction.
+ * Numbers that distinguish one session's keys under a prefix. They are reused, because every
+ * deleted key slows down scans of its prefix until the next compaction.
  */
 import { ChurnMap } from '../../base/churn-map.ts';
 

@@ -25,6 +25,9 @@ export interface WriteOptions extends CallOptions {
   readonly holding?: Fence | undefined;
 }
 
+/** A default for calls that keep their options while they are pending. */
+export const noOptions = Object.freeze({});
+
 export const callOptionNames: NamesOf<CallOptions> = { signal: 'signal', timeoutMs: 'number' };
 export const writeOptionNames: NamesOf<WriteOptions> = { ...callOptionNames, holding: true };
 

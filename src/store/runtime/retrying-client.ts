@@ -3,9 +3,10 @@ import { CancelController, type CancelSignal, whenFired } from '../../base/cance
 import { QuorateError } from '../../base/errors.ts';
 import type { RangeRequest, RangeResponse } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
+import type { Random } from '../../ports/random.ts';
 import type { AttemptLimits, Backend } from '../backends/backend.ts';
 import { aborted, after, Deadline, type Limits, storeClosed } from './deadline.ts';
-import { isTransient, withOutcome } from './failures.ts';
+import { isQuorateError, isTransient, withOutcome } from './failures.ts';
 
 /** Background work that must not stop silently. */
 export interface Supervised {
@@ -20,6 +21,12 @@ export interface Supervised {
 
 const backoff = { firstMs: 20, maxMs: 1_000 };
 const warnEveryMs = 30_000;
+
+/** Exponential backoff with jitter. */
+export function backoffMs(failures: number, random: Random): number {
+  const delayMs = Math.min(backoff.firstMs * 2 ** (failures - 1), backoff.maxMs);
+  return delayMs * (0.5 + random.fraction());
+}
 
 export class RetryingClient {
   readonly backend: Backend;
@@ -64,10 +71,8 @@ export class RetryingClient {
     });
   }
 
-  /** Exponential backoff with jitter. */
   backoffMs(failures: number): number {
-    const delayMs = Math.min(backoff.firstMs * 2 ** (failures - 1), backoff.maxMs);
-    return delayMs * (0.5 + this.backend.random.fraction());
+    return backoffMs(failures, this.backend.random);
   }
 
   /** A linearizable read. */
@@ -144,7 +149,7 @@ export class RetryingClient {
   /** Logs a failure that will be retried. Each kind warns at most every 30 seconds. */
   report({ action, fields }: Supervised, err: unknown, isRoutine = false): void {
     const nowMs = this.clock.monotonicMs();
-    const topic = `${action} ${err instanceof QuorateError ? err.code : ''}`;
+    const topic = `${action} ${isQuorateError(err) ? err.code : ''}`;
     const warns = !isRoutine && nowMs - (this.#warnedMs.get(topic) ?? -warnEveryMs) >= warnEveryMs;
     if (warns) this.#warnedMs.set(topic, nowMs);
     this.backend.logger[warns ? 'warn' : 'debug'](

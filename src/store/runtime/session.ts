@@ -26,6 +26,8 @@ export class Session {
   readonly id: string;
   /** Fires with a `lock-lost` error when the session can no longer be relied on. */
   readonly lost = new CancelController();
+  /** The session was lost because the cluster no longer has its lease. */
+  isLeaseGone = false;
   readonly receipts: Receipts;
   readonly numbers = new KeyNumbers();
   readonly #client: RetryingClient;
@@ -35,7 +37,7 @@ export class Session {
   #cancelTimer: Cancel = () => {};
 
   /** @param sentMs monotonic time before the lease was requested */
-  constructor(client: RetryingClient, { id, ttlSeconds }: Lease, sentMs: number) {
+  constructor(client: RetryingClient, { id, ttlSeconds, clusterId }: Lease, sentMs: number) {
     this.#client = client;
     this.lease = id;
     this.id = id.toString(16);
@@ -43,7 +45,7 @@ export class Session {
     this.#ttlMs = ttlSeconds * 1000;
     this.#background = client.backend.renewInBackground?.(id, this.#ttlMs * renewalInterval);
     this.#renewed(sentMs);
-    void this.#keepAlive(sentMs);
+    void this.#keepAlive(sentMs, clusterId);
   }
 
   /** Reads the clock, because the timers of a blocked process are late. */
@@ -62,6 +64,12 @@ export class Session {
     this.end(reason);
   }
 
+  /** Like {@link Session.lose}, when the cluster reports that the lease is gone. */
+  loseLease(): void {
+    this.isLeaseGone ||= !this.lost.aborted;
+    this.lose(leaseGone);
+  }
+
   /** Like {@link Session.lose}, for an orderly shutdown. */
   end(reason: string): void {
     this.#cancelTimer();
@@ -69,9 +77,12 @@ export class Session {
     this.lost.fire(new QuorateError('lock-lost', reason));
   }
 
-  /** Takes the error of a lock or claim request. What it may have acquired must not stay held. */
+  /**
+   * Handles the error of a lock or claim request. Anything that it may have acquired must not stay
+   * held.
+   */
   failedToAcquire(error: unknown): void {
-    if (hasCode(error, 'lease-not-found')) this.lose(leaseGone);
+    if (hasCode(error, 'lease-not-found')) this.loseLease();
     else if (mayBeApplied(error)) this.lose('the outcome of a lock or claim request is unknown');
   }
 
@@ -94,7 +105,7 @@ export class Session {
     );
   }
 
-  async #keepAlive(grantedMs: number): Promise<void> {
+  async #keepAlive(grantedMs: number, clusterId: bigint | undefined): Promise<void> {
     const client = this.#client;
     const intervalMs = this.#ttlMs * renewalInterval;
     const signal = this.lost;
@@ -103,11 +114,11 @@ export class Session {
       const ttlSeconds = await client.persist({ action: 'renew the session', signal }, () =>
         client.retry({ timeoutMs: intervalMs, signal }, (limits) => {
           sentMs = client.clock.monotonicMs();
-          return client.backend.keepLease(this.lease, limits);
+          return client.backend.keepLease(this.lease, limits, clusterId);
         }),
       );
       if (ttlSeconds === undefined || signal.aborted) return this.end('the store is closed');
-      if (ttlSeconds <= 0) return this.lose(leaseGone);
+      if (ttlSeconds <= 0) return this.loseLease();
       this.#renewed(sentMs);
     }
   }

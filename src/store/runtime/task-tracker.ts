@@ -2,7 +2,7 @@
 import { CancelController } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { storeClosed } from './deadline.ts';
-import { hasCode } from './failures.ts';
+import { hasCode, ownCauseOf } from './failures.ts';
 import { abandoned } from './lock-scopes.ts';
 import type { RetryingClient } from './retrying-client.ts';
 
@@ -13,10 +13,15 @@ export function checkWork(work: unknown): void {
 }
 
 export class TaskTracker {
-  /** Fires when the store starts to close. No handler starts after that. */
+  /** Fires when the store starts to close. Workers and schedules start nothing new after that. */
+  readonly draining = new CancelController();
+  /** Fires after the drain, and aborts all handlers. No handler starts after that. */
   readonly ending = new CancelController();
   readonly #client: RetryingClient;
   #running = 0;
+  /** The running tasks that end by themselves once the store drains. */
+  #finite = 0;
+  readonly #drained = new CancelController();
   readonly #handBacks = new Set<() => Promise<unknown>>();
   readonly #idle = new CancelController();
 
@@ -27,21 +32,24 @@ export class TaskTracker {
   /**
    * Settles like the task, or rejects once the store has closed. A rejection caused by `close()` is
    * marked as handled: shutting down must not crash a program that never awaited `lead()`.
+   * @param isEndless it runs until its signal fires, so a drain does not wait for it
    */
-  run<Result>(task: () => Promise<Result>): Promise<Result> {
+  run<Result>(task: () => Promise<Result>, isEndless = false): Promise<Result> {
     const promise = new Promise<Result>((resolve, reject) => {
       let isRunning = true;
       this.#running++;
+      if (!isEndless) this.#finite++;
       const subscription = this.#client.closed.subscribe(() => fail(storeClosed()));
       const done = (): void => {
         subscription.cancel();
         if (isRunning && --this.#running === 0 && this.ending.aborted) this.#idle.fire(undefined);
+        if (isRunning && !isEndless) this.#finiteEnded();
         isRunning = false;
       };
       const fail = (error: unknown): void => {
         done();
         if (error === abandoned) return;
-        if (hasCode(error, 'closing') || hasCode(Object(error).cause, 'closing'))
+        if (hasCode(error, 'closing') || hasCode(ownCauseOf(error), 'closing'))
           promise.catch(() => {});
         reject(error);
       };
@@ -51,6 +59,20 @@ export class TaskTracker {
       }, fail);
     });
     return promise;
+  }
+
+  /** For a task that waits for another holder, which may take forever: a drain can end meanwhile. */
+  async whileBlocked<Result>(waiting: Result | Promise<Result>): Promise<Result> {
+    this.#finiteEnded();
+    try {
+      return await waiting;
+    } finally {
+      this.#finite++;
+    }
+  }
+
+  #finiteEnded(): void {
+    if (--this.#finite === 0 && this.draining.aborted) this.#drained.fire(undefined);
   }
 
   /** Call it right before a handler. @throws QuorateError `closing` */
@@ -67,10 +89,30 @@ export class TaskTracker {
     return () => this.#handBacks.delete(handBack);
   }
 
-  /** Signals all handlers, waits up to `graceMs` for them, and returns the work of those that remain. */
-  async end(graceMs: number, handBackMs: number): Promise<void> {
+  /** Stops workers and schedules from starting more, and waits up to `drainMs` for running work. */
+  async drain(drainMs: number): Promise<void> {
+    this.draining.fire(new QuorateError('closing', 'the store is closing'));
+    if (this.#finite > 0) await this.#client.rest(drainMs, this.#drained);
+  }
+
+  /** Ends a drain that is in progress within `drainMs`. */
+  async shortenDrain(drainMs: number): Promise<void> {
+    if (!this.draining.aborted) return;
+    if (drainMs > 0) await this.#client.rest(drainMs, this.#drained);
+    this.#drained.fire(undefined);
+  }
+
+  /** Signals all handlers and waits up to `graceMs` for them. Resolves to whether all have stopped. */
+  async stop(graceMs: number): Promise<boolean> {
     this.ending.fire(new QuorateError('closing', 'the store is closing'));
     if (this.#running > 0 && graceMs > 0) await this.#client.rest(graceMs, this.#idle);
+    return this.#running === 0;
+  }
+
+  /** Like {@link TaskTracker.stop}, and then returns the work of the handlers that remain. */
+  async end(graceMs: number, handBackMs: number): Promise<void> {
+    this.ending.fire(new QuorateError('closing', 'the store is closing'));
+    if (this.#running > 0 && graceMs > 0) await this.stop(graceMs);
     if (this.#handBacks.size === 0) return;
     const handedBack = new CancelController();
     const results = [...this.#handBacks].map((handBack) =>

@@ -1,4 +1,8 @@
-/** Runs a job's times for as long as this instance leads it. An attempt is stored before it starts. */
+/**
+ * Executes a job's scheduled runs while this instance leads it. An attempt is stored before it
+ * starts.
+ */
+import { has } from '../../base/prototypes.ts';
 import { WriteBuffer } from '../keys/write-buffer.ts';
 import type { HeldLock } from '../locks/lock.ts';
 import type { Core } from '../runtime/core.ts';
@@ -21,8 +25,16 @@ export class JobRunner {
   readonly #held: HeldLock;
   readonly #job: JobDefinition;
   readonly #record: JobRecord;
+  readonly #onAttempt: (isRunning: boolean) => void;
 
-  constructor(core: Core, held: HeldLock, job: JobDefinition) {
+  /** @param onAttempt called when an attempt starts, and when its outcome is stored */
+  constructor(
+    core: Core,
+    held: HeldLock,
+    job: JobDefinition,
+    onAttempt: (isRunning: boolean) => void,
+  ) {
+    this.#onAttempt = onAttempt;
     this.#core = core;
     this.#held = held;
     this.#job = job;
@@ -82,7 +94,7 @@ export class JobRunner {
       signal.throwIfAborted();
       running = { ...running, by, attempt: running.attempt + 1 };
       const outcome = await this.#attempt(state, running, startedAt);
-      if ('completed' in outcome) return outcome.completed;
+      if (has(outcome, 'completed')) return outcome.completed;
       error = outcome.error;
       if (running.attempt < this.#job.attempts)
         await client.rest(
@@ -113,6 +125,7 @@ export class JobRunner {
       await this.#record.handBack({ ...state, running: { ...running, attempt: attempt - 1 } });
     };
     const unregister = tasks.onGraceEnd(handBack);
+    this.#onAttempt(true);
     try {
       await starting;
       try {
@@ -137,6 +150,7 @@ export class JobRunner {
       }
     } finally {
       unregister();
+      this.#onAttempt(false);
     }
   }
 

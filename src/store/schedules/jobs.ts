@@ -1,12 +1,16 @@
 /** The stored form of scheduled jobs, and the calls that list, trigger and delete them. */
+
 import { QuorateError } from '../../base/errors.ts';
+import { parseJson } from '../../base/json.ts';
 import { checkOptions } from '../../base/known-options.ts';
+import { ordinary } from '../../base/prototypes.ts';
 import { nextTimeOf } from '../../kv/store/timetable.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { deleteRange, write } from '../../primitives/keys.ts';
 import { keyText, namedKey, ownPrefix, strictText, unescaped } from '../key-layout.ts';
 import type { Core } from '../runtime/core.ts';
+import { withOutcome } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
 
 export const runsKept = 100;
@@ -54,7 +58,7 @@ const isTime = (value: unknown): boolean =>
 /** Warns and returns undefined if the value is not a job's record. */
 export function parseJob({ logger }: Core, name: string, value: Uint8Array): JobState | undefined {
   try {
-    const state = JSON.parse(strictText(value)) as JobState;
+    const state = parseJson(strictText(value)) as JobState;
     const { cron, timeZone, after, running } = state;
     const validRun =
       running === undefined || (isTime(running.time) && Number.isInteger(running.attempt));
@@ -69,14 +73,14 @@ export function parseJob({ logger }: Core, name: string, value: Uint8Array): Job
 
 /** All jobs that were scheduled and not deleted. */
 export async function jobsOf(core: Core, options: CallOptions): Promise<readonly Job[]> {
-  checkOptions(options, callOptionNames);
+  checkOptions(options, callOptionNames, core.isStrict);
   const prefix = `${ownPrefix}schedule/`;
   const { kvs } = await core.client.range(rangeRequest(prefix, { prefix: true }), options);
   return kvs.flatMap(({ key, value }) => {
     const name = unescaped(keyText(key).slice(prefix.length));
     const state = parseJob(core, name, value);
     if (state === undefined) return [];
-    const { after, ...job } = state;
+    const { after, ...job } = ordinary(state);
     const next = nextTimeOf(job.cron, job.timeZone, after);
     return next === undefined ? { name, ...job } : { name, ...job, next };
   });
@@ -84,11 +88,11 @@ export async function jobsOf(core: Core, options: CallOptions): Promise<readonly
 
 /** A job's retained runs, newest first. */
 export async function runsOf(
-  { client, logger }: Core,
+  { client, logger, isStrict }: Core,
   name: string,
   options: CallOptions,
 ): Promise<readonly RunRecord[]> {
-  checkOptions(options, callOptionNames);
+  checkOptions(options, callOptionNames, isStrict);
   const request = rangeRequest(`${namedKey('schedule-run', name)}/`, { prefix: true });
   const { kvs } = await client.range(request, options);
   return kvs
@@ -96,8 +100,8 @@ export async function runsOf(
     .reverse()
     .flatMap(({ value }) => {
       try {
-        const run = JSON.parse(strictText(value)) as RunRecord;
-        if ([run.time, run.startedAt, run.endedAt].every(isTime)) return [run];
+        const run = parseJson(strictText(value)) as RunRecord;
+        if ([run.time, run.startedAt, run.endedAt].every(isTime)) return [ordinary(run)];
         logger.warn({ job: name }, 'ignoring the record of a run: it has invalid times');
       } catch (err) {
         logger.warn({ err, job: name }, 'ignoring the record of a run: it cannot be parsed');
@@ -132,7 +136,11 @@ export async function deleteJob(core: Core, name: string, options: CallOptions):
   const runs = fromText(namedKey('schedule-run', name));
   await core.executor.run(deleteRange, { key: `${runs}/`, end: `${runs}0` }, limits());
   const deletes = [namedKey('schedule', name), namedKey('schedule-request', name)].map(fromText);
-  await core.executor.run(write, { changes: { deletes } }, limits());
+  try {
+    await core.executor.run(write, { changes: { deletes } }, limits());
+  } catch (error) {
+    throw withOutcome(error, true);
+  }
 }
 
 async function isScheduled({ client }: Core, name: string, options: CallOptions): Promise<boolean> {
@@ -142,8 +150,8 @@ async function isScheduled({ client }: Core, name: string, options: CallOptions)
 }
 
 /** Lets the requests of one call share its timeout. */
-function sharedLimits({ client, clock }: Core, options: CallOptions) {
-  checkOptions(options, callOptionNames);
+function sharedLimits({ client, clock, isStrict }: Core, options: CallOptions) {
+  checkOptions(options, callOptionNames, isStrict);
   const endMs = clock.monotonicMs() + (options.timeoutMs ?? client.timeoutMs);
   return () => ({ signal: options.signal, timeoutMs: endMs - clock.monotonicMs() });
 }

@@ -28,6 +28,7 @@ export class Schedule {
   readonly #job: JobDefinition;
   readonly #ending = new AbortController();
   readonly #ended: Promise<void>;
+  #isAttempting = false;
 
   /** Use `Store.schedule`. */
   constructor(
@@ -36,7 +37,7 @@ export class Schedule {
     options: ScheduleOptions,
   ) {
     const { name, cron, work } = job;
-    checkOptions(options, scheduleOptionNames);
+    checkOptions(options, scheduleOptionNames, core.isStrict);
     checkWork(work);
     const { signal, timeZone = 'UTC', missed = 'latest', attempts = 3 } = options;
     checkNumber('attempts', attempts, { min: 1 });
@@ -46,6 +47,7 @@ export class Schedule {
     this.#job = { name, times: new Timetable(cron, timeZone), work, missed, attempts };
     this.#register();
     const unlisten = whenFired([signal, core.tasks.ending], (reason) => this.#ending.abort(reason));
+    const unlistenDrain = whenFired([core.tasks.draining], () => this.#stopIfDrained());
     const task = {
       action: 'run the schedule of a job',
       fields: { job: name },
@@ -54,7 +56,10 @@ export class Schedule {
     this.#ended = core.tasks
       .run(() => core.client.supervise(task, () => this.#leadOnce(key)))
       .catch((err: unknown) => core.logger.debug({ err, job: name }, 'a schedule was stopped'))
-      .finally(unlisten);
+      .finally(() => {
+        unlisten();
+        unlistenDrain();
+      });
   }
 
   /** The next time from now on; undefined if there is none. */
@@ -72,10 +77,18 @@ export class Schedule {
   async #leadOnce(key: string): Promise<never> {
     const held = await campaign(this.#core, key, this.#ending.signal);
     try {
-      return await new JobRunner(this.#core, held, this.#job).run();
+      return await new JobRunner(this.#core, held, this.#job, (isAttempting) => {
+        this.#isAttempting = isAttempting;
+        this.#stopIfDrained();
+      }).run();
     } finally {
       await held.release();
     }
+  }
+
+  #stopIfDrained(): void {
+    const { draining } = this.#core.tasks;
+    if (draining.aborted && !this.#isAttempting) this.#ending.abort(draining.reason);
   }
 
   #register(): void {

@@ -1,5 +1,7 @@
 /** Streams a backup from the worker thread, one chunk per call. */
-import type { KvBackend } from '../backends/kv-backend.ts';
+import { whenFired } from '../../base/cancel-signal.ts';
+import { nativeRequired } from '../../primitives/view.ts';
+import type { Backend } from '../backends/backend.ts';
 import type { MainChannel, WorkerChannel } from './protocol.ts';
 
 export async function* proxyBackup(channel: MainChannel): AsyncGenerator<Uint8Array, void> {
@@ -16,10 +18,17 @@ export async function* proxyBackup(channel: MainChannel): AsyncGenerator<Uint8Ar
   }
 }
 
-export function serveBackups(channel: WorkerChannel, backend: KvBackend): void {
+export function serveBackups(channel: WorkerChannel, backend: Backend): void {
   const running = new Map<number, AsyncIterator<Uint8Array>>();
+  whenFired([channel.ended], () => {
+    for (const chunks of running.values())
+      chunks.return?.().catch((err) => backend.logger.debug({ err }, 'could not end a backup'));
+  });
   channel.serve({
-    startBackup: (id) => void running.set(id, backend.backup()[Symbol.asyncIterator]()),
+    startBackup: (id) => {
+      if (backend.backup === undefined) throw nativeRequired('backups');
+      running.set(id, backend.backup()[Symbol.asyncIterator]());
+    },
     readBackup: async (id) => (await running.get(id)!.next()).value,
     endBackup: async (id) => {
       const chunks = running.get(id)!;

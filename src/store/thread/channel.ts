@@ -1,11 +1,12 @@
-/** Typed calls and notifications between two threads, in both directions. */
+/** Typed calls and notifications between two threads or processes, in both directions. */
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import type { ThreadPort } from '../../ports/thread.ts';
 import type { AttemptLimits } from '../backends/backend.ts';
 import { aborted } from '../runtime/deadline.ts';
-import { pack, unpack } from './cloning.ts';
+import { movedWith, pack, unpack } from './cloning.ts';
 
+type Port = Pick<ThreadPort, 'post' | 'onMessage'>;
 type Input<Method> = Method extends (input: infer Value) => unknown ? Value : never;
 type Output<Method> = Method extends (input: never) => infer Value ? Awaited<Value> : never;
 type Handlers<Api> = {
@@ -23,18 +24,19 @@ type Message =
 
 /** Serves the methods of `Local` and calls those of `Remote`. */
 export class Channel<Local, Remote> {
-  readonly port: ThreadPort;
+  readonly #port: Port;
+  /** Fires with the error given to {@link Channel.end}. */
+  readonly ended = new CancelController();
   readonly #handlers: Record<string, (input: unknown, limits?: AttemptLimits) => unknown> = {};
   readonly #pending = new Map<number, Record<'resolve' | 'reject', (value: unknown) => void>>();
   readonly #running = new Map<number, CancelController>();
   #lastId = 0;
-  #ended: QuorateError | undefined;
 
-  constructor(port: ThreadPort) {
-    this.port = port;
+  constructor(port: Port) {
+    this.#port = port;
     port.onMessage((message) => {
       // `node --watch` and preloaded modules may post their own messages.
-      if (Array.isArray(message)) this.#receive(message as Message);
+      if (Array.isArray(message) && !this.ended.aborted) this.#receive(message as Message);
     });
   }
 
@@ -56,28 +58,29 @@ export class Channel<Local, Remote> {
     input: Input<Remote[Name]>,
     { signal, timeoutMs = Number.POSITIVE_INFINITY }: Partial<AttemptLimits> = {},
   ): Promise<Output<Remote[Name]>> {
-    if (this.#ended !== undefined) return Promise.reject(this.#ended);
+    if (this.ended.aborted) return Promise.reject(this.ended.reason);
     if (signal?.aborted) return Promise.reject(aborted(signal.reason));
     const id = this.nextId();
     const unlisten = whenFired([signal], () => this.#post(['abort', id]));
     return new Promise((resolve, reject) => {
-      this.#post(['call', id, name, pack(input), timeoutMs]);
+      this.#post(['call', id, name, pack(input), timeoutMs], movedWith(input));
       this.#pending.set(id, { resolve, reject });
     }).finally(unlisten) as Promise<Output<Remote[Name]>>;
   }
 
-  /** Fails pending and future calls, because the other thread has exited. */
+  /** Fails pending and future calls, and cancels running ones, because the other end is gone. */
   end(error: QuorateError): void {
-    this.#ended = error;
     const { code, message, cause } = error;
     for (const { reject } of this.#pending.values()) {
       reject(new QuorateError(code, message, { cause, maybeApplied: true }));
     }
     this.#pending.clear();
+    this.ended.fire(error);
+    for (const running of this.#running.values()) running.fire(error);
   }
 
-  #post(message: Message): void {
-    this.port.post(message);
+  #post(message: Message, moved?: readonly ArrayBuffer[]): void {
+    this.#port.post(message, moved);
   }
 
   #receive(message: Message): void {
@@ -96,7 +99,7 @@ export class Channel<Local, Remote> {
     this.#running.set(id, signal);
     try {
       const output = await this.#handlers[name]!(unpack(input), { signal, timeoutMs });
-      this.#post(['resolve', id, pack(output)]);
+      this.#post(['resolve', id, pack(output)], movedWith(output));
     } catch (error) {
       this.#post(['reject', id, pack(error)]);
     } finally {

@@ -1,8 +1,24 @@
 /** Prepares values for structured cloning, which drops the class and the properties of an error. */
+
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
+import { has } from '../../base/prototypes.ts';
 
 /** Contains a space, so that no forwarded HTTP header has this name. */
 const errorTag = 'packed error';
+
+const movableBytes = new WeakSet<object>();
+
+/** Marks bytes that the sender no longer needs. As a message's `bytes`, they cross without a copy. */
+export function movable(bytes: Uint8Array<ArrayBuffer>): Uint8Array {
+  movableBytes.add(bytes);
+  return bytes;
+}
+
+/** The buffers to move with a value, if any. */
+export function movedWith(value: unknown): ArrayBuffer[] | undefined {
+  const bytes = (value as { bytes?: Uint8Array<ArrayBuffer> } | undefined)?.bytes;
+  return bytes !== undefined && movableBytes.has(bytes) ? [bytes.buffer] : undefined;
+}
 
 /** Copies a value. Functions and circular references become text. */
 export function pack(value: unknown, parents: unknown[] = []): unknown {
@@ -27,7 +43,7 @@ export function unpack(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (ArrayBuffer.isView(value) || value instanceof Date) return value;
   const copy = mapValues(value, unpack);
-  if (!(errorTag in copy)) return copy;
+  if (!has(copy, errorTag)) return copy;
   const { [errorTag]: isOurs, message, cause, ...fields } = copy as Record<string, unknown>;
   const options = cause === undefined ? {} : { cause };
   const { code } = fields;

@@ -2,6 +2,7 @@
 import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { HttpExchange } from '../../ports/http.ts';
 import type { Logger } from '../../ports/logger.ts';
+import type { ConsoleHost, HostedConsole } from '../backends/backend.ts';
 import type { MainChannel } from './protocol.ts';
 
 type Authorize = (exchange: HttpExchange) => string | Promise<string>;
@@ -13,10 +14,7 @@ interface Forwarded {
   readonly waiting: (() => void)[];
 }
 
-/** The proxy of each store that was opened with `thread: true`. */
-export const consoleProxies = new WeakMap<object, ConsoleProxy>();
-
-export class ConsoleProxy {
+export class ConsoleProxy implements ConsoleHost {
   readonly #channel: MainChannel;
   readonly #ended: CancelSignal;
   readonly #logger: Logger;
@@ -53,10 +51,7 @@ export class ConsoleProxy {
     });
   }
 
-  open(
-    hostNames: readonly string[],
-    authorize: Authorize,
-  ): { handle(exchange: HttpExchange): void; close(): void } {
+  open(hostNames: readonly string[], authorize: Authorize): HostedConsole {
     const id = this.#channel.nextId();
     this.#channel
       .call('openConsole', { id, hostNames })

@@ -1,4 +1,7 @@
-/** What the main thread and the member's worker thread ask of each other. */
+/**
+ * The calls between the main thread and the member's worker thread. Stores with `share` use them
+ * too.
+ */
 import type { QuorateError } from '../../base/errors.ts';
 import type {
   KeyEvent,
@@ -7,22 +10,35 @@ import type {
   TxnRequest,
   TxnResponse,
 } from '../../mvcc/request.ts';
+import type { Bucket, BucketObject } from '../../ports/bucket.ts';
 import type { HttpExchange } from '../../ports/http.ts';
 import type { LogFacts } from '../../ports/logger.ts';
-import type { Lease, StoreMember, WatchedRange } from '../backends/backend.ts';
+import type {
+  Backend,
+  BackendCloseOptions,
+  Lease,
+  MemberFault,
+  StoreMember,
+  WatchedRange,
+} from '../backends/backend.ts';
+import type { MetricSnapshot } from '../backends/live-registry.ts';
 import type { OpenStoreOptions } from '../open.ts';
 import type { Channel } from './channel.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
-/** A metric with its values, as prom-client reports it. */
-export interface MetricSnapshot {
-  readonly name: string;
+/** The parts of `cluster.bucket` that stay on the main thread. */
+export interface HostedBucket {
+  /** Empty unless the application implements the bucket. */
+  readonly methods: readonly (keyof Bucket)[];
+  readonly hasCredentials?: boolean;
+  readonly clientSettings?: readonly string[];
 }
 
 export interface OpenRequest {
   readonly version: string;
   readonly options: OpenStoreOptions;
+  readonly hostedBucket?: HostedBucket | undefined;
   /** Whether to forward the levels below `warn`. */
   readonly verbose: boolean;
 }
@@ -39,10 +55,14 @@ export type ExchangeAction = [
 ];
 
 interface WorkerApi {
-  open(request: OpenRequest): readonly MetricSnapshot[];
+  open(request: OpenRequest): Pick<Backend, 'pollMs'>;
   /** The signal given to `openStore` has fired. */
   abort(input: undefined): void;
-  close(input: undefined): void;
+  close(options: BackendCloseOptions): void;
+  /** With `share`, instead of `open`: resolves when the owner's backend is open. */
+  attach(input: undefined): void;
+  /** With `share`: resolves if the owner is not closing, and so takes care of the last close. */
+  leave(input: undefined): void;
   native(request: Uint8Array): Uint8Array;
   transact(request: TxnRequest): TxnResponse;
   range(request: RangeRequest): RangeResponse;
@@ -50,6 +70,7 @@ interface WorkerApi {
   keepLease(id: bigint): number;
   revokeLease(id: bigint): void;
   members(input: undefined): readonly StoreMember[];
+  fault(input: undefined): MemberFault | undefined;
   startBackup(id: number): void;
   readBackup(id: number): Uint8Array | undefined;
   endBackup(id: number): void;
@@ -70,12 +91,26 @@ interface WorkerApi {
 interface MainApi {
   log(line: { level: LogLevel; facts: LogFacts; message: string }): void;
   obstacle(text: string): void;
+  metricsAdded(metrics: readonly MetricSnapshot[]): void;
   ended(error: QuorateError): void;
   watchEvents(batch: { id: number; events: readonly KeyEvent[]; revision: number }): void;
+  watchQuiet(input: { id: number; revision: number }): void;
+  watchServedBy(input: { id: number; clusterId: bigint; mayHaveRestarted: boolean }): void;
   watchEnded(input: { id: number; error: QuorateError }): void;
+  bucketCredentials(input: undefined): unknown;
+  bucketSetting(name: string): unknown;
+  bucketGet(key: string): BucketObject | undefined;
+  bucketPut(input: { key: string; bytes: Uint8Array }): void;
+  bucketSwap(input: {
+    key: string;
+    bytes: Uint8Array;
+    expected: string | undefined;
+  }): string | undefined;
+  bucketList(prefix: string): readonly string[];
+  bucketDelete(key: string): void;
   authorize(id: number): string;
   httpAction(input: { id: number; action: ExchangeAction }): void;
-  /** Resolves when the response has room for more. */
+  /** Resolves when the response can accept more data. */
   httpWrite(input: { id: number; bytes: Uint8Array }): void;
 }
 

@@ -5,6 +5,7 @@
 import type { CancelController } from '../../base/cancel-signal.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Clock } from '../../ports/clock.ts';
+import type { ThreadPort } from '../../ports/thread.ts';
 import type { Backend, BackgroundRenewal } from '../backends/backend.ts';
 import { RetryingClient } from '../runtime/retrying-client.ts';
 import type { MainChannel, WorkerChannel } from './protocol.ts';
@@ -16,10 +17,9 @@ const heartbeatMs = 250;
 
 export function startRenewal(
   channel: MainChannel,
-  clock: Clock,
+  { clock, sharedNowMs }: { readonly clock: Clock } & Pick<ThreadPort, 'sharedNowMs'>,
   lease: { readonly id: bigint; readonly intervalMs: number },
 ): BackgroundRenewal {
-  const { sharedNowMs } = channel.port;
   const times = new BigInt64Array(new SharedArrayBuffer(2 * BigInt64Array.BYTES_PER_ELEMENT));
   let cancel: Cancel;
   const beat = (): void => {
@@ -43,9 +43,9 @@ export function startRenewal(
 export function serveRenewals(
   channel: WorkerChannel,
   backend: Backend,
+  sharedNowMs: () => number,
   blockedMsMax = 60_000,
 ): void {
-  const { sharedNowMs } = channel.port;
   const stops = new Map<bigint, CancelController>();
   channel.serve({
     startRenewal: async ({ id, intervalMs, times }) => {

@@ -2,36 +2,38 @@
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { version } from '../../base/version.ts';
+import type { BucketOptions } from '../../ports/bucket.ts';
 import type { Thread } from '../../ports/thread.ts';
-import type { Backend } from '../backends/backend.ts';
-import { type OpenStoreOptions, storeOn } from '../open.ts';
+import type { Backend, BackendCloseOptions } from '../backends/backend.ts';
+import type { OpenStoreOptions } from '../open.ts';
 import { aborted, storeClosed } from '../runtime/deadline.ts';
 import { hasCode } from '../runtime/failures.ts';
-import type { Store } from '../store.ts';
-import { proxyBackup } from './backups.ts';
+import { proxyBackend } from './backend-calls.ts';
+import { serveBucket, splitBucket } from './bucket-calls.ts';
 import { Channel } from './channel.ts';
-import { ConsoleProxy, consoleProxies } from './console-proxy.ts';
-import { proxyRegistry } from './metrics.ts';
 import type { MainChannel, OpenRequest } from './protocol.ts';
 import { startRenewal } from './renewal.ts';
-import { proxyWatches } from './watches.ts';
 
 type MainPorts = Pick<Backend, 'clock' | 'random' | 'logger'>;
 
-export async function openThreadedStore(
+export async function openThreadedBackend(
   { clock, random, logger }: MainPorts,
   options: OpenStoreOptions,
   startThread: () => Thread,
-): Promise<Store> {
+): Promise<Backend> {
   const request = openRequest(options);
   const { signal } = options;
   if (signal?.aborted) throw aborted(signal.reason);
-  const member = new MemberThread(startThread());
+  const thread = startThread();
+  const member = new MemberThread(thread);
+  const { sharedNowMs } = thread;
   const { channel } = member;
   channel.serve({ log: ({ level, facts, message }) => logger[level](facts, message) });
+  if (request.hostedBucket) serveBucket(channel, options.cluster?.bucket, clock);
   const unlisten = whenFired([signal], () => channel.notify('abort', undefined));
   member.ended.addEventListener('abort', unlisten);
-  const metrics = await channel.call('open', request).catch(async (error: unknown) => {
+  const proxy = proxyBackend(channel, { clock, random, logger }, member.ended);
+  const { pollMs } = await channel.call('open', request).catch(async (error: unknown) => {
     await member.terminate();
     throw hasCode(error, 'aborted') ? aborted(signal?.reason) : error;
   });
@@ -39,49 +41,26 @@ export async function openThreadedStore(
     await member.close();
     throw signal?.aborted ? aborted(signal.reason) : member.ended.reason;
   }
-  const backend: Backend = {
-    clock,
-    random,
-    logger,
-    metricsRegistry: proxyRegistry(channel, metrics, logger),
-    get obstacle() {
-      return member.obstacle;
-    },
-    native: (bytes, limits) => channel.call('native', bytes, limits),
-    transact: (txn, limits) => channel.call('transact', txn, limits),
-    range: (range, limits) => channel.call('range', range, limits),
-    watch: proxyWatches(channel),
-    grantLease: (ttlSeconds, limits) => channel.call('grantLease', ttlSeconds, limits),
-    keepLease: (id, limits) => channel.call('keepLease', id, limits),
-    revokeLease: (id, limits) => channel.call('revokeLease', id, limits),
-    renewInBackground: (id, intervalMs) => startRenewal(channel, clock, { id, intervalMs }),
-    members: (limits) => channel.call('members', undefined, limits),
-    backup: () => proxyBackup(channel),
+  return Object.assign(proxy, {
+    pollMs,
+    renewInBackground: (id, intervalMs) =>
+      startRenewal(channel, { clock, sharedNowMs }, { id, intervalMs }),
     onEnd: (listener) => whenFired([member.ended], (error) => listener(error as QuorateError)),
-    close: () => member.close(),
-  };
-  const store = await storeOn(backend, options);
-  consoleProxies.set(store, new ConsoleProxy(channel, member.ended, logger));
-  return store;
+    close: (how) => member.close(how),
+  } satisfies Partial<Backend>);
 }
 
 /** Tracks the lifetime of the worker and its member. */
 class MemberThread {
   readonly channel: MainChannel;
   readonly ended = new CancelController();
-  obstacle = '';
   readonly #thread: Thread;
   #running = true;
 
   constructor(thread: Thread) {
     this.#thread = thread;
     this.channel = new Channel(thread);
-    this.channel.serve({
-      ended: (error) => this.ended.fire(error),
-      obstacle: (text) => {
-        this.obstacle = text;
-      },
-    });
+    this.channel.serve({ ended: (error) => this.ended.fire(error) });
     void thread.exited.then((cause) => {
       const text = `the member's worker thread exited: ${String(cause)}`;
       const error = this.#running
@@ -93,9 +72,9 @@ class MemberThread {
     });
   }
 
-  async close(): Promise<void> {
+  async close(options: BackendCloseOptions = {}): Promise<void> {
     try {
-      if (this.#running) await this.channel.call('close', undefined);
+      if (this.#running) await this.channel.call('close', options);
     } finally {
       await this.terminate();
     }
@@ -107,9 +86,13 @@ class MemberThread {
   }
 }
 
-function openRequest({ logger, signal: _, ...options }: OpenStoreOptions): OpenRequest {
+function openRequest({ logger, signal: _, ...given }: OpenStoreOptions): OpenRequest {
+  const split = splitBucket(given.cluster?.bucket);
+  const cluster = { ...given.cluster, bucket: split?.cloned as BucketOptions };
+  const options = split === undefined ? given : { ...given, cluster };
   const setting = options.discovery ? 'discovery' : findFunction(options);
-  if (setting === undefined) return { version, options, verbose: logger !== undefined };
+  if (setting === undefined)
+    return { version, options, hostedBucket: split?.hosted, verbose: logger !== undefined };
   const text = `\`${setting}\` cannot be used with \`thread: true\`, because functions cannot be passed to a worker thread: remove one of the two options`;
   throw new QuorateError('invalid-config', text, { details: { setting } });
 }

@@ -1,4 +1,5 @@
 /** Watches across threads. The worker pauses a watch while too many batches are unacknowledged. */
+import { whenFired } from '../../base/cancel-signal.ts';
 import type { Backend, BackendWatch, WatchReceiver } from '../backends/backend.ts';
 import type { MainChannel, WorkerChannel } from './protocol.ts';
 
@@ -6,6 +7,9 @@ const unacknowledgedMax = 8;
 
 export function serveWatches(channel: WorkerChannel, backend: Backend): void {
   const watches = new Map<number, { unacknowledged: number; watch?: BackendWatch }>();
+  whenFired([channel.ended], () => {
+    for (const { watch } of watches.values()) watch?.close();
+  });
   channel.serve({
     watch: ({ id, range }) => {
       const state = watches.set(id, { unacknowledged: 0 }).get(id)!;
@@ -16,6 +20,9 @@ export function serveWatches(channel: WorkerChannel, backend: Backend): void {
           channel.notify('watchEvents', { id, events, revision });
           return ++state.unacknowledged < unacknowledgedMax;
         },
+        quiet: (revision) => channel.notify('watchQuiet', { id, revision }),
+        servedBy: (clusterId, mayHaveRestarted) =>
+          channel.notify('watchServedBy', { id, clusterId, mayHaveRestarted }),
         ended: (error) => channel.notify('watchEnded', { id, error }),
       });
     },
@@ -48,6 +55,9 @@ export function proxyWatches(channel: MainChannel): Backend['watch'] {
       state.batches++;
       if (state.receiver.told(events, revision)) acknowledge(id);
     },
+    watchQuiet: ({ id, revision }) => watches.get(id)?.receiver.quiet?.(revision),
+    watchServedBy: ({ id, clusterId, mayHaveRestarted }) =>
+      watches.get(id)?.receiver.servedBy?.(clusterId, mayHaveRestarted),
     watchEnded: ({ id, error }) => watches.get(id)?.receiver.ended(error),
   });
   return (range, receiver) => {

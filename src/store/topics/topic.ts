@@ -1,21 +1,30 @@
 /** Publish and subscribe. All subscribers see one order, and can resume from an offset. */
+
 import { CancelController, whenFired } from '../../base/cancel-signal.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { checkOptions, type NamesOf } from '../../base/known-options.ts';
-import { lastOffset, publish, readTopic } from '../../primitives/topic.ts';
-import { checkInteger } from '../check-number.ts';
+import { lastOffset, publish } from '../../primitives/topic.ts';
+import { checkInteger, checkNumber, wireDuration } from '../check-number.ts';
 import { wireName } from '../key-layout.ts';
-import { decoded, type Format, type FormatLike, formatOf } from '../keys/formats.ts';
+import { decoded, type Format, type FormatLike, formatOf, whenEncoded } from '../keys/formats.ts';
+import type { PreparedMessage } from '../keys/write-buffer.ts';
 import { type Retention, retentionOf } from '../retention.ts';
 import type { Core } from '../runtime/core.ts';
 import type { Limits } from '../runtime/deadline.ts';
 import { hasCode, isRejection } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
+import { valueCallOverheadBytes } from '../runtime/pending-bytes.ts';
+import { hasTopicRemoval, TopicReader } from './topic-reader.ts';
 
 /** Options of a topic. */
 export interface TopicOptions {
   /** The latest publisher's retention applies. Default 10,000 messages, one hour and 32 MiB. */
   readonly keep?: Retention;
+  /**
+   * Removes the topic once it has no retained message and nothing was published for this long. The latest
+   * publisher's value applies. Default: the topic's last offset is stored forever.
+   */
+  readonly removeAfterMs?: number | undefined;
 }
 
 /** Options of `subscribe()`. */
@@ -28,7 +37,7 @@ export interface SubscribeOptions {
 
 /** A published message. */
 export interface Message<Value> {
-  /** Consecutive, from 1. */
+  /** Consecutive, from 1. A topic with `removeAfterMs` may start higher. */
   readonly offset: number;
   readonly value: Value;
 }
@@ -37,6 +46,11 @@ export interface Message<Value> {
 export interface Subscription<Value> extends AsyncIterableIterator<Message<Value>> {
   /** Resolves with the offset after which it starts. It receives everything published from then on. */
   readonly ready: Promise<number>;
+}
+
+interface Start {
+  readonly offset: number;
+  readonly reader: TopicReader;
 }
 
 const subscribeOptionNames: NamesOf<SubscribeOptions> = { after: true, signal: 'signal' };
@@ -50,10 +64,14 @@ export class Topic<Value, Given = Value> {
   readonly #topic: string;
   readonly #format: Format<Value, Given>;
   readonly #retention: Required<Retention>;
+  readonly #removeAfterMs: number | undefined;
 
   /** Use `Store.topic`. */
   constructor(core: Core, name: string, format: FormatLike<Value, Given>, options: TopicOptions) {
-    checkOptions(options, { keep: 'object' });
+    checkOptions(options, { keep: 'object', removeAfterMs: 'number' }, core.isStrict);
+    const { removeAfterMs = Number.POSITIVE_INFINITY } = options;
+    checkNumber('removeAfterMs', removeAfterMs);
+    this.#removeAfterMs = Number.isFinite(removeAfterMs) ? wireDuration(removeAfterMs) : undefined;
     this.name = name;
     this.#core = core;
     this.#topic = wireName(name);
@@ -62,24 +80,40 @@ export class Topic<Value, Given = Value> {
   }
 
   /** Appends a message once a majority has stored it. @returns its offset */
-  async publish(value: Given, options: CallOptions = {}): Promise<number> {
-    checkOptions(options, callOptionNames);
-    return this.append(await this.#format.encode(value), options);
+  publish(value: Given, options: CallOptions = {}): Promise<number> {
+    return this.#core.pendingBytes.guard(valueCallOverheadBytes, () => {
+      checkOptions(options, callOptionNames, this.#core.isStrict);
+      return whenEncoded(this.#format.encode(value), (body) => this.append(body, options));
+    });
+  }
+
+  /** Used by `writes.publish`; it does not publish anything by itself. */
+  prepareMessage(value: Given): PreparedMessage {
+    const message = {
+      topic: this.#topic,
+      retention: this.#retention,
+      removeAfterMs: this.#removeAfterMs,
+    };
+    return { message, body: this.#format.encode(value) };
   }
 
   /** @internal Publishes a message that is already encoded. */
-  async append(body: Uint8Array, limits: Limits): Promise<number> {
+  append(body: Uint8Array, limits: Limits): Promise<number> {
+    const core = this.#core;
     const args = { topic: this.#topic, retention: this.#retention };
-    return (await this.#core.executor.run(publish, args, limits, [body])).value;
+    const removeAfterMs = this.#removeAfterMs;
+    const sent = removeAfterMs === undefined ? args : withRemoval(core, args, removeAfterMs);
+    return core.executor.runFor('value', publish, sent, limits, [body]);
   }
 
   /**
    * Delivers each message once and in order, through outages.
    * @throws QuorateError `subscriber-behind` if the next message is no longer retained, `invalid-input`
    *   with `details.offset` if one does not match the format, `out-of-range` if `after` is in the future
+   *   or a restore has removed messages that were delivered
    */
   subscribe(options: SubscribeOptions = {}): Subscription<Value> {
-    checkOptions(options, subscribeOptionNames);
+    checkOptions(options, subscribeOptionNames, this.#core.isStrict);
     checkInteger('after', options.after, 0);
     return this.subscribeWithHistory(0, options);
   }
@@ -91,10 +125,11 @@ export class Topic<Value, Given = Value> {
       stop.fire(reason),
     );
     whenFired([stop], unlisten);
-    const ready = this.#start(options.after, stop);
+    const started = this.#start(options.after, stop);
+    const ready = started.then(({ offset }) => offset);
     // The iterator reports the same error to callers that do not use `ready`.
     ready.catch(() => {});
-    const messages = this.#messages(ready, history, stop);
+    const messages = this.#messages(started, history, stop);
     return {
       ready,
       next: () => messages.next(),
@@ -108,41 +143,50 @@ export class Topic<Value, Given = Value> {
     };
   }
 
-  async #start(after: number | undefined, signal: CancelController): Promise<number> {
+  async #start(after: number | undefined, signal: CancelController): Promise<Start> {
+    const core = this.#core;
     // Without a timeout the request stays ahead of this store's later messages, also during an outage.
     const limits = { signal, timeoutMs: Number.POSITIVE_INFINITY };
-    const { value: last } = await this.#supervise(signal, () =>
-      this.#core.executor.run(lastOffset, this.#topic, limits),
+    const { value: last, nowMs } = await this.#supervise(signal, () =>
+      core.executor.run(lastOffset, this.#topic, limits),
     );
-    if (after === undefined || after <= last) return after ?? last;
-    throw new QuorateError(
-      'out-of-range',
-      `cannot subscribe after offset ${after}: topic "${this.name}" ends at ${last}`,
-      { details: { lastOffset: last } },
-    );
+    const offset = after ?? last;
+    // Offset 0 is the start of the topic as it is now, not of one that was removed.
+    const seenMs = offset === 0 || offset === last ? nowMs : undefined;
+    const reader = new TopicReader(core, this.#topic, signal, offset, seenMs);
+    if (offset > 0 && hasTopicRemoval(core)) await this.#supervise(signal, () => reader.anchor());
+    else if (offset > last) {
+      throw new QuorateError(
+        'out-of-range',
+        `cannot subscribe after offset ${after}: topic "${this.name}" ends at ${last}`,
+        { details: { lastOffset: last } },
+      );
+    }
+    return { offset, reader };
   }
 
   async *#messages(
-    ready: Promise<number>,
+    started: Promise<Start>,
     history: number,
     stop: CancelController,
   ): AsyncGenerator<Message<Value>, void> {
     try {
-      const start = await ready;
-      for (let offset = Math.max(0, start - history); !stop.aborted; ) {
-        const after = offset;
+      const { offset: start, reader } = await started;
+      if (history > 0) reader.skipTo(Math.max(0, start - history));
+      for (let isHistory = history > 0; !stop.aborted; ) {
+        const after = reader.offset;
+        isHistory &&= after < start;
         let bodies: readonly Uint8Array[] = [];
         try {
-          bodies = await this.#supervise(stop, () =>
-            readShared(this.#core, this.#topic, after, stop),
-          );
+          bodies = await this.#supervise(stop, () => reader.read());
         } catch (error) {
-          if (after >= start || !hasCode(error, 'subscriber-behind')) throw error;
+          if (!isHistory || !hasCode(error, 'subscriber-behind')) throw error;
           const oldest = Number((error as QuorateError).details?.oldestOffset);
           // A full topic keeps dropping its oldest messages, so a second attempt skips further.
           const isRetry = after > Math.max(0, start - history);
-          offset = Math.min(start, isRetry ? Math.ceil((oldest + start) / 2) : oldest - 1);
+          reader.skipTo(Math.min(start, isRetry ? Math.ceil((oldest + start) / 2) : oldest - 1));
         }
+        let offset = reader.offset - bodies.length;
         for (const body of bodies) {
           if (stop.aborted) return;
           offset++;
@@ -166,31 +210,21 @@ export class Topic<Value, Given = Value> {
       action: 'read a topic',
       fields: { topic: this.name },
       signal,
-      isFinal: isRejection,
+      isFinal: (error: unknown) => isRejection(error) || hasCode(error, 'out-of-range'),
     };
     return this.#core.client.supervise(task, attempt);
   }
 }
 
-const polls = new WeakMap<Core, Map<string, Promise<readonly Uint8Array[]>>>();
-
-/** Subscribers of one store that are at the same offset share one long poll. */
-function readShared(
-  core: Core,
-  topic: string,
-  after: number,
-  stop: CancelController,
-): Promise<readonly Uint8Array[]> {
-  const running = polls.get(core) ?? new Map<string, Promise<readonly Uint8Array[]>>();
-  const key = `${topic}/${after}`;
-  const poll =
-    running.get(key) ??
-    core.executor
-      .poll(readTopic, { topic, after }, core.client.closed)
-      .then(({ blobs }) => blobs)
-      .finally(() => running.delete(key));
-  polls.set(core, running.set(key, poll));
-  return new Promise((resolve, reject) => {
-    void poll.then(resolve, reject).finally(whenFired([stop], () => resolve([])));
-  });
+/**
+ * Leaves the option out until every member supports it. That is decided when the call is sent, because a
+ * new store does not know the cluster's features yet, and waiting for them would reorder its calls.
+ */
+function withRemoval<Args extends object>(core: Core, args: Args, removeAfterMs: number) {
+  return {
+    ...args,
+    get removeAfterMs(): number | undefined {
+      return hasTopicRemoval(core) ? removeAfterMs : undefined;
+    },
+  };
 }

@@ -22,16 +22,16 @@ import {
 import { MsgpackReader } from './msgpack-reader.ts';
 import { WireError } from './wire-error.ts';
 
-/** Longest member name taken from the wire. */
+/** The maximum size of a received member name. */
 export const nameBytesMax = 512;
-/** Largest meta data of a member, fixed by the protocol. */
+/** The protocol's fixed limit on a member's metadata. */
 export const metaBytesMax = 512;
 const errorBytesMax = 4_096;
 const uint32Max = 0xffff_ffff;
 const portMax = 0xffff;
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** All fields that any message has, as far as they were present. */
+/** The union of all message fields, with those present in the input filled in. */
 interface Fields {
   addr: Uint8Array | undefined;
   error: string | undefined;
@@ -146,7 +146,7 @@ function sourceOf(fields: Fields): { source: ProbeSource } | undefined {
   return { source: { address, name: fields.sourceNode } };
 }
 
-/** One message of a packet that is not a wrapper; `bytes` starts with its type. */
+/** Decodes one unwrapped packet message. `bytes` starts with the type byte. */
 export function decodePacketMessage(bytes: Uint8Array): PacketMessage {
   const reader = new MsgpackReader(bytes, 1);
   switch (bytes[0]) {
@@ -174,7 +174,7 @@ export function decodePacketMessage(bytes: Uint8Array): PacketMessage {
   }
 }
 
-/** A ping's body; over TCP the type byte has been read. */
+/** Decodes the body of a ping. Over TCP, the type byte has already been read. */
 export function decodePing(reader: MsgpackReader): PingMessage {
   const fields = readFields(reader);
   return {
@@ -197,13 +197,13 @@ function decodeIndirectPing(reader: MsgpackReader): IndirectPingMessage {
   };
 }
 
-/** An ack's body. */
+/** Decodes the body of an ack. */
 export function decodeAck(reader: MsgpackReader): AckMessage {
   const fields = readFields(reader);
   return { type: 'ack', sequence: present(fields.seqNo), payload: fields.payload };
 }
 
-/** An error's body, which may come instead of a push/pull's answer. */
+/** Decodes the body of an error, which a peer may send instead of a push/pull response. */
 export function decodeError(reader: MsgpackReader): ErrorMessage {
   return { type: 'error', error: readFields(reader).error ?? '' };
 }
@@ -229,7 +229,7 @@ function decodeAlive(reader: MsgpackReader): AliveMessage {
   };
 }
 
-/** One member in the list of a push/pull. */
+/** Decodes one member of a push/pull. */
 export function decodePushPullNode(reader: MsgpackReader): PushPullNode {
   const fields = readFields(reader);
   const state = wireStates[fields.state ?? 0];
@@ -244,7 +244,7 @@ export function decodePushPullNode(reader: MsgpackReader): PushPullNode {
   };
 }
 
-/** The numbers before a push/pull's members. */
+/** Decodes the header that precedes the members of a push/pull. */
 export function decodePushPullHeader(reader: MsgpackReader): {
   nodes: number;
   userStateBytes: number;
@@ -279,7 +279,9 @@ export function decodeUserHeader(reader: MsgpackReader): number {
   return length;
 }
 
-/** What is inside a compressed message, still compressed. @throws WireError `unknown-compression` */
+/**
+ * Returns a compressed message's payload, still compressed. @throws WireError `unknown-compression`
+ */
 export function decodeCompressed(reader: MsgpackReader): Uint8Array {
   let algorithm = 0;
   let buffer: Uint8Array | undefined;

@@ -22,25 +22,25 @@ const uint32Max = 0xffff_ffff;
 const expressionBytesMax = 1_024;
 const messageBytesMax = 4_096;
 const dimensionsMax = 64;
-/** Entries of any list in a push/pull: more would only cost time. */
+/** The maximum length of any list in a push/pull, which bounds decoding time. */
 const entriesMax = 131_072;
 const nanosecondsPerMs = 1_000_000;
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** Calls `read` for each field's name; fields that it leaves (returns false) are passed over. */
+/** Calls `read` with each field name, and skips the field's value if it returns false. */
 function eachField(reader: MsgpackReader, read: (name: string) => boolean): void {
   for (let left = reader.map(); left > 0; left--) {
     if (!read(reader.string(nameBytesMax))) reader.skip();
   }
 }
 
-/** A list's or map's length, unless it is beyond all reason. */
+/** Returns the length of a list or map, or throws if it exceeds the limit. */
 function bounded(length: number): number {
   if (length > entriesMax) throw new WireError('too-many-entries');
   return length;
 }
 
-/** A message of a packet. @throws WireError */
+/** Decodes a Serf message from a packet. @throws WireError */
 export function decodeSerfMessage(bytes: Uint8Array): SerfMessage {
   const reader = new MsgpackReader(bytes);
   const type = reader.byte();
@@ -126,7 +126,7 @@ function decodeQuery(reader: MsgpackReader): SerfMessage {
   };
 }
 
-/** One condition of a query. */
+/** Decodes one query filter. */
 export function decodeFilter(bytes: Uint8Array): WireFilter {
   const reader = new MsgpackReader(bytes);
   const kind = reader.byte();
@@ -178,7 +178,7 @@ function decodeRelay(reader: MsgpackReader): SerfMessage {
   return { type: 'relay', address, name: destination, inner: reader.rest() };
 }
 
-/** Serf's part of a push/pull; `bytes` begins with its type. */
+/** Decodes Serf's part of a push/pull. `bytes` starts with the type byte. */
 export function decodeSerfState(bytes: Uint8Array): SerfState {
   const reader = new MsgpackReader(bytes);
   if (reader.byte() !== serfTypes.pushPull) throw new WireError('unknown-serf-type');
@@ -231,7 +231,7 @@ function readEvents(reader: MsgpackReader, events: SerfState['events'][number][]
   for (const event of ofThisTime) events.push({ lamportTime, ...event });
 }
 
-/** A member's tags from its meta data. Meta data of the oldest Serf is the tag `role`. */
+/** Decodes a member's tags. In the oldest Serf format, the metadata is just the `role` tag. */
 export function decodeTags(meta: Uint8Array): ReadonlyMap<string, string> {
   const tags = new Map<string, string>();
   const reader = new MsgpackReader(meta);
@@ -247,7 +247,9 @@ export function decodeTags(meta: Uint8Array): ReadonlyMap<string, string> {
   return tags;
 }
 
-/** The coordinate in an ack's payload; `undefined` if it has none of ours. */
+/**
+ * Decodes the coordinate in an ack payload, or returns `undefined` if there is no supported one.
+ */
 export function decodeCoordinate(payload: Uint8Array): Coordinate | undefined {
   const reader = new MsgpackReader(payload);
   if (payload.length === 0 || reader.byte() !== coordinateVersion) return undefined;
@@ -267,7 +269,7 @@ export function decodeCoordinate(payload: Uint8Array): Coordinate | undefined {
   return { vector, error, adjustment, height };
 }
 
-/** The key of a key query's payload; empty for a list. */
+/** Decodes the key in a key query's payload. It is empty for a list request. */
 export function decodeKeyRequest(payload: Uint8Array): Uint8Array {
   const reader = new MsgpackReader(payload);
   if (reader.byte() !== serfTypes.keyRequest) throw new WireError('unknown-serf-type');

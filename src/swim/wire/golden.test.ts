@@ -1,6 +1,6 @@
 /**
- * Bytes captured between real agents (Serf 0.9.4), and those of the protocol's description: what we
- * write must be the same, and what they write must be understood.
+ * Bytes captured from real agents (Serf 0.9.4) or taken from the protocol description. We must
+ * encode the same bytes and decode theirs.
  */
 import { describe, expect, it } from 'vitest';
 import { nodeCipher } from '../../../test/gossip/node-cipher.ts';
@@ -32,7 +32,7 @@ import {
 import { StreamReader } from './stream.ts';
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
-/** Hexadecimal digits and quoted text, as the protocol's description writes bytes. */
+/** Parses hex digits and quoted text, the notation of the protocol description. */
 function bytesOf(text: string): Uint8Array {
   const digits = text.replace(/"([^"]*)"/g, (_, quoted: string) =>
     Buffer.from(quoted).toString('hex'),
@@ -140,7 +140,7 @@ const written: readonly [string, Uint8Array, string][] = [
   ],
 ];
 
-describe('what we write', () => {
+describe('encoding', () => {
   it.each(written)('%s is, byte for byte, what a real agent writes', (_, bytes, expected) => {
     expect(hex(bytes)).toBe(hex(bytesOf(expected)));
   });
@@ -159,7 +159,7 @@ describe('what we write', () => {
   });
 });
 
-/** The answer of a real agent to a join: compressed. */
+/** A real agent's compressed response to a join. */
 const pushPullAnswer = [
   '0982a4416c676f00a3427566da00d1000d0c22a5e44d1a37c34a397943a6cc9c00acaacc2923670a9d3074ca',
   '3029e3a69980248748052143460ea93f00000c5895c4cd983072dc604cf3c64d00524dca5c64f52f1029396f',
@@ -179,8 +179,8 @@ const gossip = [
   'cb9e4d3b20',
 ].join('');
 
-describe('what real agents write', () => {
-  it('reads the answer to a join, in pieces of any size', () => {
+describe('decoding the output of real agents', () => {
+  it('reads a join response in chunks of any size', () => {
     const bytes = bytesOf(pushPullAnswer);
     const streamFormat = { ...format, bytesMax: 2 ** 20, decompressedBytesMax: 2 ** 20 };
     for (const size of [1, 7, bytes.length]) {
@@ -225,7 +225,7 @@ describe('what real agents write', () => {
     ]);
   });
 
-  it('compresses to the same bytes as the original', () => {
+  it('compresses to the same bytes as memberlist', () => {
     for (const packet of [bytesOf(pushPullAnswer), bytesOf(gossip).subarray(5)]) {
       const compressed = decodeCompressed(new MsgpackReader(packet, 1));
       const plain = lzwDecompress(compressed, 2 ** 20);
@@ -245,7 +245,7 @@ describe('encryption', () => {
   const ring = (...keys: Uint8Array[]) => new Keyring(keys, nodeCipher());
   const message = encodeNack(7);
 
-  it('adds 29 bytes, no type byte, and opens with any key of the ring', () => {
+  it('adds 29 bytes and no type byte, and decrypts with any key in the keyring', () => {
     const packet = new PacketCodec(format, ring(key(1))).seal(message, false);
     expect(packet.length).toBe(message.length + 29);
     expect(packet[0]).toBe(1);
@@ -255,7 +255,7 @@ describe('encryption', () => {
     expect(opened(packet, other)).toEqual({ messages: [], dropped: ['not-decrypted'] });
   });
 
-  it('takes version 0 with its padding', () => {
+  it('accepts version 0 with its padding', () => {
     const cipher = nodeCipher();
     const padding = 16 - (message.length % 16);
     const padded = new Uint8Array(message.length + padding).fill(padding);
@@ -267,7 +267,7 @@ describe('encryption', () => {
     expect(opened(packet, codec).messages).toEqual([{ type: 'nack', sequence: 7 }]);
   });
 
-  it('drops what is not encrypted once there is a key', () => {
+  it('drops unencrypted packets once a key is installed', () => {
     const codec = new PacketCodec(format, ring(key(1)));
     expect(opened(encodePing({ sequence: 1, node: 'a', source }), codec).messages).toEqual([]);
   });
@@ -278,7 +278,7 @@ describe('labels', () => {
   const message = encodeNack(7);
 
   // Without labels two clusters merge as soon as an address is used again (consul #260).
-  it('keeps packets of another label, or of none, apart', () => {
+  it('drops packets with a different or missing label', () => {
     const packet = labelled('red').seal(message, false);
     expect(hex(packet)).toBe(hex(bytesOf('f4 03 "red"')) + hex(message));
     expect(opened(packet, labelled('red')).messages).toHaveLength(1);
@@ -287,7 +287,7 @@ describe('labels', () => {
     expect(opened(message, labelled('red')).dropped).toEqual(['label-missing']);
   });
 
-  it('binds the label to what is encrypted', () => {
+  it('authenticates the label with the ciphertext', () => {
     const ring = () => new Keyring([new Uint8Array(32)], nodeCipher());
     const red = new PacketCodec({ ...format, label: 'red' }, ring());
     const ted = new PacketCodec({ ...format, label: 'ted' }, ring());

@@ -1,4 +1,4 @@
-/** Bytes that nobody sends in good faith: decoded or dropped with a reason, never more. */
+/** Malicious input is either decoded or dropped with a reason, and has no other effect. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { nodeCipher } from '../../../test/gossip/node-cipher.ts';
@@ -84,7 +84,7 @@ const packets = [
   compressMessage(encodeCompound([encodeUser(query), encodeUser(query)]), true),
 ];
 
-/** Flips, cuts and inserts bytes of something that was valid. */
+/** Flips, removes and inserts bytes in a valid input. */
 const mutated = (from: readonly Uint8Array[]) =>
   fc
     .tuple(
@@ -109,7 +109,7 @@ describe('packets', () => {
       fc.property(anyBytes(packets), (bytes) => {
         for (const by of [codec, encrypted, labelled]) {
           const { messages, dropped } = outcome(bytes, by);
-          // A compound of no parts says nothing, which is no fault.
+          // An empty compound is valid and yields nothing.
           if (bytes[0] !== 7) expect(messages + dropped.length).toBeGreaterThan(0);
           for (const reason of dropped) expect(reason).toMatch(/^[a-z0-9-]+$/);
         }
@@ -118,7 +118,7 @@ describe('packets', () => {
     );
   });
 
-  it('that are bombs stop at the cap', () => {
+  it('that are decompression bombs stop at the cap', () => {
     const bomb = compressMessage(encodeUser(new Uint8Array(2 ** 20)), true);
     expect(bomb.length).toBeLessThan(65_536);
     expect(outcome(bomb)).toEqual({ messages: 0, dropped: ['lzw-too-large'] });
@@ -131,7 +131,7 @@ describe('packets', () => {
     expect(new Set(dropped)).toEqual(new Set(['lzw-too-large']));
   });
 
-  it('nest only so deep, and hold only so many parts', () => {
+  it('are limited in nesting depth and number of parts', () => {
     let nested = encodeCompound([packets[0]!]);
     for (let depth = 0; depth < 10; depth++) nested = encodeCompound([nested]);
     expect(outcome(nested).dropped).toEqual(['nested-too-deeply']);
@@ -163,7 +163,7 @@ describe('streams', () => {
     }
   };
 
-  it('are decoded, awaited or refused with a reason', () => {
+  it('are decoded, left waiting for more bytes, or rejected with a reason', () => {
     const sealed = sealStream(pushPull, streamFormat, noKeys, true);
     fc.assert(
       fc.property(
@@ -177,7 +177,7 @@ describe('streams', () => {
     );
   });
 
-  it('give the same however they are cut', () => {
+  it('decode the same however they are chunked', () => {
     const sealed = sealStream(pushPull, streamFormat, noKeys, true);
     for (const bytes of [pushPull, sealed]) {
       for (const pieceBytes of [1, 3, 50, 5_000]) {
@@ -186,7 +186,7 @@ describe('streams', () => {
     }
   });
 
-  it('that claim more than the cap are refused at once', () => {
+  it('that declare a size above the cap are rejected immediately', () => {
     const huge = new MsgpackWriter()
       .byte(6)
       .map(1)
@@ -207,7 +207,7 @@ describe('streams', () => {
     expect(reasonOf(() => read(many.finish(), 100))).toBe('too-many-members');
   });
 
-  it('are sealed and opened with keys and labels; an answer needs no label', () => {
+  it('round-trip with keys and labels, and a response needs no label', () => {
     const labelled = { ...streamFormat, label: 'red' };
     const keys = new Keyring([new Uint8Array(32).fill(3)], nodeCipher());
     for (const opening of [true, false]) {
@@ -226,7 +226,7 @@ describe('streams', () => {
 });
 
 describe("Serf's messages", () => {
-  it('are decoded or refused with a reason', () => {
+  it('are decoded or rejected with a reason', () => {
     const decoders = [
       decodeSerfMessage,
       decodeSerfState,
@@ -251,8 +251,8 @@ describe("Serf's messages", () => {
     );
   });
 
-  // One such message, once witnessed, would leave every clock of the original at its end.
-  it('refuse Lamport times that no cluster can reach', () => {
+  // In Serf, witnessing one such message would push every clock to its maximum.
+  it('are rejected if their Lamport time is implausibly large', () => {
     const bytes = new MsgpackWriter().byte(1).map(2).plain(fieldName('LTime'));
     bytes.byte(0xcf).plain(new Uint8Array(8).fill(0xff)).plain(fieldName('Node')).string('a');
     expect(() => decodeSerfMessage(bytes.finish())).toThrow('number-out-of-range');
@@ -260,7 +260,7 @@ describe("Serf's messages", () => {
 });
 
 describe('msgpack', () => {
-  it('takes integers of every form', () => {
+  it('accepts every integer encoding', () => {
     const forms: [number, number[]][] = [
       [5, [0x05]],
       [5, [0xd0, 5]],
@@ -296,7 +296,7 @@ describe('msgpack', () => {
     );
   });
 
-  it('refuses names that are not UTF-8, which could not be told apart', () => {
+  it('rejects names that are not UTF-8, since they would be ambiguous', () => {
     expect(() => new MsgpackReader(Uint8Array.of(0xa2, 0xc3, 0x28)).string(10)).toThrow(
       'invalid-utf8',
     );
@@ -304,7 +304,7 @@ describe('msgpack', () => {
 });
 
 describe('LZW', () => {
-  it('gives back what it was given, past the end of its table too', () => {
+  it('round-trips data, including after its table fills up', () => {
     const words = fc.constantFrom(
       ...[1, 2, 3].map((fill) => new Uint8Array(fill * 700).fill(fill)),
     );

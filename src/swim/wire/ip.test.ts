@@ -11,9 +11,9 @@ describe('addresses', () => {
     ['fe80:0:0:1:0:0:0:1', 'fe80:0:0:1::1'],
     ['1:2:3:4:5:6:7:8', '1:2:3:4:5:6:7:8'],
     ['1:0:2:3:4:5:6:7', '1:0:2:3:4:5:6:7'],
-    // Sixteen bytes of an IPv4 address look like another address to memberlist.
+    // Memberlist treats the 16-byte form of an IPv4 address as a different address.
     ['::ffff:10.1.2.3', '10.1.2.3'],
-  ])('%s is %s', (text, canonical) => {
+  ])('%s is formatted as %s', (text, canonical) => {
     expect(formatIp(parseIp(text)!)).toBe(canonical);
   });
 
@@ -28,11 +28,11 @@ describe('addresses', () => {
     '1:2',
     'host',
     '12345::',
-  ])('%j is none', (text) => {
+  ])('%j is not an IP address', (text) => {
     expect(parseIp(text)).toBeUndefined();
   });
 
-  it('come back from text', () => {
+  it('round-trip through text', () => {
     const size = fc.constantFrom(4, 16);
     const bytes = size.chain((length) =>
       fc.uint8Array({ minLength: length, maxLength: length, max: 3 }),

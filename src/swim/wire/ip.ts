@@ -6,7 +6,7 @@ import { WireError } from './wire-error.ts';
 
 const [dot, zero] = [0x2e, 0x30];
 
-/** The bytes of an address in numbers, or `undefined` if the text is none. */
+/** Parses a numeric IP address into bytes. Returns `undefined` if the text is not one. */
 export function parseIp(text: string): Uint8Array | undefined {
   return text.includes(':') ? parseIpv6(text) : parseIpv4(text);
 }
@@ -21,7 +21,7 @@ function parseIpv4(text: string): Uint8Array | undefined {
       bytes[part++] = value;
       [value, digits] = [0, 0];
     } else {
-      // A leading zero would be octal to some.
+      // Reject leading zeros, which some parsers read as octal.
       if (code < zero || code > zero + 9 || (digits > 0 && value === 0)) return undefined;
       value = value * 10 + code - zero;
       digits++;
@@ -69,14 +69,14 @@ function isMapped(bytes: Uint8Array): boolean {
   return bytes[10] === 0xff && bytes[11] === 0xff;
 }
 
-/** The text of 4 or 16 bytes, by RFC 5952. @throws WireError `bad-address` for other lengths. */
+/** Formats 4 or 16 bytes as in RFC 5952. @throws WireError `bad-address` for other lengths. */
 export function formatIp(bytes: Uint8Array): string {
   if (bytes.length === 4) return `${bytes[0]}.${bytes[1]}.${bytes[2]}.${bytes[3]}`;
   if (bytes.length !== 16) throw new WireError('bad-address');
   if (isMapped(bytes)) return formatIp(bytes.subarray(12));
   const groups: number[] = [];
   for (let index = 0; index < 16; index += 2) groups.push((bytes[index]! << 8) | bytes[index + 1]!);
-  // The longest run of at least two zero groups, the first of equals, becomes "::".
+  // The longest run of at least two zero groups (the first, on a tie) becomes "::".
   let runStart = -1;
   let runLength = 1;
   for (let start = 0; start < 8; start++) {

@@ -7,7 +7,10 @@
 import { QuorateError } from '../../base/errors.ts';
 import type { GossipCipher } from '../api.ts';
 
-/** Keys installed at once: rotation needs two; more would let a peer grow the ring for ever. */
+/**
+ * The maximum number of installed keys. Rotation needs two; the cap stops a peer adding them
+ * forever.
+ */
 export const keysMax = 64;
 
 export const nonceBytes = 12;
@@ -38,7 +41,7 @@ export class Keyring {
     return this.#keys;
   }
 
-  /** Adds a key; one that is there already is left where it is. Returns why not, if not. */
+  /** Adds a key unless it is already installed. Returns an error message on failure. */
   install(key: Uint8Array): string | undefined {
     if (![16, 24, 32].includes(key.length)) return 'key size must be 16, 24 or 32 bytes';
     if (this.#indexOf(key) >= 0) return undefined;
@@ -47,7 +50,7 @@ export class Keyring {
     return undefined;
   }
 
-  /** Makes an installed key the primary one. Returns why not, if not. */
+  /** Makes an installed key the primary. Returns an error message on failure. */
   use(key: Uint8Array): string | undefined {
     const index = this.#indexOf(key);
     if (index < 0) return 'requested key is not in the keyring';
@@ -56,7 +59,7 @@ export class Keyring {
     return undefined;
   }
 
-  /** Removes a key that is not the primary one. Returns why not, if not. */
+  /** Removes a non-primary key. Returns an error message on failure. */
   remove(key: Uint8Array): string | undefined {
     const index = this.#indexOf(key);
     if (index === 0) return 'removing the primary key is not allowed';
@@ -64,14 +67,14 @@ export class Keyring {
     return undefined;
   }
 
-  /** `nonce ciphertext tag`, with the primary key. Only if it {@link encrypts}. */
+  /** Encrypts with the primary key, giving `nonce ciphertext tag`. Requires {@link encrypts}. */
   seal(plaintext: Uint8Array, aad: Uint8Array): { nonce: Uint8Array; sealed: Uint8Array } {
     const cipher = this.#cipher!;
     const nonce = cipher.nonce();
     return { nonce, sealed: cipher.seal(this.#keys[0]!, nonce, plaintext, aad) };
   }
 
-  /** Tries every key; `undefined` if none fits. */
+  /** Tries to decrypt with each key. Returns `undefined` if all fail. */
   open(nonce: Uint8Array, sealed: Uint8Array, aad: Uint8Array): Uint8Array | undefined {
     for (const key of this.#keys) {
       const plaintext = this.#cipher!.open(key, nonce, sealed, aad);

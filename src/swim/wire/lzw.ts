@@ -13,7 +13,7 @@ const widthMax = 12;
 const tableSize = 1 << widthMax;
 const noCode = 0xffff;
 
-// Scratch space: both directions are synchronous, and leave nothing behind that is read again.
+// Shared scratch space. This is safe because calls are synchronous and carry no state over.
 const prefixes = new Uint16Array(tableSize);
 const suffixes = new Uint8Array(tableSize);
 const reversed = new Uint8Array(tableSize);
@@ -55,11 +55,11 @@ export function lzwDecompress(source: Uint8Array, bytesMax: number): Uint8Array 
     }
     if (code > highest) throw new WireError('lzw-bad-code');
 
-    // A code spells its string backwards: suffix by suffix along the prefixes.
+    // Following a code's prefix chain yields its string in reverse.
     let spelled = 0;
     let link = code;
     if (code === highest && last !== noCode) {
-      // The code that is only now being defined: the last string, then its own first byte.
+      // This code is still being defined: it is the previous string plus that string's first byte.
       link = last;
       while (link >= clearCode) link = prefixes[link]!;
       reversed[spelled++] = link;
@@ -82,7 +82,7 @@ export function lzwDecompress(source: Uint8Array, bytesMax: number): Uint8Array 
     highest++;
     if (highest >= overflow) {
       if (width === widthMax) {
-        // The table is full: nothing more is defined until the writer clears it.
+        // The table is full. No codes are added until the encoder clears it.
         last = noCode;
         highest--;
       } else {
@@ -101,13 +101,13 @@ function enlarged(output: Uint8Array<ArrayBuffer>, bytesMax: number): Uint8Array
 
 const hashBits = 14;
 const hashMask = (1 << hashBits) - 1;
-/** (prefix << 8 | byte) + 1, or 0 for a free place. */
+/** (prefix << 8 | byte) + 1, or 0 for an empty slot. */
 const hashKeys = new Uint32Array(1 << hashBits);
 const hashCodes = new Uint16Array(1 << hashBits);
 
-/** Compresses. */
+/** Compresses `source` with LZW. */
 export function lzwCompress(source: Uint8Array): Uint8Array {
-  // In the worst case every byte becomes a code of twelve bits, besides clear and end codes.
+  // In the worst case, every byte becomes a 12-bit code, plus the clear and end codes.
   const output = new Uint8Array(Math.ceil(source.length * 1.5) + 16);
   let length = 0;
   let bits = 0;
@@ -125,7 +125,7 @@ export function lzwCompress(source: Uint8Array): Uint8Array {
       bitCount -= 8;
     }
   };
-  /** Counts a code; false if that was the last one and the table begins anew. */
+  /** Advances to the next code. Returns false if the table was full and has been reset. */
   const advance = (): boolean => {
     highest++;
     if (highest === overflow) {

@@ -25,7 +25,7 @@ export const messageTypes = {
   label: 244,
 } as const;
 
-/** Who sent a probe, where the receiver's view of the packet's source may be wrong. */
+/** The sender of a probe, included because the packet's source address may be wrong. */
 export interface ProbeSource {
   readonly address: Address;
   readonly name: string;
@@ -34,7 +34,7 @@ export interface ProbeSource {
 export interface PingMessage {
   readonly type: 'ping';
   readonly sequence: number;
-  /** Whom the ping is for; a process that took over the address must not answer. May be ''. */
+  /** The target's name, so that a process that took over the address does not ack. May be ''. */
   readonly node: string;
   readonly source?: ProbeSource;
 }
@@ -76,7 +76,7 @@ export interface DeadMessage {
   readonly type: 'dead';
   readonly incarnation: number;
   readonly node: string;
-  /** Equal to `node` where the member has left by itself. */
+  /** Equals `node` if the member left voluntarily. */
   readonly from: string;
 }
 
@@ -90,13 +90,13 @@ export interface AliveMessage {
   readonly versions: Uint8Array;
 }
 
-/** An opaque message of the layer above: here Serf's. */
+/** An opaque message for the layer above, which is Serf. */
 export interface UserMessage {
   readonly type: 'user';
   readonly payload: Uint8Array;
 }
 
-/** What a packet may hold. */
+/** A message that a packet can contain. */
 export type PacketMessage =
   | PingMessage
   | IndirectPingMessage
@@ -107,7 +107,7 @@ export type PacketMessage =
   | DeadMessage
   | UserMessage;
 
-/** `0 alive, 1 suspect, 2 dead, 3 left`, by their numbers. */
+/** Member states, indexed by wire value: `0 alive, 1 suspect, 2 dead, 3 left`. */
 export const wireStates = ['alive', 'suspect', 'dead', 'left'] as const;
 export type WireState = (typeof wireStates)[number];
 
@@ -121,7 +121,7 @@ export interface PushPullNode {
   readonly versions: Uint8Array;
 }
 
-/** All that one side knows, as exchanged over TCP. */
+/** One side's full state, exchanged over TCP. */
 export interface PushPullMessage {
   readonly type: 'push-pull';
   readonly join: boolean;
@@ -156,7 +156,7 @@ const field = {
 const noBytes: Uint8Array = new Uint8Array(0);
 const ipBytesOf = (address: Address): Uint8Array => parseIp(address.host) ?? noBytes;
 
-// Encoding is synchronous and every encoder ends with `finish`, so that one buffer serves all.
+// All encoders share one buffer: each is synchronous and ends with `finish`.
 const writer = new MsgpackWriter(4096);
 
 function writeSource(source: ProbeSource): void {
@@ -232,7 +232,7 @@ export function encodeAlive(message: Omit<AliveMessage, 'type'>): Uint8Array {
   return writer.finish();
 }
 
-/** A user message in a packet: no length, it ends with its piece. */
+/** Encodes a user message for a packet. It has no length: it extends to the end of its part. */
 export function encodeUser(payload: Uint8Array): Uint8Array {
   return writer.byte(messageTypes.user).plain(payload).finish();
 }

@@ -8,7 +8,7 @@ import { NeedMoreBytes, WireError } from './wire-error.ts';
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** Reads values from bytes. Throws a {@link WireError}; {@link NeedMoreBytes} if they end early. */
+/** Reads msgpack values. Throws {@link WireError}, or {@link NeedMoreBytes} on truncated input. */
 export class MsgpackReader {
   readonly #bytes: Uint8Array;
   readonly #end: number;
@@ -25,7 +25,7 @@ export class MsgpackReader {
     return this.#end - this.offset;
   }
 
-  /** Everything that follows, uncopied. */
+  /** Returns the remaining bytes without copying. */
   rest(): Uint8Array {
     return this.#bytes.subarray(this.offset);
   }
@@ -35,7 +35,7 @@ export class MsgpackReader {
     return this.#bytes[this.offset++]!;
   }
 
-  /** `length` bytes as they stand, uncopied. */
+  /** Reads `length` raw bytes without copying. */
   plain(length: number): Uint8Array {
     this.#need(length);
     this.offset += length;
@@ -68,7 +68,7 @@ export class MsgpackReader {
     throw new WireError('not-a-boolean');
   }
 
-  /** A whole number in 0 … `max` (at most 2^53 − 1), of whatever integer form. */
+  /** Reads an integer in 0 … `max` (at most 2^53 − 1), in any integer encoding. */
   uint(max: number = Number.MAX_SAFE_INTEGER): number {
     const value = this.#integer(this.byte());
     if (value < 0 || value > max) throw new WireError('number-out-of-range');
@@ -82,7 +82,7 @@ export class MsgpackReader {
     return this.#integer(head);
   }
 
-  /** A byte string, uncopied; nil counts as an empty one. */
+  /** Reads a byte string without copying. Nil counts as empty. */
   raw(): Uint8Array {
     const head = this.byte();
     if (head >= 0xa0 && head <= 0xbf) return this.plain(head & 0x1f);
@@ -110,10 +110,10 @@ export class MsgpackReader {
     return textOf(raw);
   }
 
-  /** Passes over one value of any type, without recursion. */
+  /** Skips one value of any type, without recursion. */
   skip(): void {
-    // Counting what is left to skip needs no stack; each value takes a byte at least, so the
-    // loop ends with the bytes.
+    // A count of remaining values replaces a stack. Each value takes at least one byte, so the
+    // input length bounds the loop.
     for (let left = 1; left > 0; left--) {
       const head = this.byte();
       if (head < 0x80 || head >= 0xe0) continue;
@@ -124,7 +124,7 @@ export class MsgpackReader {
     }
   }
 
-  /** Skips the body of a value whose head is in C0 … DF; returns how many values follow in it. */
+  /** Skips the body of a value with type byte C0 … DF. Returns the number of nested values. */
   #skipWide(head: number): number {
     switch (head) {
       case 0xc0:
@@ -231,12 +231,12 @@ export class MsgpackReader {
   }
 }
 
-// Floats are rare, and a view for every message would cost more than the message.
+// Created on demand: floats are rare, and a view costs more than decoding a typical message.
 function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Valid UTF-8 as text. @throws WireError `invalid-utf8` */
+/** Decodes strict UTF-8. @throws WireError `invalid-utf8` */
 export function textOf(raw: Uint8Array): string {
   if (raw.length <= 32) {
     let text = '';

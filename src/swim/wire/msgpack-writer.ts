@@ -7,14 +7,14 @@
 
 const encoder = new TextEncoder();
 
-/** A struct's field name as it stands on the wire. */
+/** Encodes a struct field name for the wire. */
 export function fieldName(name: string): Uint8Array {
   const writer = new MsgpackWriter(64);
   writer.string(name);
   return writer.finish();
 }
 
-/** Builds a message in a buffer that it owns and reuses; `finish` copies out and starts anew. */
+/** Builds a message in a reusable buffer. `finish` copies it out and resets the writer. */
 export class MsgpackWriter {
   #bytes: Uint8Array;
   #view: DataView;
@@ -29,7 +29,7 @@ export class MsgpackWriter {
     return this.#length;
   }
 
-  /** Copies what was written and forgets it. */
+  /** Returns a copy of the written bytes and resets the writer. */
   finish(): Uint8Array {
     const copy = this.#bytes.slice(0, this.#length);
     this.#length = 0;
@@ -42,7 +42,7 @@ export class MsgpackWriter {
     return this;
   }
 
-  /** Bytes as they are, without a header: field names, nested messages. */
+  /** Writes bytes without a header, such as encoded field names or nested messages. */
   plain(bytes: Uint8Array): this {
     this.#reserve(bytes.length);
     this.#bytes.set(bytes, this.#length);
@@ -66,7 +66,7 @@ export class MsgpackWriter {
     return this.byte(value ? 0xc3 : 0xc2);
   }
 
-  /** A whole number in 0 … 2^53 − 1, in the shortest form. */
+  /** Writes an integer in 0 … 2^53 − 1, in the shortest encoding. */
   uint(value: number): this {
     if (value < 0x80) return this.byte(value);
     this.#reserve(9);

@@ -17,11 +17,11 @@ import { MsgpackReader } from './msgpack-reader.ts';
 import { fieldName, MsgpackWriter } from './msgpack-writer.ts';
 import { WireError } from './wire-error.ts';
 
-/** Compound in compressed in compound is the deepest that makes any sense. */
+/** The nesting limit. The deepest useful case is compound inside compressed inside compound. */
 const nestingMax = 4;
-/** What is shorter hardly gets smaller by LZW, whose first codes are longer than bytes. */
+/** LZW rarely shrinks shorter messages, because its first codes are longer than a byte. */
 const compressBytesMin = 400;
-/** What one packet may hold together; a full packet of the smallest messages stays below it. */
+/** The maximum total parts per packet. A full packet of the smallest messages stays below it. */
 const partsMax = 4_096;
 
 const encoder = new TextEncoder();
@@ -35,15 +35,15 @@ export interface PacketFormat {
   readonly decompressedBytesMax: number;
 }
 
-/** Called for what a packet holds, in order, and for what of it was dropped. */
+/** Receives a packet's messages in order, and the reasons for any that were dropped. */
 export interface PacketVisitor {
-  /** Whether a message need not be read, because it was read before. */
+  /** Returns true to skip decoding a message that was already seen. */
   repeated?(body: Uint8Array): boolean;
   message(message: PacketMessage): void;
   dropped(reason: string): void;
 }
 
-/** What taking one packet apart may still cost. */
+/** The remaining resource limits for decoding one packet. */
 interface Budget {
   bytesLeft: number;
   partsLeft: number;
@@ -60,7 +60,7 @@ export function labelHeader(label: string): Uint8Array {
   return header;
 }
 
-/** Wraps a message that is compressed if `always`, or if that makes it smaller. */
+/** Compresses a message if `always` is set or if that makes it smaller. */
 export function compressMessage(message: Uint8Array, always: boolean): Uint8Array {
   const compressed = lzwCompress(message);
   writer.byte(messageTypes.compress).map(2).plain(algorithmField).uint(0);
@@ -69,7 +69,7 @@ export function compressMessage(message: Uint8Array, always: boolean): Uint8Arra
   return always || wrapped.length < message.length ? wrapped : message;
 }
 
-/** As many messages as a compound may hold: its count is one byte. */
+/** The maximum number of messages in a compound, whose count is one byte. */
 export const compoundPartsMax = 255;
 
 /** Several messages as one: `07 count length… message…`. */
@@ -91,7 +91,7 @@ export function encodeCompound(messages: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-/** Seals and opens packets of one cluster. */
+/** Encodes and decodes the packets of one cluster. */
 export class PacketCodec {
   readonly #format: PacketFormat;
   readonly #keyring: Keyring;
@@ -105,12 +105,12 @@ export class PacketCodec {
     this.#header = labelHeader(format.label);
   }
 
-  /** What label and encryption add to each packet. */
+  /** The bytes that the label and encryption add to each packet. */
   get overheadBytes(): number {
     return this.#header.length + (this.#keyring.encrypts ? 1 + nonceBytes + tagBytes : 0);
   }
 
-  /** The packet for a message; `checksum` where the receiver knows of it (protocol 5). */
+  /** Wraps a message in a packet. Set `checksum` if the receiver supports it (protocol 5). */
   seal(message: Uint8Array, checksum: boolean): Uint8Array {
     let body = message;
     if (this.#format.compression && body.length >= compressBytesMin) {
@@ -128,7 +128,7 @@ export class PacketCodec {
     return join(this.#header, Uint8Array.of(1), nonce, sealed);
   }
 
-  /** Takes a packet apart. Never throws. */
+  /** Decodes a packet. Never throws. */
   open(packet: Uint8Array, visitor: PacketVisitor): void {
     try {
       const body = this.#decrypt(this.#withoutLabel(packet));
@@ -193,7 +193,7 @@ export class PacketCodec {
     for (let part = 0; part < count; part++) {
       const length = (body[2 + part * 2]! << 8) | body[3 + part * 2]!;
       if (at + length > body.length) throw new WireError('truncated');
-      // A bad part says nothing of those beside it.
+      // A malformed part does not invalidate the others.
       try {
         this.#walk(body.subarray(at, at + length), visitor, depth + 1, budget);
       } catch (error) {
@@ -205,7 +205,11 @@ export class PacketCodec {
   }
 }
 
-/** Opens `version nonce ciphertext tag`. @throws WireError `not-decrypted`, `encryption-version` */
+/**
+ * Decrypts `version nonce ciphertext tag`.
+ *
+ * @throws WireError `not-decrypted`, `encryption-version`
+ */
 export function openSealed(keyring: Keyring, body: Uint8Array, aad: Uint8Array): Uint8Array {
   const version = body[0];
   if (body.length < 1 + nonceBytes + tagBytes) throw new WireError('truncated');
@@ -214,13 +218,13 @@ export function openSealed(keyring: Keyring, body: Uint8Array, aad: Uint8Array):
   const plaintext = keyring.open(nonce, body.subarray(1 + nonceBytes), aad);
   if (plaintext === undefined) throw new WireError('not-decrypted');
   if (version === 1) return plaintext;
-  // Version 0 fills up to the block as PKCS #7 does.
+  // Version 0 uses PKCS #7 padding.
   const padding = plaintext[plaintext.length - 1] ?? 0;
   if (padding === 0 || padding > 16 || padding > plaintext.length) throw new WireError('padding');
   return plaintext.subarray(0, plaintext.length - padding);
 }
 
-/** Copies pieces one after the other. */
+/** Concatenates byte arrays. */
 export function join(...pieces: readonly Uint8Array[]): Uint8Array {
   let length = 0;
   for (const piece of pieces) length += piece.length;

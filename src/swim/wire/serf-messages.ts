@@ -19,7 +19,7 @@ export const serfTypes = {
   keyRequest: 7,
   keyResponse: 8,
   relay: 9,
-  /** Ours: bytes from one member to another; sent only to members that announce it. */
+  /** Quorate extension: a member-to-member payload, sent only to members that advertise support. */
   direct: 0xd1,
 } as const;
 
@@ -53,7 +53,7 @@ export interface UserEventMessage {
   readonly coalesce: boolean;
 }
 
-/** A condition of a query; one that we do not know is met by nobody. */
+/** A query filter. An unknown filter type matches no member. */
 export type WireFilter =
   | { readonly kind: 'names'; readonly names: readonly string[] }
   | { readonly kind: 'tag'; readonly tag: string; readonly expression: string }
@@ -63,7 +63,7 @@ export interface QueryMessage {
   readonly type: 'query';
   readonly lamportTime: number;
   readonly id: number;
-  /** Where answers go. */
+  /** The address to send responses to. */
   readonly address: Address;
   readonly sourceNode: string;
   readonly filters: readonly WireFilter[];
@@ -83,7 +83,7 @@ export interface QueryResponseMessage {
   readonly payload: Uint8Array;
 }
 
-/** `inner` is to be passed on to `address`. */
+/** A request to forward `inner` to `address`. */
 export interface RelayMessage {
   readonly type: 'relay';
   readonly address: Address;
@@ -108,13 +108,13 @@ export type SerfMessage =
 /** Serf's part of a push/pull. */
 export interface SerfState {
   readonly lamportTime: number;
-  /** Of each member, the time of the last intent that was heeded. */
+  /** The Lamport time of the last applied intent, by member name. */
   readonly statusTimes: ReadonlyMap<string, number>;
   readonly leftMembers: readonly string[];
   readonly eventTime: number;
   readonly events: readonly Omit<UserEventMessage, 'type' | 'coalesce'>[];
   readonly queryTime: number;
-  /** Ours, in a field that Serf passes over: what the application shares. */
+  /** Quorate extension: the application's shared state, in a field that Serf ignores. */
   readonly shared: Uint8Array | undefined;
 }
 
@@ -126,16 +126,16 @@ export interface KeyResponse {
   readonly primaryKey: string;
 }
 
-/** What a member says of the holder of a name. */
+/** A member's view of who owns a contested name. */
 export interface ConflictResponse {
   readonly name: string;
   readonly address: Address;
 }
 
-/** How much a member's record says beside name and address, for the conflict's answer. */
+/** The full member record sent in a conflict response. */
 export interface ConflictRecord extends ConflictResponse {
   readonly tags: ReadonlyMap<string, string>;
-  /** Serf's number of the status: 1 alive, 2 leaving, 3 left, 4 failed. */
+  /** Serf's status code: 1 alive, 2 leaving, 3 left, 4 failed. */
   readonly status: number;
   readonly versions: Uint8Array;
 }
@@ -236,7 +236,7 @@ export function encodeDirect(payload: Uint8Array): Uint8Array {
 export function encodeSerfState(state: SerfState): Uint8Array {
   writer.byte(serfTypes.pushPull).map(state.shared === undefined ? 6 : 7);
   key('EventLTime').uint(state.eventTime);
-  // Serf sends a slot for each place of its ring; the time within says where an event belongs.
+  // Serf sends one slot per ring position. Each slot carries the Lamport time of its events.
   const byTime = new Map<number, SerfState['events'][number][]>();
   for (const event of state.events) {
     const sameTime = byTime.get(event.lamportTime);

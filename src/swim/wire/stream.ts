@@ -32,19 +32,19 @@ import { MsgpackReader } from './msgpack-reader.ts';
 import { compressMessage, join, labelHeader, openSealed } from './packet.ts';
 import { NeedMoreBytes, WireError } from './wire-error.ts';
 
-/** What a connection may carry. */
+/** A message that a TCP connection can carry. */
 export type StreamMessage = PingMessage | AckMessage | UserMessage | PushPullMessage | ErrorMessage;
 
 export interface StreamFormat {
   readonly label: string;
   readonly compression: boolean;
-  /** Of what arrives, and of what it becomes. */
+  /** The size limits before and after decompression. */
   readonly bytesMax: number;
   readonly decompressedBytesMax: number;
 }
 
 const sealedHeaderBytes = 5;
-/** Members in one push/pull: what goes beyond it is not a cluster but an attack on our time. */
+/** The maximum number of members in a push/pull. It bounds the CPU time that a peer can consume. */
 const nodesMax = 131_072;
 
 function sealedHeader(length: number): Uint8Array {
@@ -54,7 +54,7 @@ function sealedHeader(length: number): Uint8Array {
   return header;
 }
 
-/** The bytes for a message; `opening` by who opened the connection. */
+/** Encodes a message for TCP. Set `opening` on the side that opened the connection. */
 export function sealStream(
   message: Uint8Array,
   format: StreamFormat,
@@ -64,7 +64,7 @@ export function sealStream(
   const body = format.compression ? compressMessage(message, false) : message;
   const header = opening ? labelHeader(format.label) : new Uint8Array(0);
   if (!keyring.encrypts) return header.length === 0 ? body : join(header, body);
-  // Version, nonce and tag: 29 bytes. The length is part of what is authenticated.
+  // Version, nonce and tag take 29 bytes. The length is authenticated too.
   const outer = sealedHeader(body.length + 29);
   const { nonce, sealed } = keyring.seal(body, join(outer, labelBytes(format.label)));
   return join(header, outer, Uint8Array.of(1), nonce, sealed);
@@ -79,17 +79,17 @@ export class StreamReader {
   readonly #labelRequired: boolean;
   #bytes: Uint8Array = new Uint8Array(0);
   #length = 0;
-  /** Everything before it is done with. */
+  /** Bytes before this offset have been consumed. */
   #offset = 0;
   #bytesNeeded = 1;
   #labelDone = false;
   #decryptDone = false;
   #decompressDone = false;
-  /** The last layer came with a length, so that nothing more can come. */
+  /** Set once a length-prefixed layer is complete, after which no more bytes can follow. */
   #complete = false;
   #pushPull: { header: ReturnType<typeof decodePushPullHeader>; nodes: PushPullNode[] } | undefined;
 
-  /** @param opened whether the other side opened the connection, and so must begin with the label. */
+  /** @param opened Whether the peer opened the connection and so must send the label first. */
   constructor(format: StreamFormat, keyring: Keyring, opened: boolean) {
     this.#format = format;
     this.#keyring = keyring;
@@ -97,9 +97,9 @@ export class StreamReader {
   }
 
   /**
-   * Takes what arrived. Returns the message once it is whole, until then `undefined`.
+   * Appends received bytes. Returns the message once it is complete, otherwise `undefined`.
    *
-   * @throws WireError if it never can be.
+   * @throws WireError if the bytes cannot form a valid message.
    */
   push(bytes: Uint8Array): StreamMessage | undefined {
     this.#append(bytes);
@@ -130,7 +130,7 @@ export class StreamReader {
     return new MsgpackReader(this.#bytes.subarray(0, this.#length), this.#offset);
   }
 
-  /** Goes on with what a layer contained. */
+  /** Continues parsing with the unwrapped content of a layer. */
   #replace(bytes: Uint8Array): void {
     this.#bytes = bytes;
     this.#length = bytes.length;

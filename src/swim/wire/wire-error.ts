@@ -4,7 +4,7 @@
  */
 export class WireError extends Error {
   override readonly name = 'WireError';
-  /** A short stable word for a counter, such as `truncated`. */
+  /** A short, stable counter name, such as `truncated`. */
   readonly reason: string;
 
   constructor(reason: string, message: string = reason) {
@@ -13,9 +13,9 @@ export class WireError extends Error {
   }
 }
 
-/** Thrown where bytes end early but may go on later: a stream waits until it has `bytesNeeded`. */
+/** Thrown on incomplete input. A stream retries once it has `bytesNeeded` bytes. */
 export class NeedMoreBytes extends WireError {
-  /** The least length of the whole buffer at which trying again can succeed. */
+  /** The minimum total buffer length at which a retry can succeed. */
   readonly bytesNeeded: number;
 
   constructor(bytesNeeded: number) {

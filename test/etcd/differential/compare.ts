@@ -1,6 +1,6 @@
 /**
- * Sends the same requests to two servers, and tells where they answer otherwise. What may differ is
- * left out of the comparison: who answered, terms, the time that leases have left.
+ * Sends the same requests to two servers and reports where the responses differ. Member ids, terms
+ * and remaining lease TTLs may legitimately differ, and are ignored.
  */
 import { create } from '@bufbuild/protobuf';
 import { QuorateError } from '../../../src/base/errors.ts';
@@ -15,7 +15,7 @@ import type { HttpConnection } from '../../../src/ports/http.ts';
 import { settled } from '../../../src/ports/settled.ts';
 import type { AnyRequest } from './requests.ts';
 
-/** A server, as the test talks to it. */
+/** A connection to one of the servers under test. */
 export class Peer {
   readonly #connection: HttpConnection;
   readonly client: GrpcClient;
@@ -31,7 +31,7 @@ export class Peer {
     return new Peer(await settled((answer) => new NodeHttp().connect(options, () => {}, answer)));
   }
 
-  /** What it answers, in a form that can be compared. */
+  /** Sends a request and returns the normalized response. */
   async answer({ method, request }: AnyRequest): Promise<Answer> {
     try {
       const response = await this.client.unary(method, request as never);
@@ -43,7 +43,7 @@ export class Peer {
     }
   }
 
-  /** All events of the past that a watch is told, up to `untilRevision`. */
+  /** The historical events that a watch receives, up to `untilRevision`. */
   watch(create_: pb.WatchCreateRequest, untilRevision: number): Promise<unknown[]> {
     return new Promise((resolve, reject) => {
       const told: unknown[] = [];
@@ -94,13 +94,13 @@ const left = new Set([
   'authRevision',
 ]);
 
-/** Bytes as text, numbers as text, without what may differ. */
+/** Converts bytes and numbers to strings, and drops the fields that may differ. */
 export function comparable(value: unknown, name = ''): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('latin1');
   if (typeof value === 'bigint') return name === 'TTL' && value > 0n ? 'some' : String(value);
   if (Array.isArray(value)) {
     const list = value.map((each) => comparable(each));
-    // Leases, and the keys of one, have no order.
+    // Lists of leases, and of a lease's keys, are unordered.
     const unordered = name === 'leases' || name === 'keys';
     return unordered ? list.map((each) => JSON.stringify(each)).sort() : list;
   }
@@ -112,7 +112,7 @@ export function comparable(value: unknown, name = ''): unknown {
   );
 }
 
-/** For messages of failures. */
+/** Formats a request for failure messages. */
 export function describe({ method, request }: AnyRequest): string {
   return `${method.path} ${JSON.stringify(comparable(request))}`;
 }

@@ -1,7 +1,7 @@
 /**
- * Where Quorate answers otherwise than Debian's etcd 3.4, and may: each with its reason. The table in
- * docs/etcd-differences.md says the same, and a test holds the two together. The generator makes no
- * requests whose different outcome would make all that follows differ; those are tried on their own.
+ * The intended differences between Quorate and Debian's etcd 3.4, each with its reason. A test
+ * keeps them in sync with the table in docs/etcd-differences.md. The generator avoids requests that
+ * would make the two servers' states diverge; those are tested separately.
  */
 import { create } from '@bufbuild/protobuf';
 import { methodOf } from '../../../src/etcd/methods.ts';
@@ -11,14 +11,14 @@ import type { Answer } from './compare.ts';
 import type { AnyRequest } from './requests.ts';
 
 export interface Known {
-  /** As the table in the documentation names it. */
+  /** The name used in the documentation's table. */
   readonly name: string;
   /** Whether a difference found among generated requests is this one. */
   readonly covers?: (
     request: AnyRequest,
     answers: { readonly theirs: Answer; readonly ours: Answer },
   ) => boolean;
-  /** A request that shows it, with the beginnings of both answers' texts; none: success. */
+  /** An example request, with the start of each server's error text. No text means success. */
   readonly example: {
     readonly request: AnyRequest;
     readonly theirs: string;

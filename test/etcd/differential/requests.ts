@@ -1,6 +1,6 @@
 /**
- * Generated requests, valid and invalid, over few keys, leases and revisions, so that they meet each
- * other. The same seed gives the same requests.
+ * Generates valid and invalid requests over a small set of keys, leases and revisions, so that they
+ * interact. The same seed gives the same requests.
  */
 import { create, type DescMessage, type MessageInitShape } from '@bufbuild/protobuf';
 import type { SeededRandom } from '../../../src/base/seeded-random.ts';
@@ -9,7 +9,7 @@ import * as authpb from '../../../src/etcd/proto/gen/authpb/auth_pb.ts';
 import * as pb from '../../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Method } from '../../../src/grpc/method.ts';
 
-/** One request, for whichever server. */
+/** A request that can be sent to either server. */
 export interface AnyRequest {
   readonly method: Method<never, unknown>;
   readonly request: unknown;
@@ -24,7 +24,7 @@ const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'la
 
 export class RequestMaker {
   readonly #random: SeededRandom;
-  /** The newest revision, as far as answers have told. */
+  /** The latest revision seen in a response. */
   revision = 1;
 
   constructor(random: SeededRandom) {
@@ -52,7 +52,7 @@ export class RequestMaker {
     return this.#access();
   }
 
-  /** A watch over what has happened, from some revision on. */
+  /** A watch that starts at a past revision. */
   watch(): MessageInitShape<typeof pb.WatchCreateRequestSchema> {
     return {
       key: this.#key(),
@@ -71,7 +71,7 @@ export class RequestMaker {
     return this.#random.below(oneIn) === 0;
   }
 
-  /** Seldom the empty one, which is an error almost everywhere. */
+  /** Rarely returns the empty key, which almost every request rejects. */
   #key(): Uint8Array {
     return bytes(this.#chance(30) ? '' : this.#pick(keys.slice(1)));
   }
@@ -84,7 +84,7 @@ export class RequestMaker {
     return BigInt(this.#pick([0, 0, 1, 2, 3, 4, 77]));
   }
 
-  /** Mostly one that there was, now and then one that is to come or cannot be. */
+  /** Usually an existing revision, occasionally a future or invalid one. */
   #revision(): bigint {
     if (this.#chance(2)) return 0n;
     if (this.#chance(12)) return BigInt(this.revision + this.#random.below(3));
@@ -135,7 +135,7 @@ export class RequestMaker {
   #txn(depth: number): MessageInitShape<typeof pb.TxnRequestSchema> {
     const several = <T>(make: () => T, most: number): T[] =>
       Array.from({ length: this.#random.below(most + 1) }, make);
-    // Once in a while more than the 128 that may be.
+    // Occasionally exceed the limit of 128 operations.
     const most = this.#chance(60) ? 140 : 3;
     return {
       compare: several(() => this.#compare(), this.#chance(60) ? 140 : 2),
@@ -168,7 +168,7 @@ export class RequestMaker {
     if (roll < 13) return { request: { case: 'requestRange', value: this.#range() } };
     if (roll < 17) {
       const value = this.#delete();
-      // See `known`: one that reaches to the end would make all that follows differ.
+      // See `known`: an open-ended range would make the servers' states diverge.
       const rangeEnd = value.rangeEnd?.[0] === 0 ? bytes('\xff\xff') : value.rangeEnd!;
       return { request: { case: 'requestDeleteRange', value: { ...value, rangeEnd } } };
     }
@@ -226,7 +226,7 @@ export class RequestMaker {
         return ask(method.roleDelete, pb.AuthRoleDeleteRequestSchema, { role });
       case 11: {
         const permType = this.#pick([0, 1, 2] as const);
-        // See `known`: ranges that end before they begin are taken by etcd up to 3.4.
+        // See `known`: etcd up to 3.4 accepts ranges that end before they begin.
         const [from, to] = this.#pick([
           ['a', ''],
           ['a', 'b'],
@@ -251,7 +251,7 @@ export class RequestMaker {
   }
 }
 
-/** What stands in `description` is what generated code knows of a method. */
+/** `description` is the method's generated descriptor. */
 function ask<Input extends DescMessage>(
   description: Parameters<typeof methodOf>[0],
   schema: Input,

@@ -1,4 +1,6 @@
-/** One differential run: requests in turn, watches over their history, differences collected. */
+/**
+ * One differential run: sends requests in order, watches their history, and collects differences.
+ */
 import { create } from '@bufbuild/protobuf';
 import { SeededRandom } from '../../../src/base/seeded-random.ts';
 import { methodOf } from '../../../src/etcd/methods.ts';
@@ -16,7 +18,7 @@ export interface Difference {
 
 export interface Outcome {
   readonly differences: readonly Difference[];
-  /** Answers without error, refusals, events of watches: a run in which nothing happens is none. */
+  /** Counts of successes, rejections and watch events, to detect a run that exercised nothing. */
   readonly answered: number;
   readonly refused: number;
   readonly events: number;
@@ -49,7 +51,7 @@ export async function compareServers(
   return { differences, answered, refused, events };
 }
 
-/** A few watches over the past, ended by a key of their own. */
+/** Compares a few historical watches, each terminated by a sentinel key. */
 async function compareWatches(
   { theirs, ours }: { readonly theirs: Peer; readonly ours: Peer },
   maker: RequestMaker,
@@ -74,7 +76,7 @@ async function compareWatches(
     method: methodOf(pb.KV.method.deleteRange) as never,
     request: create(pb.DeleteRangeRequestSchema, { key: new Uint8Array([255, 255]) }),
   };
-  // Both kinds of events, so that every filter lets one through behind `until`.
+  // Produce both event types, so that every filter passes one after `until`.
   for (const each of [end, deletion]) await Promise.all([theirs.answer(each), ours.answer(each)]);
   maker.revision += 2;
   let events = 0;

@@ -187,7 +187,9 @@ describe('native commands', () => {
     const t = await counting('native');
     await t.pass(600_001);
     expect(await t.counter.add()).toBe(1);
-    t.inject(t.write, () => t.sleep(600_001).then(failing('connection-lost', true)));
+    // The first write of another client removes expired receipts.
+    const forgotten = () => t.sleep(600_001).then(() => t.other.put('k', ''));
+    t.inject(t.write, () => forgotten().then(failing('connection-lost', true)));
     const error = await rejects(
       t.within(601_000, t.counter.add(1, { timeoutMs: Infinity })),
       'outcome-unknown',

@@ -163,6 +163,18 @@ it('pages at one revision, with shorter pages when a response is too large', asy
   await rejects(keysOf(t.store), 'message-too-large');
 });
 
+it('lists long keys in short pages, and still deletes them atomically', async () => {
+  const t = rig();
+  const keys = numbers(50).map((at) => `${at + 10}`.padEnd(2 ** 18, 'k'));
+  for (const key of keys) await t.store.put(key, '');
+  expect((await keysOf(t.store)).length).toBe(50);
+  expect(t.sent('range')).toBe(3);
+  t.inject('range', failing('message-too-large'));
+  await t.store.deleteAll({ to: '9' });
+  expect(t.sent('delete-range')).toBe(1);
+  expect(await keysOf(t.store)).toEqual([]);
+});
+
 it('reports a partial deleteAll() as applied, and keeps changes for a slow watcher', async () => {
   const t = rig();
   const changes = t.store.watch();

@@ -206,7 +206,7 @@ it('cancels items in every unfinished state, and leaves no record after a day', 
   await t.within(0, t.store.close());
   await t.other.queue('kept').pushMany([{ value: 0, id: 'a' }, { value: 0 }]);
   await t.other.queue('kept').cancel('a');
-  await t.pass(86_399_999);
+  await t.pass(86_400_000);
   expect(await t.remote.counts()).toMatchObject({ cancelled: 4 });
   await t.pass(1);
   expect(await t.other.queues()).toMatchObject([
@@ -265,7 +265,8 @@ it('completes an item whose result cannot be kept, and fails one whose writes ar
   const ids = await t.queue.pushMany(items(5));
   void t.queue.work(async (at, { writes }) => {
     await t.sleep(1);
-    if (at === 0) t.inject('complete', failing('request-too-large'));
+    // The batch is rejected, and then the completion alone.
+    if (at === 0) t.inject('complete', failing('request-too-large'), 2);
     if (at === 1) t.inject('complete', failing('access-denied'));
     writes.put(`${at}`, '');
     return results[at as number];
@@ -370,5 +371,5 @@ it('wakes the polls of an unused queue when its totals restart', async () => {
   const { executor, client } = t.store.core;
   await t.within(1_000, t.queue.cancel(await t.queue.push(1)));
   const poll = executor.poll(whenFinished, { queue: 'q', known: 1 }, client.closed);
-  expect(await t.within(86_399_000, poll)).toMatchObject({ value: 0 });
+  expect(await t.within(86_399_001, poll)).toMatchObject({ value: 0 });
 });

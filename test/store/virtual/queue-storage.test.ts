@@ -151,7 +151,8 @@ it('needs no timer once its claims have ended', async () => {
   const t = rig('native', { keepCompleted: { count: 0 } });
   await t.queue.pushMany(items(3));
   void t.queue.work(() => t.sleep(5), { concurrency: 2 });
-  await t.pass(10);
+  // Unclaimed outcomes are kept for a second.
+  await t.pass(1_010);
   expect([await t.queue.size(), t.cluster.memory.machine.store.nextTimerMs]).toEqual([
     0,
     undefined,

@@ -7,7 +7,7 @@ import { fail, forever, items, rejects, rig, whenAborted } from './rig.ts';
 
 describe.each(modes)('%s', (mode) => {
   it.each([
-    ['concurrency', '4'],
+    ['concurrency', 'four'],
     ['concurrency', 0],
     ['groupConcurrency', 1.5],
     ['jitter', 2],

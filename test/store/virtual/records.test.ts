@@ -54,7 +54,7 @@ describe.each(modes)('%s', (mode) => {
 it.each([
   [
     [60_000, 60_100, 60_000],
-    [1, 1, 2],
+    [1, 2, 3],
   ],
   [
     [60_001, 61_001, 61_002],
@@ -110,7 +110,7 @@ it.each([
   const topic = t.store.topic('t', bytes);
   await Promise.all(numbers(count).map(() => topic.publish(new Uint8Array(size))));
   for await (const { offset } of topic.subscribe({ after: 0 })) if (offset === count) break;
-  expect(t.sent('topic-read')).toBe(2);
+  expect(t.sent('topic-follow')).toBe(2);
   await t.store.topic('t', json(), { keep: { count: 1 } }).publish(1);
   const messages = () => t.records().filter((key) => key.startsWith('#message')).length;
   expect([messages(), await t.pass(1).then(messages)]).toEqual([count > 1_000 ? 4 : 1, 1]);
@@ -126,7 +126,7 @@ it('shares a poll between subscribers, survives failures and ends each separatel
     topic.subscribe({ after: 0 }),
   ];
   const firsts = [stopped, returned, failed].map((each) => each.next());
-  t.inject('topic-read', failing('peer-failed'));
+  t.inject('topic-follow', failing('peer-failed'));
   await t.pass(100);
   await t.within(0, returned.return!());
   await Promise.all(['1', '{'].map((value) => t.other.topic('t', text).publish(value)));
@@ -139,7 +139,7 @@ it('shares a poll between subscribers, survives failures and ends each separatel
   for (const each of [stopped, topic.subscribe({ signal: stop.signal })])
     expect(await each.next()).toMatchObject({ done: true });
   expect((await rejects(failed.next(), 'invalid-input', 'message 2')).details.offset).toBe(2);
-  expect([t.sent('topic-read'), t.logged()]).toMatchObject([2, [{ topic: 't' }]]);
+  expect([t.sent('topic-follow'), t.logged()]).toMatchObject([2, [{ topic: 't' }]]);
 });
 
 it("merges records into etcd's ranges, and rejects writes to them", async () => {

@@ -73,7 +73,9 @@ export function rig(mode: (typeof modes)[number] = 'native', options: QueueOptio
 }
 
 function rulesIn(request: Uint8Array): string[] {
-  const { calls } = decodeMessage<{ calls?: WireCall[] }>(request).header;
+  type Header = { calls?: WireCall[]; added?: [number, WireCall][] };
+  const { calls, added } = decodeMessage<Header>(request).header;
+  if (added !== undefined) return ['waits', ...added.map(([, [name]]) => name)];
   return calls?.filter(Array.isArray).map(([name]) => name) ?? ['status'];
 }
 

@@ -1,6 +1,7 @@
 /** The member's side, driven by raw messages: validation, access control, receipts and cluster time. */
 import { expect, it, vi } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
+import { allFeatures } from '../../../src/base/features.ts';
 import { latin1 } from '../../../src/base/latin1.ts';
 import { encodeCommand } from '../../../src/kv/command.ts';
 import { KvMachine } from '../../../src/kv/machine.ts';
@@ -18,8 +19,9 @@ import { LayeredStore } from '../../../src/storage/layered-store.ts';
 import { MemoryOrderedStore } from '../../../src/storage/memory-ordered-store.ts';
 import { numbers, rejects, rig } from './rig.ts';
 
-function member() {
+function member(features = allFeatures) {
   const t = rig();
+  t.cluster.memory.features = features;
   const { machine, clock, logger } = t.cluster.memory;
   const ticks: number[] = [];
   const host: StoreHost = {
@@ -29,12 +31,12 @@ function member() {
     requestBytesMax: 100_000,
     tickMs: { min: 5, max: 1_000 },
     isLeader: () => true,
-    isSupported: () => true,
+    supports: () => true,
     space: () => 0,
     readIndex: async () => {},
     propose: async (command, { caller }) => {
       if (command.action === 'tick') ticks.push(t.now());
-      return machine.store.apply(command, caller);
+      return machine.store.apply(command, caller, features);
     },
   };
   const service = new StoreService(host);
@@ -112,6 +114,11 @@ const access: Record<'commands' | 'queries', [string, unknown, string[]][]> = {
     ['retry', item, writeQueue],
     ['discard', item, writeQueue],
     ['cancel', item, writeQueue],
+    ['purge', { queue: 'q', state: 'failed' }, writeQueue],
+    ['queue-hook', { queue: 'q', state: 'failed' }, writeQueue],
+    ['complete', { ...held, queue: 'q%!f' }, writeQueue],
+    ['await', { queue: 'q', ids: [] }, [readQueue]],
+    ['unawait', { queue: 'q', tickets: [] }, [readQueue]],
   ],
   queries: [
     ['get', 'k', ['read k']],
@@ -119,6 +126,7 @@ const access: Record<'commands' | 'queries', [string, unknown, string[]][]> = {
     ['topic-read', { topic: 't', after: 0 }, ['read quorate/topic/t/ quorate/topic/t0']],
     ['queue-stats', 'q', [readQueue]],
     ['queue-ready', 'q', [readQueue]],
+    ['queue-regular-ready', 'q', [readQueue]],
     ['queue-finished', { queue: 'q', known: 0 }, [readQueue]],
     ['item', item, [readQueue]],
     ['items', { queue: 'q', state: 'failed', limit: 1 }, [readQueue]],
@@ -244,7 +252,7 @@ it('allows completions up to the overdraft, and deletes beyond it', async () => 
 
 it('activates a new store once all members support it, and a used one only on request', async () => {
   const fresh = member();
-  fresh.host.isSupported = () => fresh.now() >= 1_600;
+  fresh.host.supports = () => fresh.now() >= 1_600;
   expect(await fresh.within(1_500, fresh.send('status'))).toMatchObject({ mode: 'upgrading' });
   expect(await fresh.within(100, fresh.send('status'))).toMatchObject({
     mode: 'native',
@@ -356,8 +364,8 @@ it('stops at a log entry or a state of another native format, instead of misread
   await rejects(() => new KvMachine(store), 'version-mismatch');
 });
 
-it('fails only the command or timer that hits a bug', async () => {
-  const t = member();
+it('replays an entry of release 0.3 that hit a bug, and fails only that command or timer', async () => {
+  const t = member(new Set(['store-commands']));
   await t.call('write', { changes: { puts: ['k'], ttlMs: 10 } });
   t.machine.store.records.delete('#ttl/k');
   t.machine.store.records.set('#queue/q', {});

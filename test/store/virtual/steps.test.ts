@@ -94,9 +94,9 @@ it.each([
   const t = await running(async (run, { seen, sleep }) => {
     const step = run.step('slow', () => sleep(100).then(() => 'step'));
     seen.push(await Promise.race([step, run.sleep('limit', sleepMs).then(() => 'sleep')]));
-    await run.sleep('replay', 10);
+    await run.sleep('replay', sleepMs < 100 ? 100 : 10);
   });
-  await t.within(110, t.queue.result('a'));
+  await t.within(200, t.queue.result('a'));
   expect(t.seen).toEqual([winner, winner]);
 });
 
@@ -190,8 +190,8 @@ it('keeps a lock that the whole worker runs under', async () => {
   );
 });
 
-it('frees the slot of a step that sleeps inside itself', async () => {
-  const t = await running((run) => run.step('outer', () => run.sleep('inner', 10)), {
+it('frees the slot of a step that waits inside itself', async () => {
+  const t = await running((run) => run.step('outer', () => run.waitFor('inner')), {
     attempts: 1,
     visibilityMs: 100,
   });
@@ -199,7 +199,11 @@ it('frees the slot of a step that sleeps inside itself', async () => {
   await t.pass(30_099);
   expect(await t.queue.counts()).toMatchObject({ failed: 1, waiting: 1 });
   await t.within(1, t.queue.result(next));
-  expect(t.logged()).toMatchObject([{ err: { code: 'timeout' } }, { queue: 'q', id: 'a' }]);
+  expect(t.logged()).toMatchObject([
+    { err: { code: 'timeout' } },
+    { abandonAfterMs: 60_000 },
+    { queue: 'q', id: 'a' },
+  ]);
 });
 
 it.each(['shutdown', 'cancel'])('runs no catch and no further step after a %s', async (cause) => {

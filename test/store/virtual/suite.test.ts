@@ -3,8 +3,8 @@ import { memoryStore } from '../../../src/store.ts';
 import { storeSuite } from '../store-suite.ts';
 import { rig } from './rig.ts';
 
-storeSuite('in memory', async () => {
-  const store = memoryStore();
+storeSuite('in memory', async ({ strict }) => {
+  const store = memoryStore({ strict });
   return {
     stores: [store, store.another()],
     pass: (durationMs) => store.advance(durationMs),
@@ -18,5 +18,5 @@ storeSuite(
     const { store, other, pass, within } = rig('optimistic');
     return { stores: [store, other], pass, close: () => within(0, store.close()) };
   },
-  { isNative: false },
+  { isNative: false, opensTwice: false },
 );

@@ -1,9 +1,9 @@
-/** Who may import whom: the layers of the house, and what from outside may enter where. */
+/** Import rules: the order of the layers, and where external modules may be imported. */
 import { edgesOf } from '../graph.ts';
 import { isSource, isTest, type Project, syntaxOf } from '../project.ts';
 import { mayImport, roomOf } from '../rooms.ts';
 
-/** Imports between rooms point downwards only. */
+/** A layer may import only lower layers. */
 export function direction(project: Project): string[] {
   return [...project.files.keys()].filter(isSource).flatMap((path) => {
     const room = roomOf(path) ?? '';
@@ -22,7 +22,7 @@ export function direction(project: Project): string[] {
 }
 
 /**
- * Node's modules enter only by src/platform/, packages only if users get them too, and the
+ * Only src/platform/ imports Node modules, imported packages must be runtime dependencies, and the
  * package never imports itself by name.
  */
 export function outsideImports(project: Project): string[] {
@@ -47,7 +47,7 @@ export function outsideImports(project: Project): string[] {
   );
 }
 
-/** The founding systems use the public doors, by the package's name, and nothing behind them. */
+/** The programs in systems/ import only public entry points, by the package's name. */
 export function systemsUseDoors(project: Project): string[] {
   return [...project.files.keys()]
     .filter((path) => path.startsWith('systems/') && path.endsWith('.ts'))

@@ -1,4 +1,4 @@
-/** The doors: that package.json opens exactly them, and that what passes through is documented. */
+/** Rules for entry points: package.json exports exactly them, and their exports are documented. */
 import { posix } from 'node:path';
 import { sourcesOf } from '../graph.ts';
 import { isSource, type Project, syntaxOf } from '../project.ts';
@@ -28,7 +28,7 @@ function entryOf(door: string): string {
   return name === 'index' ? '.' : `./${name}`;
 }
 
-/** Every name that a door gives out has a docstring where it is declared. */
+/** Every name that an entry point exports has a docstring at its declaration. */
 export function doorsAreDocumented(project: Project): string[] {
   return [...project.files.keys()]
     .filter((path) => isSource(path) && roomOf(path) === 'doors')

@@ -1,4 +1,4 @@
-/** Names, sizes and openings of files, and words that do not belong in them. */
+/** Rules for file names, lengths, opening comments and forbidden words. */
 import { isGenerated, isModule, isSource, isTest, type Project, syntaxOf } from '../project.ts';
 
 const linesMax = 500;
@@ -6,7 +6,7 @@ const functionLinesMax = 90;
 
 const kebabCase = /^\.?[a-z0-9]+(-[a-z0-9]+)*(\.[a-z0-9]+(-[a-z0-9]+)*)*$/;
 
-/** Folders named after nothing in particular collect what belongs nowhere. */
+/** Generically named folders attract unrelated code. */
 const emptyNames = new Set(['utils', 'util', 'common', 'misc', 'helpers', 'helper']);
 
 /** Files and folders with code in them are named in kebab-case, after their subject. */
@@ -25,7 +25,7 @@ export function fileNames(project: Project): string[] {
   });
 }
 
-/** A long file is two subjects, unless its opening comment says why not: `Length: …`. */
+/** A file over the limit must be split, unless its opening comment gives a reason: `Length: …`. */
 export function fileLengths(project: Project): string[] {
   return [...project.files].flatMap(([path, text]) => {
     if (!isModule(path) || isGenerated(path)) return [];
@@ -47,10 +47,13 @@ export function functionLengths(project: Project): string[] {
     );
 }
 
-/** Files of this repository, as comments name them. Those of others are in capitals or in `doc/`. */
+/**
+ * Matches references to this repository's files. Other projects' files are in capitals or in
+ * `doc/`.
+ */
 const fileName = /(?<![\w/.:-])(?!doc\/)[a-z0-9./-]*[a-z0-9-]\.(?:ts|tsx|mjs|md)\b/g;
 
-/** Comments give the reason in place: they point to no file that is not here, nor "above". */
+/** Comments must be self-contained: no references to missing files or to "above". */
 export function reasonsInPlace(project: Project): string[] {
   const paths = [...project.files.keys()];
   const isHere = (name: string): boolean => {
@@ -69,7 +72,7 @@ export function reasonsInPlace(project: Project): string[] {
     );
 }
 
-/** Each module of the product opens with what it is. */
+/** Each product module opens with a comment that describes it. */
 export function openings(project: Project): string[] {
   return [...project.files.keys()]
     .filter((path) => isSource(path) && !isGenerated(path))
@@ -77,7 +80,7 @@ export function openings(project: Project): string[] {
     .map((path) => `${path}:1 does not open with a comment that says what the module is`);
 }
 
-/** A text that names values is made only where the assertion fails: see `src/base/assert.ts`. */
+/** An interpolated assertion message must be built lazily: see `src/base/assert.ts`. */
 export function assertionTexts(project: Project): string[] {
   const madeAlways = /\bassert\([^;`]*?,\s*`[^`]*\$\{[^`]*`,?\s*\);/g;
   return [...project.files]

@@ -1,11 +1,11 @@
 /**
- * The pure rooms compute and do nothing else: what they do must depend on their input alone, or
- * neither the simulator nor a replay could repeat it.
+ * Pure layers must depend only on their input, or the simulator and replays could not reproduce
+ * their behavior.
  */
 import { isSource, type Project, syntaxOf } from '../project.ts';
 import { pureRooms, roomOf } from '../rooms.ts';
 
-/** Names that bring in the world, by what is wrong with them. */
+/** Globals with side effects or nondeterminism, grouped by the reason they are forbidden. */
 const forbiddenNames: Readonly<Record<string, readonly string[]>> = {
   'a clock': ['Date', 'performance', 'Temporal'],
   'a source of randomness': ['Math.random', 'crypto', 'Crypto', 'SubtleCrypto'],

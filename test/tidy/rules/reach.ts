@@ -1,21 +1,21 @@
-/** No circles, and nothing that nobody needs. */
+/** Rules against import cycles and unused files. */
 import { cycles, edgesOf, reachable, sourcesOf } from '../graph.ts';
 import { isModule, isSource, isTest, type Project } from '../project.ts';
 import { roomOf, underConstruction } from '../rooms.ts';
 
-/** What browsers load: it ships, bundled with all that it imports. */
+/** The browser entry points, which ship bundled with everything they import. */
 const pages = ['web/main.tsx', 'web/lab/main.tsx'];
 
-/** No module imports itself by way of others. Types count: a circle of types is one idea cut in two. */
+/** No import cycles. Type imports count, because a cycle of types is one concept split in two. */
 export function noCycles(project: Project): string[] {
   const paths = [...project.files.keys()].filter(isModule);
   return cycles(project, paths).map((circle) => `${circle[0]}:1 a circle: ${circle.join(' → ')}`);
 }
 
 /**
- * Every file is needed: those in src/ by a door or a program of the package (needed by tests alone
- * is not needed), those in test/, bench/, systems/ and scripts/ by something that can be started.
- * Rooms under construction are let off until their door is there.
+ * Every file is reachable: those in src/ from an entry point or a program of the package (not only
+ * from tests), and those in test/, bench/, systems/ and scripts/ from something runnable. Layers
+ * under construction are exempt until their entry point exists.
  */
 export function noDeadFiles(
   project: Project,
@@ -35,7 +35,7 @@ export function noDeadFiles(
       isTest(path) ||
       project.programs.includes(path) ||
       /^(bench|systems\/[^/]+)\/[^/]+\.ts$/.test(path) ||
-      // Applications, which are started where they were copied to.
+      // Example applications, which users copy and run elsewhere.
       path.startsWith('examples/') ||
       // Declarations, which only the compiler reads.
       /^types\/[^/]+\.d\.ts$/.test(path) ||
@@ -67,7 +67,7 @@ function deadBecause(path: string, reachedByTests: ReadonlySet<string>): string 
   return reachedByTests.has(path) ? 'only tests need this file' : 'nothing needs this file';
 }
 
-/** An import by a relative path leads to a file that is there, with its full name. */
+/** A relative import names an existing file, including its extension. */
 export function importsResolve(project: Project): string[] {
   return [...project.files.keys()].filter(isModule).flatMap((path) =>
     edgesOf(project, path)

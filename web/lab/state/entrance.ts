@@ -5,7 +5,7 @@ import { play } from './player.ts';
 import { embeddedRecording, openRecording, problem } from './recordings.ts';
 import { isStill } from './screen.ts';
 
-/** Somebody leads soon, after a contest that can be followed. */
+/** This seed elects a leader quickly, in an election that is easy to follow. */
 const firstRun = { kind: 'raft', seed: 5, members: 5, deeds: [] } as const;
 
 export async function begin(): Promise<void> {
@@ -17,7 +17,7 @@ export async function begin(): Promise<void> {
   if (!isStill.value) play();
 }
 
-/** Goes to the moment that the address names; answers whether it names one. */
+/** Seeks to the moment encoded in the URL fragment. Returns whether there was a valid one. */
 async function followAddress(): Promise<boolean> {
   const text = location.hash.slice(1);
   if (text === '') return false;

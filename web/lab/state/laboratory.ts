@@ -9,23 +9,25 @@ import { RaftLaboratory } from '../../../src/lab/raft-laboratory.ts';
 import { type Act, encodeLink, type Session } from '../../../src/lab/session.ts';
 import { count, goTo, load, pause, play, timeMs } from './player.ts';
 
-/** Longer than nearly all messages are under way. */
+/** How far the simulation runs ahead of playback: longer than almost any message's latency. */
 const aheadMs = 40;
-/** For how long nothing may happen before it is shown that nothing does. */
+/** The most simulated time to advance at once while waiting for an event. */
 const idleMsMax = 5_000;
 
-/** How late a session may still be come back to: an hour. */
+/** The most simulated time to replay when restoring a session: one hour. */
 const startMsMax = 3_600_000;
 
-/** With what the one that runs has begun; undefined while there is none. */
+/** The parameters of the running simulation, or undefined if there is none. */
 export const session = signal<Session | undefined>(undefined);
-/** Whether it is being made again. */
+/** Whether the simulation is being replayed from its seed. */
 export const isBusy = signal(false);
 
 let running: Laboratory | undefined;
 let isAdvancing = false;
 
-/** Begins a laboratory and shows it after so many events; else once all members take part. */
+/**
+ * Starts a simulation and shows it after `events` events, or by default once all members are up.
+ */
 export async function enter(wanted: Session, events?: number): Promise<void> {
   const made = begin(wanted);
   const isThere = (): boolean =>
@@ -34,18 +36,18 @@ export async function enter(wanted: Session, events?: number): Promise<void> {
   if (running === made) show(made, events ?? made.events.length);
 }
 
-/** How many members have told how they stand. */
+/** How many members have reported their state. */
 function takingPart({ events, session: { kind } }: Laboratory): number {
   const told = kind === 'raft' ? 'replica' : 'process';
   return new Set(events.flatMap((event) => (event.type === told ? [event.member] : []))).size;
 }
 
-/** Does something at the moment that is shown; what came after it is forgotten. */
+/** Performs an action at the displayed moment, and discards everything after that moment. */
 export async function act(wanted: Act): Promise<void> {
   const before = running?.session;
   if (before === undefined || isBusy.value) return;
   pause();
-  // Deeds are done at whole milliseconds.
+  // Actions are scheduled at whole milliseconds.
   const atMs = Math.ceil(timeMs.value);
   const deeds = before.deeds.filter((deed) => deed.atMs <= timeMs.value);
   const made = begin({ ...before, deeds });
@@ -56,13 +58,13 @@ export async function act(wanted: Act): Promise<void> {
   play();
 }
 
-/** Ends it, for a recording takes its place. */
+/** Stops the simulation, so that a recording can replace it. */
 export function leave(): void {
   running = undefined;
   session.value = undefined;
 }
 
-/** An address that leads to the moment that is shown, on this page wherever it is. */
+/** A URL of this page that restores the displayed moment. */
 export function linkHere(): string {
   const here = location.href.replace(/#.*$/s, '');
   return `${here}#${encodeLink({ ...running!.session, event: count.value })}`;

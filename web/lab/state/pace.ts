@@ -3,20 +3,20 @@
  * messages are in flight and speeds through idle periods.
  */
 
-/** How long a reader sees the quickest message that is under way. */
+/** How long the fastest in-flight message stays on screen. */
 const flightShownMs = 900;
-/** Of more than these nobody follows each: they may go faster. */
+/** With more messages in flight than this, viewers cannot follow each, so playback speeds up. */
 const followedMax = 8;
-/** How long an idle stretch lasts at most. */
+/** The longest that an idle period takes on screen. */
 const idleShownMs = 700;
-/** What passes in a millisecond of the reader's where nothing happens. */
+/** The minimum playback rate while idle, in recorded ms per real ms. */
 const idlePace = 0.5;
 
 /**
- * Milliseconds of the recording for each of the reader's.
+ * The playback rate, in recorded milliseconds per real millisecond.
  *
- * @param waysMs how long each message takes that is under way
- * @param gapMs how long it is from the last event to the next
+ * @param waysMs the latency of each in-flight message
+ * @param gapMs the time between the previous event and the next
  */
 export function paceOf(waysMs: readonly number[], gapMs: number): number {
   const ways = waysMs.filter((wayMs) => wayMs > 0);

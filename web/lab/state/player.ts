@@ -4,33 +4,33 @@ import { Playback, type StoryLine } from '../../../src/recording/playback.ts';
 import type { Recorded, Recording } from '../../../src/recording/recording.ts';
 import { paceOf } from './pace.ts';
 
-/** How fast it may go, as a multiple of what can be followed comfortably. */
+/** Playback speeds, as multiples of a pace that is comfortable to follow. */
 export const speeds = [0.5, 1, 3, 10] as const;
 export type Speed = (typeof speeds)[number];
 
-/** A frame that comes late, because the page was hidden, must not leap. */
+/** Caps the time per animation frame, so that playback does not jump after the tab was hidden. */
 const frameMsMax = 100;
 
-/** A recording that goes on while it is played. */
+/** A live recording, which grows while it is played. */
 export interface Source {
-  /** Up to when it is known what happens. */
+  /** The time up to which events have been generated. */
   readonly knownMs: number;
-  /** Lets it go on up to a time, and to one event more than are there. */
+  /** Generates events up to `untilMs`, and tries to get at least one event ahead of playback. */
   ask(untilMs: number): Promise<void>;
 }
 
-/** What is said of a recording beside its events. */
+/** A recording's metadata. */
 export type Head = Omit<Recording, 'events'>;
 
 let events: readonly Recorded[] = [];
 let source: Source | undefined;
 
-/** Of the recording that is played; undefined where a laboratory runs. */
+/** The current recording's metadata, or undefined during a live simulation. */
 export const head = signal<Head | undefined>(undefined);
 export const playback = signal(new Playback([]));
-/** How many events there are; where a laboratory runs, how far the reader has come. */
+/** The number of events. In a live simulation, the furthest position played so far. */
 export const length = signal(0);
-/** How many of them have happened. */
+/** The playback position, as the number of events played. */
 export const count = signal(0);
 export const timeMs = signal(0);
 export const isPlaying = signal(false);
@@ -38,14 +38,14 @@ export const speed = signal<Speed>(1);
 
 export const moment = computed(() => playback.value.after(count.value));
 
-/** The lines of the story that can be jumped to. */
+/** The entries of the event list that the user can seek to. */
 export const story = computed<readonly StoryLine[]>(() => {
-  // Read first: what a computation does not read does not renew it.
+  // Read `length` unconditionally: a computed signal only tracks the signals that it reads.
   const seen = length.value;
   return playback.value.story.filter(({ event }) => event <= seen);
 });
 
-/** Shows events from where there is something to see. A source adds more to the list. */
+/** Loads events and seeks to the initial position. A live source appends to `shown` later. */
 export function load(shown: readonly Recorded[], from: Head | Source): void {
   events = shown;
   source = 'ask' in from ? from : undefined;
@@ -58,7 +58,7 @@ export function load(shown: readonly Recorded[], from: Head | Source): void {
   });
 }
 
-/** Before the first message there is nobody to be seen yet. */
+/** The position of the first message. Before it, there are no members to draw. */
 function membersKnownAt(): number {
   return Math.max(
     0,
@@ -74,7 +74,7 @@ export function goTo(wanted: number): void {
   });
 }
 
-/** Event by event; whoever steps wants to look. */
+/** Pauses playback and moves one event forward or back. */
 export async function step(by: 1 | -1): Promise<void> {
   isPlaying.value = false;
   if (count.value + by > events.length) await source?.ask(timeMs.value);
@@ -106,7 +106,7 @@ function advance(passedMs: number): void {
   const gapMs = (next?.atMs ?? 0) - (events[count.value - 1]?.atMs ?? 0);
   const wantedMs = timeMs.value + passedMs * paceOf(waysMs, gapMs);
   void source?.ask(wantedMs);
-  // Where nothing is under way the next event is not to be leapt over.
+  // With no message in flight, playback is fast and must not skip past the next event.
   const limitMs = waysMs.length === 0 && next !== undefined ? next.atMs : Number.POSITIVE_INFINITY;
   const knownMs = source?.knownMs ?? playback.value.endMs;
   batch(() => {

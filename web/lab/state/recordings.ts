@@ -4,17 +4,17 @@ import { decodeRecording, recordingCharactersMax } from '../../../src/recording/
 import { leave } from './laboratory.ts';
 import { goTo, load, story } from './player.ts';
 
-/** Why the last one could not be opened. */
+/** Why the last recording could not be opened. */
 export const problem = signal('');
 
-/** Plays a recording, or says why that cannot be done and changes nothing. */
+/** Opens a recording. If it is invalid, sets `problem` and leaves playback unchanged. */
 export function openRecording(text: string): boolean {
   try {
     const { events, ...head } = decodeRecording(text);
     leave();
     load(events, head);
     problem.value = '';
-    // Before members speak there is nothing to see; of a failure one wants to see what led to it.
+    // Start at the first message or, for a failed run, shortly before the violation.
     const spoken = events.findIndex(({ type }) => type === 'sent' || type === 'heard');
     const violation = story.value.find(({ kind }) => kind === 'violation');
     goTo(Math.max(spoken, (violation?.event ?? 0) - leadingEvents));
@@ -29,12 +29,12 @@ export function openRecording(text: string): boolean {
 const leadingEvents = 400;
 
 export async function openFile(file: File): Promise<void> {
-  // A character has a byte at least: what is larger need not be read to be refused.
+  // A character takes at most four bytes, so a larger file is rejected without being read.
   const part = file.size > 4 * recordingCharactersMax ? file.slice(0, 1) : file;
   openRecording(part === file ? await file.text() : ' '.repeat(recordingCharactersMax + 1));
 }
 
-/** The recording that the page's own file holds, if there is one. */
+/** The recording embedded in the page's HTML, if any. */
 export function embeddedRecording(): string | undefined {
   return document.getElementById('recording')?.textContent ?? undefined;
 }

@@ -8,7 +8,7 @@ export type Selected =
 
 export const selected = signal<Selected>(undefined);
 
-/** A second press lets go of it. */
+/** Selects a member or link, or deselects it if it is already selected. */
 export function select(wanted: Exclude<Selected, undefined>): void {
   selected.value = isSelected(wanted) ? undefined : wanted;
 }

@@ -26,7 +26,7 @@ effect(() => {
   const now = moment.value;
   const at = untracked(() => going.value);
   if (at === undefined || !tours[at.name].steps[at.step]!.isDone(now)) return;
-  // Once the present moment is drawn.
+  // Deferred until the current moment has been rendered.
   queueMicrotask(() => {
     pause();
     going.value = { ...at, step: at.step + 1 };

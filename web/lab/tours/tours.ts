@@ -9,9 +9,9 @@ import { isParted, leaderOf, runningIn } from '../standing.ts';
 import type { TourName } from './en.ts';
 
 export interface Step {
-  /** Whether what the step speaks of has happened. */
+  /** Whether the step's completion condition holds. */
   readonly isDone: (now: Moment) => boolean;
-  /** What the reader is asked to do; undefined where one only watches. */
+  /** The action that the user is asked to take. Absent if the step is only watched. */
   readonly deed?: (now: Moment) => Act | undefined;
 }
 
@@ -37,12 +37,12 @@ function allAgree(now: Moment): boolean {
   return first !== undefined && others.every((each) => each.commit === first.commit);
 }
 
-/** Whether somebody has a command of a user in its log that it does not know to be committed. */
+/** Whether the member's log has a user command that it does not know to be committed. */
 function hasUnderway({ log, commit }: MemberMoment): boolean {
   return log.entries.some(({ text }, at) => text !== '' && log.first + at > commit);
 }
 
-/** Asks whoever leads to write x, unless there is a command to wait for. */
+/** Writes x through the leader, unless a command is still uncommitted. */
 function write(now: Moment, value: string): Act | undefined {
   const leader = leaderOf(now);
   if (leader === undefined || hasUnderway(leader)) return undefined;
@@ -129,7 +129,7 @@ const safety: Tour = {
       deed: (now) => write(now, 'first'),
     },
     {
-      // Somebody has an entry of an older term that was never committed.
+      // Some member has an uncommitted entry from an older term.
       isDone: (now) => {
         const term = leaderOf(now)?.term ?? 0;
         return all(now).some((each) => {
@@ -168,7 +168,7 @@ const membership: Tour = {
   ],
 };
 
-/** The value that was told last, and how many know it. */
+/** The most recently gossiped value, and how many members know it. */
 function latestRumour(now: Moment): { readonly value: string; readonly known: number } {
   const knowing = new Map<string, number>();
   for (const { heard } of now.members.values()) {
@@ -178,7 +178,7 @@ function latestRumour(now: Moment): { readonly value: string; readonly known: nu
   return { value, known: knowing.get(value) ?? 0 };
 }
 
-/** Tells the first member something, unless it is known already. */
+/** Gives the first member a value to gossip, unless it is already the latest one. */
 function tell(now: Moment, value: string): Act | undefined {
   const [member = ''] = now.members.keys();
   if (latestRumour(now).value === value) return undefined;

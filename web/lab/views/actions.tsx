@@ -56,9 +56,9 @@ function OnField() {
 
 type MemberAction = 'kill' | 'start' | 'pause' | 'resume' | 'wipe' | 'remove' | 'transfer';
 
-/** What makes sense for a member that is like this. */
+/** The actions available for a member in this state. */
 function deedsFor({ process, role }: MemberMoment): readonly MemberAction[] {
-  // Whoever gossips keeps nothing on a disk, and needs nobody's leave to go.
+  // Gossip members have no disk to wipe, and leave without a membership change.
   if (moment.value.members.size > ringMax) return process === 'running' ? ['kill'] : ['start'];
   switch (process) {
     case 'running':
@@ -118,7 +118,7 @@ function Do({ label, deed }: { readonly label: string; readonly deed: Act }) {
   );
 }
 
-/** A key and a value to write: to the chosen member, or to whoever leads. */
+/** A form that writes a key through the selected member, or by default the leader. */
 function Write() {
   const text = words.value;
   const [key, setKey] = useState('x');
@@ -159,7 +159,7 @@ function Write() {
   );
 }
 
-/** Something for the chosen member, or the first one, to spread. */
+/** A form that gossips a value from the selected member, or by default the first one. */
 function Tell() {
   const text = words.value;
   const [value, setValue] = useState('1');
@@ -190,7 +190,7 @@ function Tell() {
   );
 }
 
-/** What is written next can be told apart from this. */
+/** Increments a numeric value, so that consecutive writes are distinguishable. */
 function following(value: string): string {
   return /^\d{1,9}$/.test(value) ? String(Number(value) + 1) : value;
 }

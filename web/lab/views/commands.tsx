@@ -38,7 +38,7 @@ export function Commands() {
   );
 }
 
-/** The chosen member; else whoever is furthest. */
+/** The selected member, or by default the one with the highest applied index. */
 function memberShown(): MemberMoment | undefined {
   const members = [...moment.value.members.values()].filter(({ commands }) => commands.length > 0);
   const chosen = selected.value;

@@ -20,7 +20,7 @@ export function Field() {
   const value = latestValue(members);
   const knowing = members.filter((member) => knows(member, value));
   const box = useRef<SVGSVGElement>(null);
-  /** One stop for the tab key; arrows lead from member to member. */
+  /** The field is a single tab stop. Arrow keys move the focus between members. */
   const move = (event: KeyboardEvent, from: number): void => {
     const by = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 }[event.key];
     if (by === undefined) return;
@@ -30,7 +30,7 @@ export function Field() {
   };
   return (
     <figure class="picture field">
-      {/* biome-ignore lint/a11y/useSemanticElements: a drawing holds no fieldset. */}
+      {/* biome-ignore lint/a11y/useSemanticElements: SVG cannot contain a fieldset. */}
       <svg
         ref={box}
         viewBox={`0 0 ${frame.width} ${frame.height}`}
@@ -105,7 +105,7 @@ function Dot({
   const label = [name, isRunning ? '' : text.process[process], hasHeard ? text.hasHeard : ''];
   const size = hasHeard ? radius : radius * 0.7;
   return (
-    // biome-ignore lint/a11y/useSemanticElements: a drawing holds no buttons of HTML.
+    // biome-ignore lint/a11y/useSemanticElements: SVG cannot contain HTML buttons.
     <g
       class={`dot ${isRunning ? '' : 'off'} ${hasHeard ? 'heard' : ''}`}
       style={{ transform: `translate(${at.x}px, ${at.y}px)` }}
@@ -131,7 +131,7 @@ function knows({ heard }: MemberMoment, value: string | undefined): boolean {
   return value !== undefined && heard.has(value);
 }
 
-/** The value that was heard last of all. */
+/** The latest value of the member that has received the most values. */
 function latestValue(members: readonly MemberMoment[]): string | undefined {
   const most = members.reduce<MemberMoment | undefined>((best, each) => {
     return (best?.heard.size ?? 0) >= each.heard.size ? best : each;

@@ -60,7 +60,7 @@ function Entry({ member, index }: { readonly member: MemberMoment; readonly inde
   );
 }
 
-/** So many places, with the last that any log reaches. */
+/** A window of `places` consecutive log indexes that includes the highest index of any log. */
 function lastIndexes(members: readonly MemberMoment[], places: number): readonly number[] {
   const filled = members.filter(({ log }) => log.entries.length > 0);
   if (filled.length === 0) return [];
@@ -69,7 +69,7 @@ function lastIndexes(members: readonly MemberMoment[], places: number): readonly
   return Array.from({ length: places }, (_, at) => first + at);
 }
 
-/** What has room in a cell: a short command as it is, of a longer one what it was given. */
+/** Shortens a command to fit a cell: a long one is reduced to its argument values. */
 function brief(command: string): string {
   if (command.length <= 9) return command;
   const given = [...command.matchAll(/\w+: ("[^"]*"|[^\s,{}]+)/g)].map(([, value = '']) => value);

@@ -34,7 +34,7 @@ interface Votes {
   readonly voters: number;
 }
 
-/** How many have voted for a candidate; undefined for all others. */
+/** A candidate's vote count, or undefined for other roles. */
 function votesFor(
   { name, role, term, voters }: MemberMoment,
   members: readonly MemberMoment[],
@@ -63,7 +63,7 @@ function Member({
   const label = [name, standing, text.term(term), vote].filter((part) => part !== '').join(', ');
   const look = isRunning ? (role ?? 'unknown') : process;
   return (
-    // biome-ignore lint/a11y/useSemanticElements: a drawing holds no buttons of HTML.
+    // biome-ignore lint/a11y/useSemanticElements: SVG cannot contain HTML buttons.
     <g
       class={`member ${look}`}
       transform={`translate(${at.x} ${at.y})`}
@@ -101,7 +101,7 @@ function voteText({ vote, role }: MemberMoment, votes: Votes | undefined): strin
   return vote === null || role === 'learner' ? '' : text.votedFor(vote);
 }
 
-/** An arc for each voter, drawn out where its vote has come. */
+/** One arc per voter, highlighted for each vote received. */
 function VoteArcs({ votes, radius }: { readonly votes: Votes; readonly radius: number }) {
   const each = (2 * Math.PI) / votes.voters;
   const gap = 0.12;

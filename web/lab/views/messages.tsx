@@ -17,7 +17,7 @@ const marks: Readonly<Record<Kind, string>> = {
   other: 'M-2.5 0a2.5 2.5 0 1 0 5 0a2.5 2.5 0 1 0 -5 0Z',
 };
 
-/** How far along its way a message is lost to the eye. */
+/** The fraction of its path that a dropped message travels. */
 const lostAt = 0.6;
 
 export function Messages({

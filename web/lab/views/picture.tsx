@@ -18,7 +18,7 @@ export function Picture() {
   );
   return (
     <figure class="picture">
-      {/* biome-ignore lint/a11y/useSemanticElements: a drawing holds no fieldset. */}
+      {/* biome-ignore lint/a11y/useSemanticElements: SVG cannot contain a fieldset. */}
       <svg
         viewBox={`0 0 ${frame.width} ${frame.height}`}
         role="group"
@@ -33,7 +33,7 @@ export function Picture() {
   );
 }
 
-/** By name, so that everybody keeps their place. */
+/** Sorted by name, so that each member's position is stable. */
 export function shownMembers({ members }: Moment): readonly MemberMoment[] {
   return [...members.values()].sort((a, b) =>
     a.name.localeCompare(b.name, 'en', { numeric: true }),

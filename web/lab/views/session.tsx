@@ -7,7 +7,7 @@ import { enter, isBusy, linkHere, session } from '../state/laboratory.ts';
 import { endTour } from '../state/tour.ts';
 import { words } from '../words/words.ts';
 
-/** Few elect a leader; a hundred gossip. */
+/** The small sizes run Raft, and 100 runs gossip. */
 const sizes = ['3', '4', '5', '6', '7', '100'] as const;
 const seedMax = 1_000_000;
 
@@ -27,7 +27,7 @@ export function SessionBar() {
       await navigator.clipboard.writeText(made);
       say(text.copied);
     } catch {
-      // Pages without a server may not write to the clipboard everywhere.
+      // Clipboard access can be denied, as on `file:` pages, so show the link instead.
       setLink(made);
     }
   };

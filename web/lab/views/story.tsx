@@ -6,7 +6,7 @@ import { count, goTo, isPlaying, pause, story } from '../state/player.ts';
 import { words } from '../words/words.ts';
 import { secondsText } from './transport.tsx';
 
-/** How many lines are shown around the present. */
+/** How many lines are shown before and after the current one. */
 const aroundMax = 100;
 
 export function Story() {
@@ -17,7 +17,7 @@ export function Story() {
   useEffect(() => {
     const box = list.current;
     const line = box?.querySelector<HTMLElement>('[aria-current]');
-    // By hand: `scrollIntoView` would move the whole page as well.
+    // Scroll manually, because `scrollIntoView` would also scroll the page.
     if (box && line) box.scrollTop = line.offsetTop - box.clientHeight / 2;
   }, [latest]);
   const from = Math.max(0, latest - aroundMax);
@@ -50,7 +50,7 @@ export function Story() {
   );
 }
 
-/** What a line says beside the name of its member, in the reader's language where it is a usual thing. */
+/** An event's text without the member's name. Common events are translated. */
 function sentence({ kind, member, text }: StoryLine): string {
   const { leadsIn, said } = words.value;
   const term = kind === 'leader' ? / in term (\d+)$/.exec(text)?.[1] : undefined;

@@ -113,7 +113,7 @@ function Scrubber() {
   );
 }
 
-/** Time since the beginning, to the millisecond. */
+/** Formats elapsed time as seconds with millisecond precision. */
 export function secondsText(ms: number): string {
   return `${(ms / 1000).toFixed(3)} s`;
 }
@@ -127,7 +127,7 @@ function IconButton({
 }: {
   readonly label: string;
   readonly icon: string;
-  /** A line, not a shape. */
+  /** Draws the icon as an outline instead of a filled shape. */
   readonly isOpen?: boolean;
   readonly isOff?: boolean;
   readonly press: () => void;

@@ -8,7 +8,7 @@ import { onPress } from './press.ts';
 
 type Way = LinkFact['state'];
 
-/** How the way from one member to another is, a split of the network included. */
+/** The state of the directed link between two members, taking partitions into account. */
 export function wayState({ links, sides }: Moment, from: string, to: string): Way {
   const isParted =
     sides.length > 1 &&
@@ -56,7 +56,7 @@ function Way({
   const states = there === back ? text.way[there] : `${text.way[there]}, ${text.way[back]}`;
   const wholeLine = line(way[0], way[1]);
   return (
-    // biome-ignore lint/a11y/useSemanticElements: a drawing holds no buttons of HTML.
+    // biome-ignore lint/a11y/useSemanticElements: SVG cannot contain HTML buttons.
     <g
       class="way"
       role="button"
@@ -66,7 +66,7 @@ function Way({
       {...onPress(() => select({ between: pair }))}
     >
       <path class="reach" d={wholeLine} />
-      {/* Each half is the way that begins there. */}
+      {/* Each half shows the direction that starts at its end. */}
       <path class={there} d={line(way[0], middle)} />
       <path class={back} d={line(way[1], middle)} />
       {(there === 'cut' || back === 'cut') && <Break way={way} />}
@@ -74,7 +74,7 @@ function Way({
   );
 }
 
-/** Two strokes across: nothing passes. */
+/** Two slashes that mark a cut link. */
 function Break({ way }: { readonly way: readonly [Point, Point] }) {
   const [begin, end] = way;
   const angle = (Math.atan2(end.y - begin.y, end.x - begin.x) * 180) / Math.PI;

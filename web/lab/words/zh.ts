@@ -1,7 +1,7 @@
 /** The laboratory in Chinese. */
 import type { Words } from './en.ts';
 
-/** What happens in every laboratory; the rest is told as it was recorded. */
+/** Translations of common events. Other events are shown as recorded. */
 const said: readonly (readonly [pattern: RegExp, inChinese: string])[] = [
   [/^is killed$/, '被终止'],
   [/^is killed, and its disk is wiped$/, '被终止，磁盘已清空'],

@@ -50,6 +50,7 @@ function Details({ item }: { readonly item: ItemDetails }) {
       <Properties
         values={{
           [text.attempts]: item.attempts,
+          [text.failedStep]: item.failedStep,
           [text.priority]: item.priority || undefined,
           [text.group]: item.group,
           [text.instance]: item.by,

@@ -18,7 +18,7 @@ export function StepTimeline({
       <h3>{text.steps}</h3>
       <ol class="steps" aria-label={text.steps}>
         {steps.map((step, at) => (
-          <li key={at} data-state={step.kind === 'step' ? 'completed' : 'sleeping'}>
+          <li key={at} data-state={stateOf(step)}>
             <span>
               {step.name} <span class="soft small">{noteOf(step)}</span>
             </span>
@@ -32,12 +32,17 @@ export function StepTimeline({
               />
             </span>
             <span class="soft small">{durationText(endOf(step) - step.startedMs)}</span>
-            {step.result && <code class="soft">{step.result}</code>}
+            {(step.error ?? step.result) && <code class="soft">{step.error ?? step.result}</code>}
           </li>
         ))}
       </ol>
     </>
   );
+}
+
+function stateOf({ kind, error, endedMs }: StepDetails): string {
+  if (error !== undefined) return endedMs === undefined ? 'delayed' : 'failed';
+  return kind === 'step' && endedMs !== undefined ? 'completed' : 'sleeping';
 }
 
 function noteOf({ kind, by, endedMs, wakeMs, result }: StepDetails): string {

@@ -1,5 +1,5 @@
-// A load by etcd's own client, as programs use it: each request has a deadline, so that no two have
-// the same header fields. It says "begin" when it has warmed up and then, as JSON, what it found.
+// Generates load with the etcd Go client as applications use it: each request has a deadline, so no
+// two have the same headers. It prints "begin" after its warm-up, then its results as JSON.
 package main
 
 import (
@@ -51,7 +51,7 @@ func (l *load) request(client *clientv3.Client) (err error) {
 	return err
 }
 
-// Goes on until the process ends.
+// Runs until the process exits.
 func (l *load) caller(client *clientv3.Client) {
 	for {
 		begun := time.Now()

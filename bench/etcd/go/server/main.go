@@ -1,4 +1,4 @@
-// The etcd that Quorate is measured beside: its server as it is, in the version that go.mod names.
+// The unmodified etcd server that Quorate is compared with, at the version in go.mod.
 package main
 
 import (

@@ -2,6 +2,7 @@
  * The adapter of one namespace. Socket.IO's base class applies an operation locally as soon as it is
  * published. This one waits until it comes back from the bus, which gives one order on all instances.
  */
+
 import {
   Adapter,
   type BroadcastOptions,
@@ -12,19 +13,24 @@ import {
   MessageType,
   type Session,
 } from 'socket.io-adapter';
-import type { Clock } from '../../../ports/clock.ts';
+import { whenFired } from '../../../base/cancel-signal.ts';
+import { has } from '../../../base/prototypes.ts';
+import type { SealedBoxes } from '../../../ports/sealed-box.ts';
 import type { Keyspace } from '../../keys/keyspace.ts';
+import type { Core } from '../../runtime/core.ts';
 import { after } from '../../runtime/deadline.ts';
-import type { BusListener, BusMessage } from './bus.ts';
+import type { BusMessage } from './bus.ts';
 import type { Encoded } from './codec.ts';
 import { anonymousUid } from './discovery.ts';
 import { type LocalSocket, Outbox, type Overrides } from './outbox.ts';
-import { type Packet, Recovery, type SavedSession } from './recovery.ts';
-import type { Router } from './router.ts';
+import { isRecoverable, type Packet, Recovery, type SavedSession } from './recovery.ts';
+import type { RoutedAdapter, Router } from './router.ts';
+import { ListCollector, type ListedSocket, type ListPart, partsOf } from './socket-lists.ts';
 
 export interface AdapterInit {
   readonly router: Router;
-  readonly clock: Clock;
+  readonly core: Core;
+  readonly boxes: SealedBoxes;
   readonly sessions: Keyspace<Uint8Array>;
   readonly timeoutMs: number;
   readonly heartbeat: ClusterAdapterOptions;
@@ -40,6 +46,18 @@ interface AckRequest {
   cancelExpiry?: () => void;
 }
 
+/** Requests from release 0.3 have no key, and the base class answers them. */
+interface ListRequest {
+  readonly opts: { readonly rooms: string[]; readonly except: string[] };
+  readonly requestId: string;
+  readonly publicKey: Uint8Array;
+}
+
+/** The base class's record of a request. */
+interface PendingRequest {
+  readonly timeout: { refresh?(): void };
+}
+
 type ForEachTarget = (opts: BroadcastOptions, visit: (socket: LocalSocket) => void) => void;
 
 const appliedBySender: ReadonlySet<MessageType> = new Set([
@@ -49,31 +67,47 @@ const appliedBySender: ReadonlySet<MessageType> = new Set([
   MessageType.DISCONNECT_SOCKETS,
 ]);
 
-export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements BusListener {
+export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements RoutedAdapter {
   readonly #router: Router;
-  readonly #clock: Clock;
+  readonly #core: Core;
+  readonly #boxes: SealedBoxes;
+  /** Keyed by the base class's request record, so that collectors are freed with it. */
+  readonly #collectors = new WeakMap<object, ListCollector>();
+  /** The offset of the recoverable event that is being delivered. */
+  #delivering: string | undefined;
+  /** While true, a heartbeat announces this server and does not come from the timer. */
+  #isGreeting = false;
   readonly #recovery: Recovery;
   readonly #acks = new Map<string, AckRequest>();
   readonly #outbox = new Outbox();
-  /** By a broadcast's flags, the only object that the base class passes on unchanged. */
+  /** Keyed by a broadcast's flags, the only object that the base class passes on unchanged. */
   readonly #overrides = new WeakMap<object, Overrides>();
   /** Set while the peers are unknown. Never rejects. */
   #discovering: Promise<void> | undefined;
   #isCountingLocally = false;
   #lastRequest = 0;
   #closing: Promise<void> | undefined;
+  readonly #unwatchStore: () => void;
 
   constructor(
     nsp: { readonly name: string },
-    { router, clock, sessions, timeoutMs, heartbeat }: AdapterInit,
+    { router, core, boxes, sessions, timeoutMs, heartbeat }: AdapterInit,
   ) {
     super(nsp, heartbeat);
     this.#router = router;
-    this.#clock = clock;
-    this.#recovery = new Recovery({ bus: router.bus, sessions, timeoutMs, nsp: nsp.name });
+    this.#core = core;
+    this.#boxes = boxes;
+    const { bus, progress } = router;
+    this.#recovery = new Recovery({ bus, progress, sessions, timeoutMs, nsp: nsp.name });
     router.add(nsp.name, this);
     this.#overrideTargets();
+    this.#keepPresentPeers();
     this.#announce();
+    // Older Socket.IO servers never call `close()`, and the base class's timers keep a process alive.
+    this.#unwatchStore = whenFired([core.client.closed], () => {
+      clearTimeout(Reflect.get(this, 'heartbeatTimer'));
+      clearInterval(Reflect.get(this, 'cleanupTimer'));
+    });
   }
 
   /** The constructor does this, because older Socket.IO servers never call it. */
@@ -83,6 +117,7 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements BusLi
   override close(): Promise<void> {
     if (this.#closing !== undefined) return this.#closing;
     super.close();
+    this.#unwatchStore();
     const leave = (): void => {
       this.#router.remove(this.nsp.name, this);
       for (const { cancelExpiry } of this.#acks.values()) cancelExpiry?.();
@@ -90,7 +125,10 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements BusLi
     const { bus } = this.#router;
     // Socket.IO discards unwritten packets next. A second round trip lets the transports write them.
     const flushed = this.#outbox.isDraining ? bus.sync().then(() => bus.sync()) : bus.sync();
-    this.#closing = flushed.then(leave, leave);
+    this.#closing = flushed.then(leave, () => {
+      leave();
+      this.#router.resumed();
+    });
     return this.#closing;
   }
 
@@ -125,7 +163,7 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements BusLi
       counted,
       acknowledged,
       deliverLocally: (sent, targets, isPublished) => {
-        request.cancelExpiry = after(this.#clock, opts.flags?.timeout ?? 0, forget);
+        request.cancelExpiry = after(this.#core.clock, opts.flags?.timeout ?? 0, forget);
         // Without this server's count, Socket.IO never reports success.
         Adapter.prototype.broadcastWithAck.call(
           this,
@@ -173,7 +211,8 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements BusLi
   override async fetchSockets(opts: BroadcastOptions): Promise<unknown[]> {
     if (opts.flags?.local) return Adapter.prototype.fetchSockets.call(this, opts);
     await this.#router.bus.sync();
-    return super.fetchSockets(opts);
+    // Socket.IO 4.5 passes no flags, which the base class needs.
+    return super.fetchSockets({ ...opts, flags: opts.flags ?? {} });
   }
 
   override async serverSideEmit(packet: unknown[]): Promise<void> {
@@ -192,8 +231,9 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements BusLi
 
   override persistSession(session: SavedSession): void {
     const { maxDisconnectionDuration } = this.nsp.server.opts.connectionStateRecovery;
-    this.#recovery
-      .save(session, maxDisconnectionDuration)
+    const socket = this.nsp.sockets.get(session.sid);
+    this.#core.tasks
+      .run(() => this.#recovery.save(session, socket, maxDisconnectionDuration), true)
       .catch((error: unknown) => this.#router.failed(error));
   }
 
@@ -208,8 +248,9 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements BusLi
   override addAll(id: string, rooms: Set<string>): void {
     const socket = this.nsp.sockets.get(id);
     if (socket !== undefined) {
-      if (this.#outbox.watch(socket)) this.#recovery.connected(socket);
-      else for (const room of rooms) this.#outbox.changingRoom(socket, room);
+      if (!this.#outbox.watch(socket))
+        for (const room of rooms) this.#outbox.changingRoom(socket, room);
+      else if (this.nsp.server.opts.connectionStateRecovery) this.#recovery.connected(socket);
     }
     super.addAll(id, rooms);
   }
@@ -232,6 +273,8 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements BusLi
       request?.counted(response.data.clientCount);
     else if (response.type === MessageType.BROADCAST_ACK)
       request?.acknowledged(response.data.packet);
+    else if (has(response.data, 'sealed'))
+      this.#collect(response, response.data as object as ListPart);
     else super.onResponse(response);
   }
 
@@ -240,6 +283,13 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements BusLi
     const isEvent = message.type === MessageType.BROADCAST && message.data.requestId === undefined;
     if (isOwn ? !appliedBySender.has(message.type) : this.#closing !== undefined && !isEvent)
       return;
+    if (message.type === MessageType.FETCH_SOCKETS && has(message.data, 'publicKey')) {
+      this.onMessage({ ...message, type: MessageType.HEARTBEAT });
+      this.#listSockets(message.data as ListRequest).catch((error: unknown) =>
+        this.#router.failed(error),
+      );
+      return;
+    }
     const copy = { ...message, uid: isOwn ? anonymousUid : message.uid } as ClusterMessage;
     if (copy.type === MessageType.BROADCAST) {
       this.#recovery.hold(message, offset);
@@ -258,11 +308,20 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements BusLi
       }
     }
     this.#outbox.isApplying = copy.type !== MessageType.BROADCAST && appliedBySender.has(copy.type);
+    this.#delivering = isRecoverable(copy) ? offset : undefined;
+    this.#isGreeting = true;
     try {
       this.onMessage(copy, offset);
     } finally {
       this.#outbox.isApplying = false;
+      this.#delivering = undefined;
+      this.#isGreeting = false;
     }
+  }
+
+  greet(): void {
+    if (this.#closing === undefined)
+      void this.#send(MessageType.HEARTBEAT, { server: this.#router.server });
   }
 
   failed(error: unknown): void {
@@ -275,12 +334,28 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements BusLi
 
   /** The clients reconnect, and learn from `recovered` that they have missed events. */
   fellBehind(): void {
-    for (const socket of this.nsp.sockets.values()) socket.conn.close();
+    this.#recovery.interrupt();
+    for (const socket of this.nsp.sockets.values()) {
+      // The connection may close later, when this instance has already skipped the gap.
+      this.#router.progress.forget(socket);
+      socket.conn.close();
+    }
   }
 
   /** The result is unused: offsets are assigned on delivery. */
   protected override async doPublish(message: ClusterMessage): Promise<string> {
-    await this.#send(message.type, 'data' in message ? message.data : undefined);
+    let data: object | undefined = has(message, 'data') ? message.data : undefined;
+    const { type } = message;
+    if (type === MessageType.HEARTBEAT && !this.#isGreeting && !this.#router.needsHeartbeats)
+      return '';
+    if (type === MessageType.HEARTBEAT || type === MessageType.INITIAL_HEARTBEAT)
+      data = { server: this.#router.server };
+    if (message.type === MessageType.FETCH_SOCKETS) {
+      const collector = new ListCollector(this.#boxes, Boolean(message.data.opts.flags.timeout));
+      this.#collectors.set(this.#pendingRequest(message.data.requestId)!, collector);
+      data = { ...data, publicKey: collector.publicKey };
+    }
+    await this.#send(type, data);
     return '';
   }
 
@@ -307,13 +382,60 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements BusLi
   /** The base class selects sockets in `apply()`, which its types declare private. */
   #overrideTargets(): void {
     const byRooms: ForEachTarget = Reflect.get(Adapter.prototype, 'apply').bind(this);
-    const apply: ForEachTarget = (opts, visit) => {
+    const apply: ForEachTarget = (opts, deliver) => {
+      // Taken once, because a listener for outgoing packets can select sockets itself.
+      const offset = this.#delivering;
+      this.#delivering = undefined;
+      const visit = (socket: LocalSocket): void => {
+        if (offset !== undefined) this.#router.progress.sent(socket, offset);
+        deliver(socket);
+      };
       const overrides = opts.flags && this.#overrides.get(opts.flags);
       if (overrides === undefined) return byRooms(opts, visit);
       byRooms(opts, (socket) => overrides.has(socket) || visit(socket));
       for (const [socket, isRecipient] of overrides) if (isRecipient) visit(socket);
     };
     Reflect.set(this, 'apply', apply);
+  }
+
+  /** The base class drops a silent peer in `removeNode()`, which its types declare private. */
+  #keepPresentPeers(): void {
+    const remove: (uid: string) => void = Reflect.get(this, 'removeNode').bind(this);
+    Reflect.set(this, 'removeNode', (uid: string) => this.#router.isPresent(uid) || remove(uid));
+  }
+
+  #pendingRequest(requestId: string): PendingRequest | undefined {
+    return (Reflect.get(this, 'customRequests') as Map<string, PendingRequest>).get(requestId);
+  }
+
+  async #listSockets(request: ListRequest): Promise<void> {
+    const { opts, requestId, publicKey } = request;
+    const targets = { rooms: new Set(opts.rooms), except: new Set(opts.except) };
+    const sockets: ListedSocket[] = await Adapter.prototype.fetchSockets.call(this, targets);
+    for (const part of partsOf(sockets, (bytes) => this.#boxes.seal(publicKey, bytes))) {
+      // The bus reports a failure, and the request times out.
+      const sent = this.#send(MessageType.FETCH_SOCKETS_RESPONSE, { requestId, ...part });
+      if (
+        await sent.then(
+          () => false,
+          () => true,
+        )
+      )
+        return;
+    }
+  }
+
+  #collect(response: ClusterResponse, part: ListPart): void {
+    const { requestId } = response.data;
+    const request = this.#pendingRequest(requestId);
+    const collector = request && this.#collectors.get(request);
+    if (request === undefined || collector === undefined) return;
+    // Unless the caller has set a timeout, a long list may take as long as its parts keep arriving.
+    if (!part.isLast && !collector.hasDeadline) request.timeout.refresh?.();
+    const sockets = collector.add(response.uid, part);
+    if (sockets === undefined) return;
+    const type = MessageType.FETCH_SOCKETS_RESPONSE;
+    super.onResponse({ ...response, type, data: { requestId, sockets } });
   }
 
   #sendBroadcast(packet: Packet, opts: BroadcastOptions, requestId?: string): Promise<void> {

@@ -3,7 +3,7 @@
  * published without waiting for each other. An instance takes its own messages from the topic too, so all
  * clients see one order. A batch that cannot be published is delivered locally.
  */
-import type { ClusterMessage, ClusterResponse } from 'socket.io-adapter';
+import { MessageType } from 'socket.io-adapter';
 import { CancelController } from '../../../base/cancel-signal.ts';
 import { QuorateError } from '../../../base/errors.ts';
 import type { Cancel } from '../../../ports/callbacks.ts';
@@ -11,9 +11,10 @@ import type { Core } from '../../runtime/core.ts';
 import { after, timedOut } from '../../runtime/deadline.ts';
 import { hasCode, withOutcome } from '../../runtime/failures.ts';
 import type { Topic } from '../../topics/topic.ts';
-import { type Encoded, encode, pack, unpack } from './codec.ts';
+import { type BusMessage, type Encoded, encode, pack, unpack } from './codec.ts';
+import { type ReplayRequest, Replays } from './replay.ts';
 
-export type BusMessage = ClusterMessage | ClusterResponse;
+export type { BusMessage };
 
 export interface BusListener {
   /** `offset` is empty if the message could not be published. Must not throw. */
@@ -35,6 +36,8 @@ export interface PastBatch {
 
 interface BusOwner extends BusListener {
   recalled(batch: PastBatch): void;
+  /** The store closed before it had confirmed a batch with the application's messages. */
+  dropped(error: unknown): void;
 }
 
 interface BatchHeader {
@@ -49,6 +52,7 @@ interface Batch {
   readonly delivered: Promise<void>;
   readonly settle: (error: unknown) => void;
   size: number;
+  holdsClose?: true;
   offset?: number;
   error?: unknown;
 }
@@ -59,10 +63,18 @@ const historyBatches = 1_000;
 const resubscribeMs = 1_000;
 /** The timeout is counted in ticks, so that a blocked event loop is not taken for an outage. */
 const timeoutTicks = 8;
+const housekeeping: ReadonlySet<MessageType> = new Set([
+  MessageType.INITIAL_HEARTBEAT,
+  MessageType.HEARTBEAT,
+  MessageType.ADAPTER_CLOSE,
+]);
 
 export class Bus {
   /** The topic has been delivered up to here. */
   offset = 0;
+  /** Like `offset`, but without a batch whose delivery is in progress. */
+  deliveredUpTo = 0;
+  readonly #replays: Replays;
   readonly #core: Core;
   readonly #topic: Topic<Uint8Array>;
   readonly #timeoutMs: number;
@@ -77,6 +89,8 @@ export class Bus {
   #abortInFlight = new CancelController();
   #subscription: AbortController | undefined;
   #isReading = false;
+  /** Offsets up to here may refer to different messages than they did before a restore. */
+  #ambiguousUpTo = 0;
   #outage: unknown;
   #silentTicks = 0;
   #cancelTick: Cancel | undefined;
@@ -86,6 +100,8 @@ export class Bus {
     this.#topic = topic;
     this.#timeoutMs = timeoutMs;
     this.#listener = listener;
+    const decode = (batch: Uint8Array) => this.#decode(batch).messages;
+    this.#replays = new Replays({ core, topic, timeoutMs, decode });
     this.#id = [0, 1, 2].map(() => core.client.backend.random.uint32().toString(36)).join('.');
   }
 
@@ -122,6 +138,7 @@ export class Bus {
     batch.parts.push(part);
     batch.size += part.size;
     this.#pendingBytes += part.size;
+    if (!batch.holdsClose && !housekeeping.has(message.type)) this.#holdClose(batch);
     accepted?.(part);
     return batch.delivered;
   }
@@ -131,35 +148,39 @@ export class Bus {
     return (this.#filling ?? this.#startBatch()).delivered;
   }
 
+  /** Whether this instance is following the topic, and has reached an event and a topic offset. */
+  hasReached(event: string, offset: number): boolean {
+    if (!this.#isReading || this.#outage !== undefined) return false;
+    return this.offset >= Math.max(Number.parseInt(event, 10), offset);
+  }
+
   /**
-   * Visits the messages after `from`, up to the current offset.
-   * @returns false if `from` is not the offset of a retained message
+   * Visits the broadcasts after the event `from`, up to the current offset.
+   * @param completeUpTo a topic offset up to which the client is known to have missed nothing
+   * @returns false if `from` is invalid, or the start is no longer retained
    */
-  async replay(from: string, visit: BusListener['received']): Promise<boolean> {
+  async replay(
+    from: string,
+    completeUpTo: number,
+    client: Pick<ReplayRequest, 'nsp' | 'rooms' | 'visit'>,
+  ): Promise<boolean> {
     const [, first = 0, seen = 0] = /^(\d{1,15})-(\d{1,9})$/.exec(from)?.map(Number) ?? [];
     const last = this.offset;
-    if (first < 1 || first > last) return false;
-    const stop = new AbortController();
-    const cancel = after(this.#core.clock, this.#timeoutMs, () => stop.abort());
-    try {
-      for await (const { offset, value } of this.#topic.subscribe({
-        after: first - 1,
-        signal: stop.signal,
-      })) {
-        const { messages } = this.#decode(value);
-        if (offset === first && seen >= messages.length) return false;
-        for (let at = offset === first ? seen + 1 : 0; at < messages.length; at++)
-          visit(messages[at]!, `${offset}-${at}`);
-        if (offset === last) return true;
-      }
-    } catch (error) {
-      if (hasCode(error, 'subscriber-behind')) return false;
-      throw error;
-    } finally {
-      cancel();
-    }
-    this.#core.tasks.throwIfEnding();
-    throw timedOut(this.#timeoutMs);
+    if (first <= this.#ambiguousUpTo || Math.max(first, completeUpTo) > last) return false;
+    if (completeUpTo < first) return this.#replays.run({ ...client, first, seen, last });
+    if (completeUpTo === last) return true;
+    return this.#replays.run({ ...client, first: completeUpTo + 1, seen: -1, last });
+  }
+
+  /** `store.close()` waits for the application's messages during its grace period. */
+  #holdClose(batch: Batch): void {
+    batch.holdsClose = true;
+    this.#core.tasks
+      .run(() => batch.delivered, true)
+      .catch((error: unknown) => {
+        // The listener reports other errors.
+        if (hasCode(error, 'closing')) this.#listener.dropped(error);
+      });
   }
 
   #startBatch(): Batch {
@@ -206,7 +227,7 @@ export class Bus {
     });
   }
 
-  /** A long backlog is not an outage as long as it moves. */
+  /** A long backlog is not an outage as long as delivery makes progress. */
   #watchProgress(): void {
     this.#cancelTick = after(this.#core.clock, this.#timeoutMs / timeoutTicks, () => {
       this.#watchProgress();
@@ -229,6 +250,7 @@ export class Bus {
   async #read(signal: AbortSignal): Promise<void> {
     const { client, clock, tasks } = this.#core;
     let resumeAfter: number | undefined;
+    let wasRestored = false;
     while (!signal.aborted && !tasks.ending.aborted) {
       this.#isReading = true;
       try {
@@ -238,6 +260,8 @@ export class Bus {
         const start = await batches.ready;
         const readyMs = clock.wallMs();
         resumeAfter = start;
+        if (wasRestored) this.#ambiguousUpTo = Math.min(this.#ambiguousUpTo, start);
+        wasRestored = false;
         for await (const { offset, value } of batches) {
           resumeAfter = Math.max(start, offset);
           const { header, messages } = this.#decode(value);
@@ -255,6 +279,12 @@ export class Bus {
         if (signal.aborted || tasks.ending.aborted) break;
         this.#stoppedReading();
         this.#listener.failed(error);
+        if (hasCode(error, 'out-of-range')) {
+          wasRestored = true;
+          this.#ambiguousUpTo = this.offset;
+          this.offset = 0;
+          this.deliveredUpTo = 0;
+        }
         if (hasCode(error, 'subscriber-behind') || hasCode(error, 'out-of-range')) {
           resumeAfter = undefined;
           this.#listener.fellBehind();
@@ -274,9 +304,10 @@ export class Bus {
     this.#deliverStranded();
     this.offset = offset;
     if (this.#inFlight === 0) this.#silentTicks = 0;
-    // An own batch that is no longer pending timed out, and has been delivered locally.
+    // A batch from this instance that is no longer pending has timed out and was delivered locally.
     if (header?.sender !== this.#id || this.#finish(header.sequence))
       this.#dispatch(messages, offset);
+    this.deliveredUpTo = offset;
     this.#deliverStranded();
   }
 

@@ -2,13 +2,18 @@
  * JSON with binary data and dates. Those are listed by path beside the value, so that no payload can be
  * mistaken for a placeholder. Instances of different releases exchange this format.
  */
+
+import type { ClusterMessage, ClusterResponse } from 'socket.io-adapter';
 import { ByteReader, ByteWriter } from '../../../base/binary.ts';
 import { QuorateError } from '../../../base/errors.ts';
+import { stringifyJson } from '../../../base/json.ts';
+
+export type BusMessage = ClusterMessage | ClusterResponse;
 
 type Container = Record<string, unknown>;
 type Extra = [kind: 'binary' | 'date', ...path: string[]];
 
-/** A value as it was when it was encoded. */
+/** An encoded snapshot of a value. */
 export interface Encoded {
   readonly json: string;
   readonly blobs: readonly Uint8Array[];
@@ -48,7 +53,7 @@ export function encode(root: object): Encoded {
     }
     return copy ?? value;
   };
-  const json = JSON.stringify([strip(root), extras]);
+  const json = stringifyJson([strip(root), extras]);
   return { json, blobs, size: blobs.reduce((sum, { length }) => sum + length, json.length) };
 }
 

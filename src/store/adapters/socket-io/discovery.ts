@@ -14,12 +14,15 @@ const answerMsMax = 1_000;
 export class Discovery {
   readonly #clock: Clock;
   readonly #heartbeatTimeoutMs: number;
+  readonly #awaitsServer: () => boolean;
   readonly #expected = new Map<string, { readonly nsp: string; readonly untilMs: number }>();
   readonly #waiters = new Set<() => void>();
   /** The history of a busy topic is too short to name every peer. */
   #incompleteUntilMs = 0;
 
-  constructor(clock: Clock, heartbeatTimeoutMs: number) {
+  /** @param awaitsServer whether a server that sends no heartbeats has yet to answer */
+  constructor(clock: Clock, heartbeatTimeoutMs: number, awaitsServer: () => boolean) {
+    this.#awaitsServer = awaitsServer;
     this.#clock = clock;
     this.#heartbeatTimeoutMs = heartbeatTimeoutMs;
   }
@@ -34,7 +37,12 @@ export class Discovery {
   }
 
   heard({ uid }: BusMessage): void {
-    if (this.#expected.delete(uid)) for (const check of this.#waiters) check();
+    this.#expected.delete(uid);
+    this.recheck();
+  }
+
+  recheck(): void {
+    for (const check of this.#waiters) check();
   }
 
   answered(nsp: string): Promise<void> {
@@ -59,6 +67,6 @@ export class Discovery {
       if (peer.untilMs <= nowMs) this.#expected.delete(uid);
       else if (peer.nsp === nsp) return true;
     }
-    return nowMs < this.#incompleteUntilMs;
+    return nowMs < this.#incompleteUntilMs || this.#awaitsServer();
   }
 }

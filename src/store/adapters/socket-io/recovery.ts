@@ -6,6 +6,12 @@ import { MessageType, type Session } from 'socket.io-adapter';
 import type { Keyspace } from '../../keys/keyspace.ts';
 import type { Bus, BusMessage } from './bus.ts';
 import { encode, pack, unpack } from './codec.ts';
+import {
+  type Connection,
+  completeUpTo,
+  type ResumePoints,
+  type SocketProgress,
+} from './resume-points.ts';
 
 export type SavedSession = Omit<Session, 'missedPackets'>;
 
@@ -17,52 +23,67 @@ export interface Packet {
 
 export interface RecoveryInit {
   readonly bus: Bus;
+  readonly progress: SocketProgress;
   readonly sessions: Keyspace<Uint8Array>;
   readonly timeoutMs: number;
   readonly nsp: string;
 }
 
+/** Sessions saved by release 0.3 have no points. */
+type StoredSession = SavedSession & { readonly points?: ResumePoints | undefined };
+
+interface Connecting {
+  readonly rooms: string[];
+  readonly held: unknown[][];
+  lastSent: string;
+  /** Some events could not be held. */
+  hasGap?: true;
+}
+
 interface Socket {
   readonly id: string;
-  readonly conn: { close(): void };
+  readonly conn: Connection & { close(): void };
   packet(packet: Packet): void;
 }
 
 const eventPacketType = 2;
 const heldEventsMax = 100_000;
 /** A client can reconnect here before another instance has finished saving its session. */
-const sessionReadsMax = 3;
+const sessionReadsMax = 4;
 
 export class Recovery {
   readonly #init: RecoveryInit;
-  readonly #connecting = new Map<
-    string,
-    { readonly rooms: string[]; readonly held: unknown[][] }
-  >();
+  readonly #connecting = new Map<string, Connecting>();
 
   constructor(init: RecoveryInit) {
     this.#init = init;
   }
 
-  async save(session: SavedSession, ttlMs: number): Promise<void> {
-    const { sessions, timeoutMs, nsp } = this.#init;
-    await sessions.put(session.pid + nsp, pack([encode(session)]), { ttlMs, timeoutMs });
+  async save(session: SavedSession, socket: object, ttlMs: number): Promise<void> {
+    const { progress, sessions, timeoutMs, nsp } = this.#init;
+    const stored: StoredSession = { ...session, points: progress.pointsOf(socket) };
+    await sessions.put(session.pid + nsp, pack([encode(stored)]), { ttlMs, timeoutMs });
   }
 
   /** Returns undefined if the session or the offset is unknown. Both come from the client. */
   async restore(pid: string, from: string): Promise<Session | undefined> {
     const { bus, nsp } = this.#init;
-    const session = /^[\w-]{1,64}$/.test(pid) ? await this.#take(pid + nsp) : undefined;
-    if (session === undefined) return undefined;
+    const stored = /^[\w-]{1,64}$/.test(pid) ? await this.#take(pid + nsp, from) : undefined;
+    if (stored === undefined) return undefined;
+    const { points, ...session } = stored;
     const { sid, rooms } = session;
     const missedPackets: unknown[][] = [];
+    const connecting: Connecting = { rooms, held: [], lastSent: from };
+    const visit = (message: BusMessage, offset: string): void => {
+      const event = eventFor(rooms, message, offset);
+      if (event === undefined) return;
+      missedPackets.push(event);
+      connecting.lastSent = offset;
+    };
     let isComplete = false;
-    this.#connecting.set(sid, { rooms, held: [] });
+    this.#connecting.set(sid, connecting);
     try {
-      isComplete = await bus.replay(from, (message, offset) => {
-        const event = message.nsp === nsp && eventFor(rooms, message, offset);
-        if (event) missedPackets.push(event);
-      });
+      isComplete = await bus.replay(from, completeUpTo(from, points), { nsp, rooms, visit });
     } finally {
       if (!isComplete) this.forget(sid);
     }
@@ -70,32 +91,46 @@ export class Recovery {
   }
 
   hold(message: BusMessage, offset: string): void {
-    for (const { rooms, held } of this.#connecting.values()) {
-      const event = held.length < heldEventsMax && eventFor(rooms, message, offset);
-      if (event) held.push(event);
+    for (const connecting of this.#connecting.values()) {
+      const event = !connecting.hasGap && eventFor(connecting.rooms, message, offset);
+      if (event && connecting.held.push(event) === heldEventsMax) connecting.hasGap = true;
     }
   }
 
+  /** This instance has missed events, and so have the sockets that are connecting. */
+  interrupt(): void {
+    for (const connecting of this.#connecting.values()) connecting.hasGap = true;
+  }
+
   connected(socket: Socket): void {
-    const held = this.#connecting.get(socket.id)?.held;
-    if (held === undefined) return;
+    const { held = [], lastSent, hasGap } = this.#connecting.get(socket.id) ?? {};
     this.forget(socket.id);
-    if (held.length === heldEventsMax) socket.conn.close();
-    else for (const data of held) socket.packet({ type: eventPacketType, data });
+    // Without recorded progress, the next attempt starts at the client's own offset.
+    if (hasGap) {
+      socket.conn.close();
+      return;
+    }
+    this.#init.progress.connected(socket, (held.at(-1)?.at(-1) as string) ?? lastSent);
+    for (const data of held) socket.packet({ type: eventPacketType, data });
   }
 
   forget(sid: string): void {
     this.#connecting.delete(sid);
   }
 
-  /** Only the caller that deletes a session gets it. */
-  async #take(key: string): Promise<SavedSession | undefined> {
+  /**
+   * Only the caller that deletes a session gets it. It syncs only if it has to: a sync is a message,
+   * which every other returning client would have to read.
+   */
+  async #take(key: string, from: string): Promise<StoredSession | undefined> {
     const { bus, sessions, timeoutMs } = this.#init;
     for (let reads = 0; reads < sessionReadsMax; reads++) {
-      await bus.sync();
+      if (reads > 0) await bus.sync();
       const stored = await sessions.get(key, { timeoutMs });
-      if (stored !== undefined && (await sessions.delete(key, { timeoutMs })))
-        return unpack(stored)[0] as SavedSession;
+      if (stored === undefined) continue;
+      const session = unpack(stored)[0] as StoredSession;
+      if (!bus.hasReached(from, completeUpTo(from, session.points))) await bus.sync();
+      if (await sessions.delete(key, { timeoutMs })) return session;
     }
     return undefined;
   }
@@ -107,12 +142,18 @@ function eventFor(
   message: BusMessage,
   offset: string,
 ): unknown[] | undefined {
-  if (message.type !== MessageType.BROADCAST) return undefined;
-  const { opts, requestId } = message.data;
-  const { type, id, data } = message.data.packet as Packet;
-  if (type !== eventPacketType || (id ?? requestId) !== undefined || opts.flags.volatile)
-    return undefined;
+  if (message.type !== MessageType.BROADCAST || !isRecoverable(message)) return undefined;
+  const { opts } = message.data;
+  const { data } = message.data.packet as Packet;
   const isJoined = (room: string): boolean => rooms.includes(room);
   const isTarget = opts.rooms.length === 0 || opts.rooms.some(isJoined);
   return isTarget && !opts.except.some(isJoined) ? [...data, offset] : undefined;
+}
+
+/** Whether clients get the message's offset with it. */
+export function isRecoverable(message: BusMessage): boolean {
+  if (message.type !== MessageType.BROADCAST) return false;
+  const { opts, requestId } = message.data;
+  const { type, id } = message.data.packet as Packet;
+  return type === eventPacketType && (id ?? requestId) === undefined && !opts.flags.volatile;
 }

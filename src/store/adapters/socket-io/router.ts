@@ -4,18 +4,35 @@ import { QuorateError } from '../../../base/errors.ts';
 import type { Core } from '../../runtime/core.ts';
 import type { Topic } from '../../topics/topic.ts';
 import { Bus, type BusListener, type BusMessage, type PastBatch } from './bus.ts';
-import { Discovery } from './discovery.ts';
+import { anonymousUid, Discovery } from './discovery.ts';
+import { Presence } from './presence.ts';
+import { SocketProgress } from './resume-points.ts';
 
 const warnEveryMs = 30_000;
+
+export interface RoutedAdapter extends BusListener {
+  /** Sends a heartbeat now. */
+  greet(): void;
+}
+
+interface Peer {
+  readonly nsp: string;
+  readonly seenMs: number;
+  /** Its presence id. Servers of release 0.3 have none. */
+  readonly server: string | undefined;
+}
 
 export class Router implements BusListener {
   readonly bus: Bus;
   readonly discovery: Discovery;
+  readonly progress = new SocketProgress(() => this.bus.deliveredUpTo);
   readonly #core: Core;
+  readonly #topic: string;
+  #presence: Presence | undefined;
   readonly #heartbeatTimeoutMs: number;
-  readonly #adapters = new Map<string, Set<BusListener>>();
+  readonly #adapters = new Map<string, Set<RoutedAdapter>>();
   /** Live adapters by id, so that a namespace created later knows its peers from the start. */
-  readonly #peers = new Map<string, { readonly nsp: string; readonly seenMs: number }>();
+  readonly #peers = new Map<string, Peer>();
   readonly #warnedMs = new Map<string, number>();
 
   constructor(
@@ -25,29 +42,66 @@ export class Router implements BusListener {
   ) {
     this.#core = core;
     this.#heartbeatTimeoutMs = options.heartbeatTimeout;
-    this.discovery = new Discovery(core.clock, options.heartbeatTimeout);
+    this.#topic = topic.name;
+    this.discovery = new Discovery(core.clock, options.heartbeatTimeout, () =>
+      this.#awaitsServer(),
+    );
     this.bus = new Bus(core, topic, options.timeoutMs, this);
   }
 
-  add(nsp: string, adapter: BusListener): void {
-    this.#adapters.set(nsp, (this.#adapters.get(nsp) ?? new Set<BusListener>()).add(adapter));
+  add(nsp: string, adapter: RoutedAdapter): void {
+    this.#adapters.set(nsp, (this.#adapters.get(nsp) ?? new Set<RoutedAdapter>()).add(adapter));
     this.bus.subscribe();
+    this.#presence ??= this.#newPresence();
     this.#forgetSilentPeers();
     for (const [uid, peer] of this.#peers)
       if (peer.nsp === nsp) adapter.received({ type: MessageType.HEARTBEAT, uid, nsp }, '');
   }
 
-  remove(nsp: string, adapter: BusListener): void {
+  remove(nsp: string, adapter: RoutedAdapter): void {
     const adapters = this.#adapters.get(nsp);
     if (adapters?.delete(adapter) && adapters.size === 0) this.#adapters.delete(nsp);
-    if (this.#adapters.size === 0) this.bus.unsubscribe();
+    if (this.#adapters.size > 0) return;
+    this.bus.unsubscribe();
+    this.#presence?.stop();
+    this.#presence = undefined;
+    this.#peers.clear();
+  }
+
+  /** The id that this server's heartbeats carry. */
+  get server(): string | undefined {
+    return this.#presence?.id;
+  }
+
+  /** Whether the adapter's server is known to be alive, however long it has been silent. */
+  isPresent(uid: string): boolean {
+    return this.#presence?.has(this.#peers.get(uid)?.server) === true;
+  }
+
+  /** Heartbeats are needed unless all servers have keys, and so can see each other's. */
+  get needsHeartbeats(): boolean {
+    this.#forgetSilentPeers();
+    if (this.#presence?.has(this.server) !== true) return true;
+    for (const uid of this.#peers.keys()) if (!this.isPresent(uid)) return true;
+    return false;
+  }
+
+  /**
+   * Starts over after messages may have been lost. Without heartbeats, an adapter whose closing was
+   * missed would otherwise be counted for as long as its server lives.
+   */
+  resumed(): void {
+    if (this.#presence === undefined) return;
+    this.#presence.stop();
+    this.#presence = this.#newPresence();
+    for (const [uid, peer] of this.#peers) this.#peers.set(uid, { ...peer, server: undefined });
+    this.#forEach((adapter) => adapter.resumed());
   }
 
   received(message: BusMessage, offset: string): void {
     const { type, uid, nsp } = message;
-    if (!this.#peers.has(uid)) this.#forgetSilentPeers();
     if (type === MessageType.ADAPTER_CLOSE) this.#peers.delete(uid);
-    else this.#peers.set(uid, { nsp, seenMs: this.#core.clock.monotonicMs() });
+    else if (uid !== anonymousUid) this.#heard(message);
     for (const adapter of this.#adapters.get(nsp) ?? [])
       this.guard(() => adapter.received(message, offset));
     this.discovery.heard(message);
@@ -58,25 +112,22 @@ export class Router implements BusListener {
   }
 
   failed(err: unknown): void {
-    const { clock, logger } = this.#core;
     const code = err instanceof QuorateError ? err.code : '';
-    const nowMs = clock.monotonicMs();
-    const warns =
-      code !== 'closing' && nowMs - (this.#warnedMs.get(code) ?? -warnEveryMs) >= warnEveryMs;
-    if (warns) this.#warnedMs.set(code, nowMs);
-    logger[warns ? 'warn' : 'debug'](
-      { err },
-      'the Socket.IO adapter could not exchange a message with the other instances',
-    );
+    const text = 'the Socket.IO adapter could not exchange a message with the other instances';
+    if (code === 'closing') this.#core.logger.debug({ err }, text);
+    else this.#warn(code, err, text);
     this.#forEach((adapter) => adapter.failed(err));
   }
 
-  resumed(): void {
-    this.#forEach((adapter) => adapter.resumed());
+  dropped(err: unknown): void {
+    const text =
+      'the store closed before it had confirmed Socket.IO messages, so other instances may miss them: close the store last';
+    this.#warn('closing', err, text);
   }
 
   fellBehind(): void {
     this.#forEach((adapter) => adapter.fellBehind());
+    this.resumed();
   }
 
   /** An exception in the application's listener must not stop the delivery of other messages. */
@@ -88,13 +139,55 @@ export class Router implements BusListener {
     }
   }
 
-  #forEach(notify: (adapter: BusListener) => void): void {
+  #warn(kind: string, err: unknown, text: string): void {
+    const { clock, logger } = this.#core;
+    const nowMs = clock.monotonicMs();
+    const warns = nowMs - (this.#warnedMs.get(kind) ?? -warnEveryMs) >= warnEveryMs;
+    if (warns) this.#warnedMs.set(kind, nowMs);
+    logger[warns ? 'warn' : 'debug']({ err }, text);
+  }
+
+  #heard(message: BusMessage): void {
+    const { type, uid, nsp } = message;
+    const known = this.#peers.get(uid);
+    if (known === undefined) this.#forgetSilentPeers();
+    const isInitial = type === MessageType.INITIAL_HEARTBEAT;
+    const isHeartbeat = isInitial || type === MessageType.HEARTBEAT;
+    const { server } = isHeartbeat ? Object(Reflect.get(message, 'data')) : (known ?? {});
+    // A new server needs to know all namespaces, since it may create one later.
+    if (isInitial && server !== this.server && (server === undefined || !this.#knows(server)))
+      this.#forEach((adapter) => adapter.greet());
+    this.#peers.set(uid, { nsp, server, seenMs: this.#core.clock.monotonicMs() });
+  }
+
+  #knows(server: string): boolean {
+    for (const peer of this.#peers.values()) if (peer.server === server) return true;
+    return false;
+  }
+
+  #awaitsServer(): boolean {
+    if (this.#presence === undefined) return false;
+    const { isKnown, servers, id } = this.#presence;
+    return !isKnown || [...servers].some((server) => server !== id && !this.#knows(server));
+  }
+
+  #newPresence(): Presence {
+    // A key outlives a crashed server by the session's TTL.
+    const holdsKey = this.#core.sessionTtlMs <= this.#heartbeatTimeoutMs;
+    return new Presence(this.#core, this.#topic, holdsKey, {
+      acquired: () => this.#forEach((adapter) => adapter.greet()),
+      changed: () => this.discovery.recheck(),
+    });
+  }
+
+  #forEach(notify: (adapter: RoutedAdapter) => void): void {
     for (const adapters of this.#adapters.values())
       for (const adapter of adapters) this.guard(() => notify(adapter));
   }
 
   #forgetSilentPeers(): void {
     const oldestMs = this.#core.clock.monotonicMs() - this.#heartbeatTimeoutMs;
-    for (const [uid, { seenMs }] of this.#peers) if (seenMs < oldestMs) this.#peers.delete(uid);
+    for (const [uid, { seenMs }] of this.#peers)
+      if (seenMs < oldestMs && !this.isPresent(uid)) this.#peers.delete(uid);
   }
 }

@@ -1,0 +1,80 @@
+/**
+ * The latency that a web service sees, on `quorate/store` and on Redis. Each request takes a rate limit
+ * and reads a session. One in ten also saves the session, and one in ten pushes a job that a worker runs.
+ *
+ * `npm run bench -- service [--ms N] [--stored N] [--only REGEX]`. `--ms` is the length of each load,
+ * `--stored` first adds that many keys and as many waiting items, and `--only` matches the parts `900`,
+ * `90` and `failover`. It needs Linux and `redis-server`.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Order } from './service/worker.ts';
+import { flags, only } from './store/flags.ts';
+import { type Processes, profiles, type Run, total, withFleet } from './store/fleet.ts';
+import { installLibraries } from './store/libraries.ts';
+import type { Contender } from './store/protocol.ts';
+
+const durationMs = Number(flags.ms ?? 15_000);
+const stored = Number(flags.stored);
+const worker = new URL('./service/worker.js', import.meta.url);
+
+const traffic = (perSecond: number, durationMs: number) => (): Order => ({
+  kind: 'traffic',
+  perSecond: perSecond / 3,
+  durationMs,
+});
+
+function warmedUp<Result>(
+  contender: Contender,
+  use: (run: Run<Order>, processes: Processes) => Promise<Result>,
+): Promise<Result> {
+  return withFleet(worker, { contender }, async (run: Run<Order>, processes) => {
+    await run((at) => ({ kind: 'fill', count: Math.floor((stored + at) / 3) }));
+    await run(traffic(1_800, 6_000));
+    return use(run, processes);
+  });
+}
+
+function measure(contender: Contender, perSecond: number) {
+  return warmedUp(contender, async (run, { serverCpuMs }) => {
+    const beforeMs = serverCpuMs();
+    const replies = await run(traffic(perSecond, durationMs), `${perSecond} requests/s`);
+    const cpuMs = total(replies, 'cpuMs') + serverCpuMs() - beforeMs;
+    const sorted = replies.flatMap(({ latenciesMs = [] }) => latenciesMs).sort((a, b) => a - b);
+    return {
+      'longest event-loop block, ms': Math.max(...replies.map(({ blockMs = 0 }) => blockMs)),
+      'p99, ms': sorted[Math.floor(sorted.length * 0.99)]!,
+      'median, ms': sorted[sorted.length >> 1]!,
+      'CPU, % of a core': (100 * cpuMs) / durationMs,
+    };
+  });
+}
+
+/** The longest request on the surviving instances. */
+function failoverMs(signal: 'SIGKILL' | 'SIGSTOP'): Promise<number> {
+  return warmedUp('quorate', async (run, { detach }) => {
+    const leader = detach((await run(() => ({ kind: 'leads' }))).findIndex(({ count }) => count));
+    const [replies] = await Promise.all([
+      run(traffic(300, 5_000)),
+      sleep(1_000).then(() => leader.kill(signal)),
+    ]);
+    return Math.max(...replies.flatMap(({ latenciesMs = [] }) => latenciesMs));
+  });
+}
+
+installLibraries();
+console.log('| | Quorate | Synced Redis | Default Redis | × synced |\n|---|--:|--:|--:|--:|');
+for (const perSecond of [900, 90].filter((rate) => only.test(`${rate}`))) {
+  const ours = await measure('quorate', perSecond);
+  const peers = [await measure('synced', perSecond), await measure('single', perSecond)];
+  for (const row of Object.keys(ours) as (keyof typeof ours)[]) {
+    const figures = [ours, ...peers].map((each) => each[row].toFixed(1));
+    const ratio = (ours[row] / peers[0]![row]).toFixed(2);
+    console.log(`| ${perSecond} requests/s: ${[row, ...figures, ratio].join(' | ')} |`);
+  }
+}
+if (only.test('failover')) {
+  const [killed, paused] = [await failoverMs('SIGKILL'), await failoverMs('SIGSTOP')];
+  const text = `${killed.toFixed(0)} ms after kill -9 of the leader, ${paused.toFixed(0)} ms after a pause`;
+  console.log(`\nLongest request: ${text} (${(killed / paused).toFixed(2)} ×)`);
+}
+for (const profile of profiles) console.log(`\n${profile}`);

@@ -1,0 +1,29 @@
+/** The peers' client libraries, which the first run installs into `.cache/`. */
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { libraries } from './fleet.ts';
+
+const packages = Object.entries({
+  bullmq: '5',
+  ioredis: '5',
+  'rate-limiter-flexible': '11',
+  '@dbos-inc/dbos-sdk': '4',
+  '@socket.io/redis-streams-adapter': '0.3',
+});
+const manifestOf = (name: string): string => join(libraries, 'node_modules', name, 'package.json');
+
+/** Also prints their versions. */
+export function installLibraries(): void {
+  if (!packages.every(([name]) => existsSync(manifestOf(name)))) {
+    const wanted = packages.map((each) => each.join('@'));
+    execFileSync(
+      'npm',
+      ['install', '--prefix', libraries, '--no-audit', '--ignore-scripts', ...wanted],
+      { stdio: 'inherit' },
+    );
+  }
+  console.log(`Node ${process.version}`);
+  for (const [name] of packages)
+    console.log(name, JSON.parse(readFileSync(manifestOf(name), 'utf8')).version);
+}

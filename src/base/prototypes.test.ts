@@ -1,0 +1,75 @@
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { parseJson, stringifyJson } from './json.ts';
+import { checkPrototypes, has, isolate, withAdditions, withoutAdditions } from './prototypes.ts';
+
+/** Synchronous, so that the test runner never sees the addition. */
+function extended<Result>(prototype: object, name: string, value: unknown, run: () => Result) {
+  Object.defineProperty(prototype, name, { value, configurable: true });
+  try {
+    return run();
+  } finally {
+    Reflect.deleteProperty(prototype, name);
+    checkPrototypes();
+  }
+}
+
+it('leaves parsed objects ordinary on a clean host', () => {
+  expect(Object.getPrototypeOf(parseJson('{}'))).toBe(Object.prototype);
+});
+
+it('reads an absent field as undefined, also in an object older than the addition', () => {
+  const older: { items: { ttlMs?: number }[] } = { items: [{}] };
+  const read = extended(Object.prototype, 'ttlMs', 1, () => {
+    const parsed = parseJson('{"items":[{}]}') as typeof older;
+    return [parsed.items[0]!.ttlMs, isolate(older).items[0]!.ttlMs];
+  });
+  expect(read).toEqual([undefined, undefined]);
+});
+
+it.each([
+  ['Object', Object.prototype],
+  ['Array', Array.prototype],
+])('ignores toJSON and other names on %s.prototype', (_, prototype) => {
+  const value = { list: [1, undefined, {}], at: new Date(0), own: { toJSON: () => ['own'] } };
+  const write = () => stringifyJson(value);
+  expect(extended(prototype, 'toJSON', () => 'wrong', write)).toBe(JSON.stringify(value));
+  const look = () => [has([], 'code'), has({ code: 1 }, 'code')];
+  expect(extended(prototype, 'code', 1, look)).toEqual([false, true]);
+});
+
+it('hides an addition from our code only, and restores it after an exception', () => {
+  const read = () => ({}) as { ttlMs?: number };
+  const seen = extended(Object.prototype, 'ttlMs', 1, () => {
+    const values: unknown[] = [];
+    try {
+      withoutAdditions(() => {
+        values.push(
+          read().ttlMs,
+          withAdditions(() => read().ttlMs),
+        );
+        values.push(
+          withoutAdditions(() => read().ttlMs),
+          read().ttlMs,
+        );
+        throw new Error('failed');
+      });
+    } catch {
+      values.push(
+        read().ttlMs,
+        Object.getOwnPropertyDescriptor(Object.prototype, 'ttlMs')?.writable,
+      );
+    }
+    return values;
+  });
+  expect(seen).toEqual([undefined, 1, undefined, undefined, 1, false]);
+});
+
+it('checks once for nested work, and again after code of the host has run', () => {
+  const checks = vi.spyOn(Object, 'getOwnPropertyNames');
+  onTestFinished(() => checks.mockRestore());
+  withoutAdditions(() => withoutAdditions(() => parseJson('{}')));
+  expect(checks).toHaveBeenCalledTimes(1);
+  const read = () => withoutAdditions(() => (({}) as { ttlMs?: number }).ttlMs);
+  const host = () => extended(Object.prototype, 'ttlMs', 1, read);
+  expect([withoutAdditions(() => withAdditions(host)), host()]).toEqual([undefined, undefined]);
+});

@@ -1,0 +1,228 @@
+/** The files that `quorate init --app` writes, for an application that opens its store with `cluster`. */
+
+/** Describes the application to deploy. */
+export interface App {
+  readonly name: string;
+  readonly replicas: number;
+  readonly image: string | undefined;
+  /** An `s3://` URL. Without it, Compose uses a shared volume. */
+  readonly bucket: string | undefined;
+  /** The application's HTTP port. */
+  readonly port: number;
+  /** The application's main file, relative to the image's working directory. */
+  readonly script: string;
+}
+
+const dataDir = '/tmp/quorate';
+const bucketDir = '/bucket';
+const graceSeconds = 60;
+const graceComment =
+  'Covers requests (10 s), drainMs (10 s), graceMs (5 s) and cluster.leaveTimeoutMs (20 s).';
+const commandComment = 'Runs node directly, because npm or a shell may not pass SIGTERM on.';
+
+/** The application code that both files expect, as a comment. */
+function codeComment(script: string, placement: 'detected' | 'downward-api'): string {
+  const placed =
+    placement === 'detected'
+      ? '  cluster: { bucket: env.STORE_BUCKET },'
+      : `  advertise: env.POD_IP,
+  cluster: { bucket: env.STORE_BUCKET, host: env.NODE_NAME, zone: env.ZONE },`;
+  const code = `import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { env } from 'node:process';
+import { openStore } from 'quorate/store';
+
+const stopping = once(process, 'SIGTERM');
+const store = await openStore({
+  dataDir: env.STORE_DATA_DIR,
+  secret: env.STORE_SECRET,
+${placed}
+});
+const server = createServer(async (request, response) => {
+  if (request.url !== '/readyz') return response.end('your application');
+  response.writeHead((await store.health()).ok ? 200 : 503).end();
+}).listen(env.PORT);
+
+await stopping;
+setTimeout(() => server.closeAllConnections(), 10_000).unref();
+await once(server.close(), 'close');
+await store.close({ drainMs: 10_000 });`;
+  const lines = code.split('\n').map((line) => `#   ${line}`.trimEnd());
+  return `# ${script}, an ES module, needs these lines:\n#\n${lines.join('\n')}`;
+}
+
+/** A Compose file. Its only volume, if any, is the bucket. */
+export function appComposeFile({ name, replicas, image, bucket, port, script }: App): string {
+  const storage =
+    bucket === undefined
+      ? `      STORE_BUCKET: ${bucketDir}
+    # The image's user must be able to write to ${bucketDir}.
+    volumes: ["bucket:${bucketDir}"]
+
+volumes:
+  # Holds the backup. docker compose down --volumes deletes the store.
+  bucket: {}`
+      : `      STORE_BUCKET: "${bucket}"
+      AWS_ACCESS_KEY_ID: ${required('AWS_ACCESS_KEY_ID')}
+      AWS_SECRET_ACCESS_KEY: ${required('AWS_SECRET_ACCESS_KEY')}
+      # Passed on if they are set. The endpoint is for stores other than AWS.
+      AWS_SESSION_TOKEN:
+      AWS_REGION:
+      AWS_ENDPOINT_URL:`;
+  return `# Identical replicas of your application on one machine. For an image, see quorate init dockerfile --app.
+# Once: echo "STORE_SECRET=$(openssl rand -hex 32)" >> .env
+# Then: docker compose up --build --wait
+# Each replica gets a free port on this machine; docker compose ps lists them.
+#
+${codeComment(script, 'detected')}
+services:
+  "${name}":
+    ${image === undefined ? 'build: .' : `image: "${image}"`}
+    # ${commandComment}
+    command: ["node", "${script}"]
+    init: true
+    restart: unless-stopped
+    deploy:
+      replicas: ${replicas}
+    # ${graceComment}
+    stop_grace_period: ${graceSeconds}s
+    ports: ["127.0.0.1::${port}"]
+    healthcheck:
+      test: ["CMD", "node", "-e", "fetch('http://127.0.0.1:${port}/readyz').then((response) => process.exit(response.ok ? 0 : 1), () => process.exit(1))"]
+      interval: 5s
+      timeout: 5s
+      start_period: 5m
+    environment:
+      PORT: "${port}"
+      STORE_DATA_DIR: ${dataDir}
+      STORE_SECRET: ${required('STORE_SECRET')}
+${storage}`;
+}
+
+/** Compose stops with this message if the variable is missing or empty. */
+function required(variable: string): string {
+  return `"\${${variable}:?set it in .env or the environment}"`;
+}
+
+/** A Deployment with its Service and disruption budget. `bucket` must be set. */
+export function appKubernetesFile(app: App): string {
+  const { name, script } = app;
+  return `# Identical replicas of your application, for Kubernetes 1.30 or newer. For an image, see quorate init dockerfile --app.
+# Create the Secret first. For a store other than AWS, add AWS_ENDPOINT_URL to it.
+# kubectl create secret generic ${name}-store --from-literal=STORE_SECRET="$(openssl rand -hex 32)" \\
+#     --from-literal=AWS_ACCESS_KEY_ID=… --from-literal=AWS_SECRET_ACCESS_KEY=… --from-literal=AWS_REGION=…
+# The replicas connect to each other by pod IP, on ports that they choose. A NetworkPolicy must allow that.
+#
+${codeComment(script, 'downward-api')}
+apiVersion: v1
+kind: Service
+metadata:
+  name: "${name}"
+  labels: { app: "${name}" }
+spec:
+  selector: { app: "${name}" }
+  ports:
+    - { name: http, port: 80, targetPort: http }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: "${name}"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: "${name}" }
+---
+${deployment(app)}`;
+}
+
+function deployment(app: App): string {
+  const { name, replicas, image = name, port, script } = app;
+  const spread = ['topology.kubernetes.io/zone', 'kubernetes.io/hostname'].map(
+    (key) => `        - maxSkew: 1
+          topologyKey: ${key}
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app: "${name}" }
+          matchLabelKeys: [pod-template-hash]`,
+  );
+  return `apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: "${name}"
+  labels: { app: "${name}" }
+spec:
+  replicas: ${replicas}
+  strategy:
+    type: RollingUpdate
+    # An old replica stops only after a new one has caught up.
+    rollingUpdate: { maxUnavailable: 0, maxSurge: 1 }
+  selector:
+    matchLabels: { app: "${name}" }
+  template:
+    metadata:
+      labels: { app: "${name}" }
+    spec:
+      # ${graceComment}
+      terminationGracePeriodSeconds: ${graceSeconds}
+      enableServiceLinks: false
+      securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000 }
+      topologySpreadConstraints:
+${spread.join('\n')}
+      containers:
+        - name: app
+          image: "${image}"
+          # Without this, an untagged or :latest image is pulled even if the node has it.
+          imagePullPolicy: IfNotPresent
+          # ${commandComment}
+          command: [node, "${script}"]
+          env:
+${environment(app)}
+          ports:
+            - { name: http, containerPort: ${port} }
+          # No liveness probe: restarting replicas that wait for a quorum would delete their data.
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 5
+          lifecycle:
+            # Lets the Service stop sending requests before SIGTERM. It counts toward the grace period.
+            preStop: { sleep: { seconds: 5 } }`;
+}
+
+function environment({ name, port, bucket }: App): string {
+  const secret = (key: string, more = ''): string => `            - name: ${key}
+              valueFrom: { secretKeyRef: { name: ${name}-store, key: ${key}${more} } }`;
+  const field = (variable: string, path: string): string => `            - name: ${variable}
+              valueFrom: { fieldRef: { fieldPath: "${path}" } }`;
+  return `            - { name: PORT, value: "${port}" }
+            # Lost when the container exits. Mount an emptyDir here to survive a crash of all replicas at once.
+            - { name: STORE_DATA_DIR, value: ${dataDir} }
+            - { name: STORE_BUCKET, value: "${bucket}" }
+${secret('STORE_SECRET')}
+${secret('AWS_ACCESS_KEY_ID')}
+${secret('AWS_SECRET_ACCESS_KEY')}
+${secret('AWS_REGION', ', optional: true')}
+${secret('AWS_ENDPOINT_URL', ', optional: true')}
+${field('POD_IP', 'status.podIP')}
+${field('NODE_NAME', 'spec.nodeName')}
+            # Empty unless Kubernetes copies the node's zone label to pods. Voters are then spread over nodes only.
+${field('ZONE', "metadata.labels['topology.kubernetes.io/zone']")}`;
+}
+
+/** The application's image. */
+export function appDockerfile({ image = 'node:22-slim', script }: App): string {
+  return `# Save beside package.json, and list node_modules and .env in .dockerignore.
+# If you install Quorate from a tarball, keep that file beside package.json.
+FROM ${image}
+WORKDIR /app
+COPY package.json package-lock.json *.tgz ./
+RUN npm ci --omit=dev
+COPY . .
+# A new Compose volume takes its owner from this directory.
+RUN mkdir ${bucketDir} && chown 1000:1000 ${bucketDir}
+USER 1000:1000
+# ${commandComment}
+CMD ["node", "${script}"]`;
+}

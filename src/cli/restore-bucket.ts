@@ -1,0 +1,87 @@
+/** `quorate restore --bucket`: recovers a self-managing cluster that has lost a majority of its disks. */
+import { readAccess } from '../client.ts';
+import { type ClusterRestore, restoreCluster } from '../cluster.ts';
+import { QuorateError } from '../index.ts';
+import { accessKinds, accessOf, accessUsage } from './access-flags.ts';
+import { parseFlags } from './flags.ts';
+
+export const restoreBucketUsage = `quorate restore --bucket URL [--yes]   recover a cluster that has a bucket
+
+  --bucket URL           the replicas' cluster.bucket; S3 settings come from the AWS_* variables
+  --yes                  restore; without it, the command only says what would be lost
+  --at TIME              restore the backup as of an ISO 8601 time with a zone, such as 2026-12-24T18:00:00Z
+  --data DIR             restore from a stopped replica's directory
+  --encryption-key-file FILE   file with the backup's encryption key; repeat it to try several
+${accessUsage}
+  --force                restore even if the cluster is running, which stops it
+  --json                 print the result as JSON
+
+  It takes the most advanced surviving replica, or else the backup. Waiting replicas then start from
+  that state, with higher fencing tokens. Replicas that have served the old state stop, and must restart.
+
+  Example: quorate restore --bucket s3://my-bucket/shop --secret-file secret.txt --yes`;
+
+const { member: _, ...access } = accessKinds;
+const kinds = {
+  ...access,
+  bucket: 'text',
+  yes: 'switch',
+  at: 'text',
+  data: 'text',
+  'encryption-key-file': 'list',
+  force: 'switch',
+  json: 'switch',
+} as const;
+
+/** Runs the command. Exits with 2 if a restore is needed but was not confirmed. */
+export async function restoreBucketCommand(args: readonly string[]): Promise<number> {
+  const { flags, words } = parseFlags(args, kinds);
+  if (!flags.bucket || words.length > 0) {
+    console.error(`Give either FILE or --bucket URL.\n\n${restoreBucketUsage}`);
+    return 2;
+  }
+  const keys = await Promise.all(
+    flags['encryption-key-file'].map(
+      async (secretFile) => (await readAccess({ secretFile })).secret!,
+    ),
+  );
+  const outcome = await restoreCluster({
+    bucket: flags.bucket,
+    ...(await accessOf(flags)),
+    ...(keys.length === 0 ? {} : { encryptionKey: keys }),
+    ...(flags.at === undefined ? {} : { at: timeOf(flags.at) }),
+    ...(flags.data === undefined ? {} : { dataDir: flags.data }),
+    force: flags.force,
+    dryRun: !flags.yes,
+  });
+  const isNeeded = outcome.source !== 'sealed';
+  const restored = isNeeded && flags.yes;
+  console.log(flags.json ? JSON.stringify({ ...outcome, restored }) : described(outcome, restored));
+  return isNeeded && !restored ? 2 : 0;
+}
+
+/** A time without a zone would mean something else on every machine. */
+function timeOf(text: string): Date {
+  const time = new Date(text.trim());
+  const hasZone = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d.*(Z|[+-]\d\d:?\d\d)$/i.test(text.trim());
+  if (hasZone && !Number.isNaN(time.getTime())) return time;
+  const message = `--at is ${JSON.stringify(text)}: it must be a time with a zone, such as 2026-12-24T18:00:00Z`;
+  throw new QuorateError('invalid-config', message);
+}
+
+function described({ source, from, unreachable, loss }: ClusterRestore, restored: boolean): string {
+  if (source === 'sealed') return loss;
+  const origin = {
+    backup: 'the backup',
+    replica: `the replica ${from}`,
+    directory: from,
+    empty: 'nothing',
+  }[source];
+  return [
+    ...unreachable.map((member) => `No response from ${member}.`),
+    `${restored ? 'Restored' : 'Would restore'} from ${origin}. ${loss}`,
+    restored
+      ? 'Waiting replicas start by themselves. Restart those that were already serving.'
+      : 'Nothing was changed. Make sure that the missing members are gone for good, and confirm with --yes.',
+  ].join('\n');
+}

@@ -1,0 +1,126 @@
+/** `quorate/cluster`: an operator's tools for clusters that manage their own membership. */
+
+import { QuorateError } from './base/errors.ts';
+import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
+import { isAuthenticated } from './cluster/addresses.ts';
+import { BucketAccess } from './cluster/bucket-access.ts';
+import { readIdentity, requestBootstrap } from './cluster/directory.ts';
+import type { Access } from './cluster/guest.ts';
+import { type ClusterRestore, planRestore, type RestoreInit } from './cluster/operator-restore.ts';
+import { encryptionKeys } from './cluster/options.ts';
+import { noRecordError, RecordStore } from './cluster/record.ts';
+import { directoryBackup } from './member/backup/directory-backup.ts';
+import type { LinkTls } from './member/drivers/link-driver.ts';
+import { nodePorts } from './platform/node-ports.ts';
+import type { Bucket, BucketOptions } from './ports/bucket.ts';
+import { silentLogger } from './ports/logger.ts';
+
+export type { ClusterRestore } from './cluster/operator-restore.ts';
+
+/** Locates a cluster through its bucket. */
+export interface ClusterLocation {
+  /** The replicas' `cluster.bucket`. */
+  readonly bucket: string | BucketOptions | Bucket;
+  /** The replicas' secret. Default: the key in a directory bucket, if it has one. */
+  readonly secret?: string | readonly string[];
+  /** Mutual TLS, configured as for members. Default: none. */
+  readonly tls?: LinkTls;
+}
+
+/** Options of {@link restoreCluster}. */
+export interface RestoreClusterOptions extends ClusterLocation {
+  /** The replicas' `cluster.encryptionKey`. Default: none. */
+  readonly encryptionKey?: string | readonly string[];
+  /** Restores the backup as of this time. Default: the newest state that is left. */
+  readonly at?: Date;
+  /** Restores from the data directory of a stopped replica. Default: none. */
+  readonly dataDir?: string;
+  /** Restores even if the cluster is still running, which stops it. Default false. */
+  readonly force?: boolean;
+  /** Only reports what a restore would do. Default false. */
+  readonly dryRun?: boolean;
+}
+
+/** The result of {@link findCluster}. */
+export interface FoundCluster extends Pick<ClusterLocation, 'secret' | 'tls'> {
+  /** The members' addresses. Empty if the cluster has stopped and sealed its backup. */
+  readonly endpoints: readonly string[];
+}
+
+const locationNames: NamesOf<ClusterLocation> = { bucket: true, secret: true, tls: true };
+const restoreNames: NamesOf<RestoreClusterOptions> = {
+  ...locationNames,
+  encryptionKey: true,
+  at: 'object',
+  dataDir: 'text',
+  force: true,
+  dryRun: true,
+};
+
+/**
+ * Reads the members' current addresses from the bucket. Pass the result to `connect()`.
+ * @throws QuorateError `file-not-found` if the bucket has no cluster, `bucket-failed`, `bucket-rejected`
+ */
+export async function findCluster(options: ClusterLocation): Promise<FoundCluster> {
+  checkOptions(options, locationNames, true);
+  const { records, access } = await locate(options);
+  const record = await records.read();
+  if (record === undefined) throw noRecordError(records.access.opened.location);
+  return { ...access, endpoints: record.members.map(({ address }) => address) };
+}
+
+/**
+ * Recovers a cluster that has lost a majority of its disks, from the most advanced surviving replica or
+ * else from the backup. Waiting replicas then start from that state, with higher fencing tokens, and
+ * members of the old cluster stop. Writes may be lost: the result says which.
+ *
+ * @throws QuorateError `unsafe-change` if the cluster is running, `wrong-secret`, `out-of-range` if the
+ *   backup does not reach back to `at`, `backup-damaged`, and as {@link findCluster}
+ */
+export async function restoreCluster(options: RestoreClusterOptions): Promise<ClusterRestore> {
+  checkOptions(options, restoreNames, true);
+  const { at, dataDir, force, dryRun } = options;
+  const atMs = at?.getTime?.();
+  if (at !== undefined && !Number.isFinite(atMs)) throw wrongValue('at', at, 'a valid Date');
+  if (at !== undefined && dataDir !== undefined)
+    throw new QuorateError('invalid-config', '`at` restores the backup, so it excludes `dataDir`');
+  const { apply, ...outcome } = await planRestore({
+    ...(await locate(options)),
+    keys: encryptionKeys(options.encryptionKey),
+    atMs,
+    force,
+    directory: dataDir === undefined ? undefined : await stoppedReplica(dataDir),
+  });
+  if (!dryRun) await apply();
+  return outcome;
+}
+
+/**
+ * Lets the replica that uses this directory start a new cluster, once, unless it finds one through DNS.
+ * A cluster with a bucket needs no such step.
+ * @throws QuorateError `file-exists` if the directory has held a member
+ */
+export async function bootstrapCluster(options: { readonly dataDir: string }): Promise<void> {
+  checkOptions(options, { dataDir: 'text' }, true);
+  await requestBootstrap(nodePorts(options));
+}
+
+async function locate(options: ClusterLocation) {
+  const ports = nodePorts({ dataDir: '', logger: silentLogger });
+  const bucket = new BucketAccess(await ports.openBucket(options.bucket), ports);
+  const secret =
+    isAuthenticated(options) || !bucket.opened.isDirectory
+      ? options.secret
+      : await bucket.readSecret();
+  const access: Access = {
+    ...(secret === undefined ? {} : { secret }),
+    ...(options.tls === undefined ? {} : { tls: options.tls }),
+  };
+  return { ports, access, records: new RecordStore(bucket) };
+}
+
+async function stoppedReplica(dataDir: string): Promise<RestoreInit['directory']> {
+  const ports = nodePorts({ dataDir });
+  const { clusterId } = await readIdentity(ports, dataDir);
+  return { path: dataDir, clusterId, backup: () => directoryBackup(ports, {}) };
+}

@@ -1,0 +1,78 @@
+/** The replicas that are waiting for the coordinator's verdict, as clients or to become ready. */
+import { QuorateError } from '../base/errors.ts';
+import type { Application } from './messages.ts';
+import type { MemberView } from './plan.ts';
+
+/** How often a client replica repeats its application. */
+export const applyEveryMs = 500;
+const forgetAfterMs = 6 * applyEveryMs;
+const applicantsMax = 10_000;
+
+export interface Applicant {
+  /** Reports from before this time may predate a failure that the applicant must wait out. */
+  readonly sinceMs: number;
+  seenMs: number;
+  application: Application | undefined;
+  /** The name reserved for it, once it may join. */
+  admittedAs: string | undefined;
+}
+
+export class Applicants {
+  /** In the order in which they were last seen. */
+  readonly #all = new Map<string, Applicant>();
+
+  /** @throws QuorateError `over-quota` */
+  see(id: string, nowMs: number): Applicant {
+    const known = this.#all.get(id);
+    if (known === undefined && this.#all.size >= applicantsMax)
+      throw new QuorateError('over-quota', `a cluster serves at most ${applicantsMax} replicas`);
+    const applicant = known ?? {
+      sinceMs: nowMs,
+      seenMs: nowMs,
+      application: undefined,
+      admittedAs: undefined,
+    };
+    applicant.seenMs = nowMs;
+    this.#all.delete(id);
+    this.#all.set(id, applicant);
+    return applicant;
+  }
+
+  withdraw(id: string): void {
+    this.#all.delete(id);
+  }
+
+  /** Forgets those that have gone quiet. One that has joined counts as a member from now on. */
+  expire(nowMs: number, memberNames: readonly string[]): void {
+    for (const [id, applicant] of this.#all) {
+      const { seenMs, admittedAs } = applicant;
+      if (admittedAs !== undefined && memberNames.includes(admittedAs))
+        applicant.application = undefined;
+      if (nowMs - seenMs > forgetAfterMs) this.#all.delete(id);
+    }
+  }
+
+  /** The admitted replicas, as the members that they are about to become. */
+  admitted(): (MemberView & { readonly name: string })[] {
+    return [...this.#all.values()].flatMap(({ application, admittedAs: name }, at) => {
+      if (application === undefined || name === undefined) return [];
+      const { zone, host } = application;
+      return { id: 2 ** 50 + at, name, zone, host, state: 'starting', isVoter: false } as const;
+    });
+  }
+
+  get clients(): number {
+    return this.#count(({ application, admittedAs }) => !!application && admittedAs === undefined);
+  }
+
+  /** Whether any of them would join if it were asked to. */
+  get hasCandidate(): boolean {
+    return this.#count(({ application }) => !!application && application.joins !== 'never') > 0;
+  }
+
+  #count(matches: (applicant: Applicant) => boolean): number {
+    let count = 0;
+    for (const applicant of this.#all.values()) if (matches(applicant)) count++;
+    return count;
+  }
+}

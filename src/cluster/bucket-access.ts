@@ -1,0 +1,124 @@
+/** Bucket requests with timeouts and coded errors, and the checks made on a bucket at startup. */
+import { type CancelSignal, whenFired } from '../base/cancel-signal.ts';
+import { QuorateError } from '../base/errors.ts';
+import { hexOf } from '../base/hex.ts';
+import type { Archive } from '../member/archive/archive.ts';
+import type { Bucket, BucketRequestOptions, OpenedBucket } from '../ports/bucket.ts';
+import { withTimeout } from './pacer.ts';
+
+const requestMsMax = 10_000;
+const secretKey = 'secret';
+
+export class BucketAccess {
+  /** Whether the latest request succeeded. */
+  isHealthy = false;
+  readonly opened: OpenedBucket;
+  readonly ports: Archive['ports'];
+  #isProbed = false;
+
+  constructor(opened: OpenedBucket, ports: Archive['ports']) {
+    this.opened = opened;
+    this.ports = ports;
+  }
+
+  /** @throws QuorateError `bucket-failed`, `bucket-rejected` */
+  async request<Value>(
+    parent: CancelSignal | undefined,
+    send: (bucket: Bucket, options: BucketRequestOptions) => Promise<Value>,
+  ): Promise<Value> {
+    try {
+      const value = await withTimeout(
+        this.ports.clock,
+        { timeoutMs: requestMsMax, parent },
+        (signal) => untilFired(signal, () => send(this.opened.bucket, { signal })),
+      );
+      this.isHealthy = true;
+      return value;
+    } catch (cause) {
+      this.isHealthy = false;
+      throw this.#coded(cause);
+    }
+  }
+
+  /** A bucket that the application supplies may throw anything. */
+  #coded(cause: unknown): QuorateError {
+    if (cause instanceof QuorateError && cause.code.startsWith('bucket-')) return cause;
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    const text = `a request to the bucket ${this.opened.location} failed: ${reason}`;
+    return new QuorateError('bucket-failed', text, { cause });
+  }
+
+  /**
+   * Checks once that the store enforces conditional writes. Some accept the conditions and ignore them.
+   * @throws QuorateError `bucket-rejected` if it does not
+   */
+  async probe(signal?: CancelSignal): Promise<void> {
+    if (this.#isProbed) return;
+    const key = `probe/${this.randomId()}`;
+    const swap = (content: number, expected: string | undefined) =>
+      this.request(signal, (bucket, options) =>
+        bucket.swap(key, Uint8Array.of(content), expected, options),
+      );
+    const first = await swap(1, undefined);
+    const isEnforced =
+      first !== undefined &&
+      (await swap(2, undefined)) === undefined &&
+      (await swap(3, first)) !== undefined &&
+      (await swap(4, first)) === undefined;
+    await this.request(signal, (bucket, options) => bucket.delete(key, options));
+    if (!isEnforced) {
+      const text = `the bucket ${this.opened.location} does not enforce conditional writes (If-Match and If-None-Match), so two clusters could claim it: use a store that supports them`;
+      throw new QuorateError('bucket-rejected', text);
+    }
+    this.#isProbed = true;
+  }
+
+  /** The key that authenticates replicas on one machine, if there is one. */
+  async readSecret(signal?: CancelSignal): Promise<string | undefined> {
+    const found = await this.request(signal, (bucket, options) => bucket.get(secretKey, options));
+    return found && new TextDecoder().decode(found.bytes).trim();
+  }
+
+  /** Like {@link readSecret}, but creates the key if needed. */
+  async sharedSecret(signal?: CancelSignal): Promise<string> {
+    for (;;) {
+      const known = await this.readSecret(signal);
+      if (known !== undefined) return known;
+      const bytes = new TextEncoder().encode(hexOf(this.ports.crypto.randomBytes(32)));
+      await this.request(signal, (bucket, options) =>
+        bucket.swap(secretKey, bytes, undefined, options),
+      );
+    }
+  }
+
+  archive(id: string, keys: readonly string[]): Archive {
+    const given = this.opened.bucket;
+    const coded = async <Value>(send: () => Promise<Value>): Promise<Value> => {
+      try {
+        return await send();
+      } catch (cause) {
+        throw this.#coded(cause);
+      }
+    };
+    const bucket: Bucket = {
+      get: (...args) => coded(() => given.get(...args)),
+      put: (...args) => coded(() => given.put(...args)),
+      swap: (...args) => coded(() => given.swap(...args)),
+      list: (...args) => coded(() => given.list(...args)),
+      delete: (...args) => coded(() => given.delete(...args)),
+    };
+    return { bucket, id, keys, ports: this.ports };
+  }
+
+  randomId(): string {
+    return hexOf(this.ports.crypto.randomBytes(8));
+  }
+}
+
+/** A bucket that the application supplies may ignore its signal. */
+function untilFired<Value>(signal: CancelSignal, send: () => Promise<Value>): Promise<Value> {
+  return new Promise((resolve, reject) => {
+    const unlisten = whenFired([signal], reject);
+    if (!signal.aborted) Promise.resolve(send()).then(resolve, reject).finally(unlisten);
+  });
+}

@@ -1,0 +1,192 @@
+/**
+ * A replica's data directory. Over time it holds several members, one after the other. The file
+ * `cluster/state.json` says whether the current one may run.
+ */
+import { QuorateError } from '../base/errors.ts';
+import { parseJson } from '../base/json.ts';
+import { encodeJson } from '../base/json-bytes.ts';
+import { FIRST_VIEW_FILE } from '../engine/cluster/first-view.ts';
+import { JOINING_FILE } from '../engine/cluster/join-incarnation.ts';
+import { quarantinePath } from '../engine/guards/quarantine.ts';
+import { snapshotDirectory } from '../engine/log/format.ts';
+import {
+  decodeIdentity,
+  type Identity,
+  identityBytesMax,
+  identityPath,
+} from '../engine/log/identity.ts';
+import { reservePath } from '../engine/log/reserve.ts';
+import { logDirectory } from '../engine/log/segment-format.ts';
+import { votePath } from '../engine/log/vote-format.ts';
+import { storeAnchorPath } from '../kv/store/clock-anchor.ts';
+import type { Answer } from '../ports/callbacks.ts';
+import type { DirectoryLock, FileFacts } from '../ports/disk.ts';
+import type { Ports } from '../ports/ports.ts';
+
+/** What is known about the member in the directory. Empty for one that has only just adopted `cluster`. */
+export interface Marker {
+  readonly storeId?: string | undefined;
+  /** The member must not serve until it has claimed the epoch after this one. */
+  readonly claimsAfter?: number | undefined;
+  /** The record's backup in that epoch. */
+  readonly archive?: string | undefined;
+  /** The files are incomplete, or belong to a member that has left. They are never opened again. */
+  readonly isObsolete?: boolean | undefined;
+}
+
+export interface LocalState {
+  readonly marker: Marker;
+  /** Undefined unless the directory holds a member that may be opened. */
+  readonly identity: Identity | undefined;
+  /** Whether the directory holds a member's data, obsolete or not. */
+  readonly hasData: boolean;
+}
+
+const folder = 'cluster';
+const markerPath = `${folder}/state.json`;
+const bootstrapPath = `${folder}/bootstrap`;
+const markerBytesMax = 4096;
+/** Only these are ever deleted, because the directory may hold the application's files too. */
+const memberFiles = [
+  identityPath,
+  FIRST_VIEW_FILE,
+  JOINING_FILE,
+  votePath,
+  quarantinePath,
+  reservePath,
+  storeAnchorPath,
+  logDirectory,
+  snapshotDirectory,
+];
+const storeFolders = ['store', 'stores'];
+
+export class ReplicaDirectory {
+  readonly #ports: Pick<Ports, 'disk' | 'stores'>;
+  readonly #lock: DirectoryLock;
+  /** Writes of the marker must not overlap. */
+  #writing: Promise<unknown> = Promise.resolve();
+
+  private constructor(ports: Pick<Ports, 'disk' | 'stores'>, lock: DirectoryLock) {
+    this.#ports = ports;
+    this.#lock = lock;
+  }
+
+  /** @throws QuorateError `directory-locked`, or a disk error */
+  static async open(ports: Pick<Ports, 'disk' | 'stores'>): Promise<ReplicaDirectory> {
+    await settled<null>((done) => ports.disk.makeDirectory(folder, done));
+    const lock = await settled<DirectoryLock>((done) => ports.disk.lock(folder, done));
+    return new ReplicaDirectory(ports, lock);
+  }
+
+  async close(): Promise<void> {
+    await this.#writing;
+    await settled<null>((done) => this.#lock.release(done));
+  }
+
+  /** @throws QuorateError `identity-damaged`, `format-too-new`, or a disk error */
+  async read(): Promise<LocalState> {
+    await this.#writing;
+    const marked = await this.#readFile(markerPath, markerBytesMax);
+    const marker = marked === undefined ? {} : decodeMarker(marked);
+    const bytes = await this.#readFile(identityPath, identityBytesMax);
+    const identity = bytes === undefined || marker.isObsolete ? undefined : decodeIdentity(bytes);
+    return { marker, identity, hasData: bytes !== undefined };
+  }
+
+  mark(marker: Marker): Promise<unknown> {
+    const written = this.#writing.then(() =>
+      settled<null>((done) =>
+        this.#ports.disk.writeAtomically(markerPath, encodeJson(marker), done),
+      ),
+    );
+    // The caller gets the error. The next write only has to wait.
+    this.#writing = Promise.allSettled([written]);
+    return written;
+  }
+
+  /** Deletes the member's files, and leaves the directory marked as obsolete. */
+  async discard(storeId: string | undefined): Promise<void> {
+    const { disk, stores } = this.#ports;
+    // A process without `cluster` may be using the directory.
+    const lock = await settled<DirectoryLock>((done) => disk.lock('', done));
+    try {
+      await this.mark({ storeId, isObsolete: true });
+      for (const path of memberFiles) await this.#removeTree(path);
+      for (const path of storeFolders) await settled<null>((done) => stores.remove(path, done));
+      await settled<null>((done) => disk.syncDirectory('', done));
+    } finally {
+      await settled<null>((done) => lock.release(done));
+    }
+  }
+
+  async isBootstrapRequested(): Promise<boolean> {
+    return (await this.#readFile(bootstrapPath, markerBytesMax)) !== undefined;
+  }
+
+  /** A request is good for one start, so that a later loss of the cluster doesn't start an empty one. */
+  async clearBootstrapRequest(): Promise<void> {
+    if (!(await this.isBootstrapRequested())) return;
+    await this.#removeTree(bootstrapPath);
+    await settled<null>((done) => this.#ports.disk.syncDirectory(folder, done));
+  }
+
+  #readFile(path: string, bytesMax: number): Promise<Uint8Array | undefined> {
+    return unlessMissing(settled((done) => this.#ports.disk.readWhole(path, bytesMax, done)));
+  }
+
+  async #removeTree(path: string): Promise<void> {
+    const { disk } = this.#ports;
+    const facts = await unlessMissing(settled<FileFacts>((done) => disk.stat(path, done)));
+    if (facts === undefined) return;
+    if (facts.kind === 'directory') {
+      const names = await settled<readonly string[]>((done) => disk.list(path, done));
+      for (const name of names) await this.#removeTree(`${path}/${name}`);
+    }
+    await settled<null>((done) => disk.remove(path, done));
+  }
+}
+
+/**
+ * Lets the replica that uses this directory start a new cluster, unless it finds one.
+ * @throws QuorateError `file-exists` if the directory has held a member
+ */
+export async function requestBootstrap({ disk }: Pick<Ports, 'disk'>): Promise<void> {
+  if (await unlessMissing(settled<FileFacts>((done) => disk.stat(identityPath, done)))) {
+    const text =
+      'the directory holds the data of a cluster, which a new one would replace: start its other members, or use an empty directory';
+    throw new QuorateError('file-exists', text);
+  }
+  await settled<null>((done) => disk.makeDirectory(folder, done));
+  await settled<null>((done) => disk.writeAtomically(bootstrapPath, Uint8Array.of(10), done));
+}
+
+/** @throws QuorateError `not-a-member`, `identity-damaged` */
+export async function readIdentity({ disk }: Pick<Ports, 'disk'>, path: string): Promise<Identity> {
+  const bytes = await unlessMissing(
+    settled<Uint8Array>((done) => disk.readWhole(identityPath, identityBytesMax, done)),
+  );
+  if (bytes !== undefined) return decodeIdentity(bytes);
+  throw new QuorateError('not-a-member', `${path} holds no member's data`);
+}
+
+function decodeMarker(bytes: Uint8Array): Marker {
+  try {
+    return Object(parseJson(new TextDecoder().decode(bytes)));
+  } catch (cause) {
+    const text = `the file ${markerPath} is corrupt: if the other replicas are running, start this one with an empty directory`;
+    throw new QuorateError('identity-damaged', text, { cause, details: { path: markerPath } });
+  }
+}
+
+function settled<Value>(start: (answer: Answer<Value>) => void): Promise<Value> {
+  return new Promise((resolve, reject) =>
+    start((result) => (result instanceof QuorateError ? reject(result) : resolve(result))),
+  );
+}
+
+function unlessMissing<Value>(reading: Promise<Value>): Promise<Value | undefined> {
+  return reading.catch((error: unknown) => {
+    if (error instanceof QuorateError && error.code === 'file-not-found') return undefined;
+    throw error;
+  });
+}

@@ -1,0 +1,183 @@
+/** Finds the cluster from outside, and applies to its coordinator. It owns the replica's guest. */
+import type { CancelController, CancelSignal } from '../base/cancel-signal.ts';
+import { QuorateError } from '../base/errors.ts';
+import { hexOf } from '../base/hex.ts';
+import type { Logger } from '../ports/logger.ts';
+import type { Ports } from '../ports/ports.ts';
+import { configuredEndpoints, mergeEndpoints, resolveDns } from './addresses.ts';
+import { applyEveryMs } from './applicants.ts';
+import { type Access, Guest } from './guest.ts';
+import type { Application, Verdict } from './messages.ts';
+import type { ClusterMemberOptions, ClusterSettings } from './options.ts';
+import { sleep } from './pacer.ts';
+import type { Endpoint, RecordStore } from './record.ts';
+
+export interface FinderInit {
+  readonly ports: Ports;
+  readonly logger: Logger;
+  readonly options: ClusterMemberOptions;
+  readonly settings: ClusterSettings;
+  readonly access: Access;
+  /** Undefined without a bucket. */
+  readonly records: RecordStore | undefined;
+  /** Ends the search, but doesn't close a member that it has led to. */
+  readonly stop: CancelSignal;
+  /** Set if the replica can work as a client. Called with each verdict, and when a guest is dropped. */
+  readonly onGuest: ((guest: Guest | undefined, isReady: boolean) => void) | undefined;
+}
+
+const findMsMax = 250;
+const joinMsMax = 30_000;
+const withdrawMsMax = 250;
+/** How long a client waits after it has failed to become a member. */
+const restMs = 10_000;
+
+export class Finder {
+  guest: Guest | undefined;
+  /** Whether the latest application got a verdict. */
+  isConnected = false;
+  /** The members that the coordinator named last. */
+  reported: readonly Endpoint[] = [];
+  readonly #init: FinderInit;
+  #resolved: readonly Endpoint[] = [];
+  #applicationId: string;
+  #restsUntilMs = 0;
+  /** The last request of the previous attempt to join. Never rejects. */
+  #holding: Promise<void> = Promise.resolve();
+
+  constructor(init: FinderInit) {
+    this.#init = init;
+    this.#applicationId = this.#randomId();
+  }
+
+  /** Every address at which a member may be. */
+  get endpoints(): Endpoint[] {
+    const { records, options } = this.#init;
+    const recorded = records?.latest?.members ?? [];
+    return mergeEndpoints(this.reported, recorded, configuredEndpoints(options), this.#resolved);
+  }
+
+  /** The preferred name of this replica's next member, and one that no other member has. */
+  get names(): [string, string] {
+    const { options, settings } = this.#init;
+    const base = (options.name ?? settings.host).slice(0, 60);
+    const unique = `${base}-${this.#applicationId.slice(0, 6)}`;
+    return [options.name ?? unique, unique];
+  }
+
+  /**
+   * Resolves to the coordinator's verdict, or to the reason why there is none.
+   * @param clusterId 0 for any cluster
+   */
+  async apply(clusterId: number): Promise<Verdict | QuorateError> {
+    await this.#holding;
+    if (this.guest !== undefined && this.guest.clusterId !== clusterId) await this.dropGuest();
+    if (!this.isConnected) await this.resolve();
+    const { ports, logger, access } = this.#init;
+    const { endpoints } = this;
+    if (endpoints.length === 0)
+      return new QuorateError('unreachable', 'there is no address to try');
+    this.guest ??= new Guest({ ...ports, logger }, access, clusterId, endpoints);
+    if (!this.isConnected) {
+      this.guest.use(endpoints);
+      await this.guest.client.findLive(findMsMax);
+    }
+    return this.#send(this.guest, undefined);
+  }
+
+  /** Whether some member accepts a connection, which shows that a cluster exists. */
+  async reachesMember(): Promise<boolean> {
+    return (await this.guest?.client.findLive(findMsMax)) === true;
+  }
+
+  /**
+   * Keeps the seat and the addresses current until `joining` fires. Fires it if the cluster is gone.
+   */
+  holdSeat(name: string, joining: CancelController): void {
+    const { ports, stop } = this.#init;
+    const untilMs = ports.clock.monotonicMs() + joinMsMax;
+    const guest = this.guest!;
+    const hold = async (): Promise<void> => {
+      do await sleep(ports.clock, applyEveryMs, [joining, stop]);
+      while (
+        !joining.aborted &&
+        ports.clock.monotonicMs() < untilMs &&
+        !((await this.#send(guest, name)) instanceof QuorateError)
+      );
+      joining.fire(undefined);
+      this.#applicationId = this.#randomId();
+    };
+    this.#holding = hold();
+  }
+
+  /** Applies as a mere client for a while. */
+  rest(): void {
+    this.#restsUntilMs = this.#init.ports.clock.monotonicMs() + restMs;
+  }
+
+  async resolve(): Promise<void> {
+    const found = await resolveDns(this.#init.ports.streams, this.#init.settings.dns);
+    // Absence from DNS is not death.
+    if (found.length > 0) this.#resolved = found;
+  }
+
+  /** Closes a guest whose cluster has ended. */
+  async dropGuest(): Promise<void> {
+    if (this.guest !== undefined) this.#init.onGuest?.(undefined, false);
+    await this.dismissGuest();
+  }
+
+  /** Closes a guest that the application no longer uses. */
+  async dismissGuest(): Promise<void> {
+    const { guest } = this;
+    this.guest = undefined;
+    this.isConnected = false;
+    this.reported = [];
+    await guest?.client.close();
+  }
+
+  async close(): Promise<void> {
+    // Otherwise the last member would wait for this replica to take over.
+    if (this.isConnected) {
+      const { logger } = this.#init;
+      await this.guest
+        ?.ask({ type: 'withdraw', id: this.#applicationId }, { timeoutMs: withdrawMsMax })
+        .catch((err: unknown) => logger.debug({ err }, 'could not withdraw from the cluster'));
+    }
+    await this.dismissGuest();
+  }
+
+  /** Never rejects. */
+  async #send(guest: Guest, joinsAs: string | undefined): Promise<Verdict | QuorateError> {
+    const { ports, settings, stop, onGuest } = this.#init;
+    const mayJoin = !settings.isClient && ports.clock.monotonicMs() >= this.#restsUntilMs;
+    const application: Application = {
+      type: 'apply',
+      id: this.#applicationId,
+      zone: settings.zone,
+      host: settings.host,
+      names: this.names,
+      joins: onGuest === undefined ? 'always' : mayJoin ? 'if-needed' : 'never',
+      joinsAs,
+    };
+    try {
+      const verdict = await guest.ask(application, { signal: stop });
+      if (guest === this.guest) {
+        this.isConnected = true;
+        this.reported = verdict.endpoints;
+      }
+      return verdict;
+    } catch (cause) {
+      if (guest === this.guest) this.isConnected = false;
+      // A stopping replica still withdraws.
+      if (stop.aborted && guest === this.guest) this.isConnected = this.reported.length > 0;
+      const tried = this.endpoints.map(({ address }) => address).join(', ');
+      const { code = 'unreachable', message } = cause as QuorateError;
+      return new QuorateError(code, `tried ${tried}: ${message}`, { cause });
+    }
+  }
+
+  #randomId(): string {
+    return hexOf(this.#init.ports.crypto.randomBytes(8));
+  }
+}

@@ -1,0 +1,71 @@
+/** A replica's connection to a cluster of which it is not a member. */
+import { Client } from '../client/client.ts';
+import type { ClientPorts } from '../client/connection.ts';
+import type { MemberOptions } from '../member/options.ts';
+import type { RequestOptions } from '../member/requests.ts';
+import {
+  type CoordinatorRequest,
+  decodeMessage,
+  encodeRequest,
+  type Position,
+  type RolesRequest,
+  type Verdict,
+} from './messages.ts';
+import type { Endpoint } from './record.ts';
+
+/** What a replica needs to authenticate. */
+export type Access = Pick<MemberOptions, 'secret' | 'tls'>;
+
+/** Longer than one attempt, so that a member that hangs is skipped. */
+const requestMsMax = 2_500;
+
+export class Guest {
+  readonly client: Client;
+  /** 0 until the first response, if any cluster will do. */
+  clusterId: number;
+
+  /** @param endpoints at least one. A name is empty if it is unknown. */
+  constructor(
+    ports: ClientPorts,
+    access: Access,
+    clusterId: number,
+    endpoints: readonly Endpoint[],
+  ) {
+    this.clusterId = clusterId;
+    const { secret, tls } = access;
+    this.client = new Client(ports, {
+      endpoints: endpoints.map(({ address }) => address),
+      ...(secret === undefined ? {} : { secret }),
+      ...(tls === undefined ? {} : { tls }),
+    });
+    this.use(endpoints);
+  }
+
+  /** Addresses get reused, so members of other clusters are rejected in the handshake. */
+  use(endpoints: readonly Endpoint[]): void {
+    if (endpoints.length > 0) this.client.redirect(this.clusterId, endpoints);
+  }
+
+  /** @throws QuorateError `timeout`, `aborted`, `wrong-secret`, `wrong-cluster` */
+  async ask(request: CoordinatorRequest, limits: RequestOptions): Promise<Verdict> {
+    const verdict = await this.#send<Verdict>(request, limits);
+    this.clusterId = verdict.clusterId;
+    this.use(verdict.endpoints);
+    return verdict;
+  }
+
+  /** Asks the member that it is connected to. */
+  position(): Promise<Position> {
+    return this.#send({ type: 'position' }, {});
+  }
+
+  async #send<Response>(request: RolesRequest, limits: RequestOptions): Promise<Response> {
+    const call = { group: '', bytes: encodeRequest(request) };
+    const bytes = await this.client.requests.run(
+      { timeoutMs: requestMsMax, ...limits },
+      (attempts) => attempts.ask('operator', call, false, true),
+      'lease',
+    );
+    return decodeMessage<Response>(bytes);
+  }
+}

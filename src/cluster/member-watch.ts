@@ -1,0 +1,142 @@
+/** The coordinator's knowledge of the members, which it polls for reports. */
+import { QuorateError } from '../base/errors.ts';
+import type { GroupId } from '../engine/ids.ts';
+import type { Member } from '../member/member.ts';
+import type { MemberId } from '../raft/entry.ts';
+import { callMember, type Report } from './messages.ts';
+import type { MemberView } from './plan.ts';
+
+/** A member with its latest report. */
+export interface Watched extends MemberView {
+  readonly name: string;
+  readonly address: string;
+  readonly report: Report | undefined;
+  /** When the request for that report was sent. */
+  readonly askedMs: number;
+  readonly silentMs: number;
+  /** It responds, but was opened without `cluster`. */
+  readonly isUnmanaged: boolean;
+}
+
+interface Entry {
+  report: Report | undefined;
+  askedMs: number;
+  /** When it last responded, or when watching began. */
+  heardMs: number;
+  isAsking: boolean;
+  isUnmanaged: boolean;
+}
+
+export interface WatchInit {
+  readonly member: Member;
+  readonly failAfterMs: number;
+  ownReport(confirm: number | undefined): Report;
+  /** Called with each report. */
+  confirmed(revision: number, groups: readonly GroupId[]): void;
+}
+
+export class MemberWatch {
+  readonly #init: WatchInit;
+  readonly #entries = new Map<MemberId, Entry>();
+
+  constructor(init: WatchInit) {
+    this.#init = init;
+  }
+
+  /** Asks each member that is not being asked already. */
+  poll(confirm: number | undefined): void {
+    const { member } = this.#init;
+    const { members } = member.engine.system.state;
+    for (const id of this.#entries.keys()) {
+      if (!members.some((each) => each.id === id)) this.#entries.delete(id);
+    }
+    for (const { id } of members) {
+      const entry = this.#entry(id);
+      if (id === member.id) this.#note(entry, member.nowMs(), this.#init.ownReport(confirm));
+      else if (!entry.isAsking) void this.#ask(id, entry, confirm);
+    }
+  }
+
+  /** After this process was blocked, the silence of the others proves nothing. */
+  excuse(blockedMs: number): void {
+    const nowMs = this.#init.member.nowMs();
+    for (const entry of this.#entries.values())
+      entry.heardMs = Math.min(nowMs, entry.heardMs + blockedMs);
+  }
+
+  /** Permanent learners are left out: an operator manages them. */
+  members(voters: readonly MemberId[]): Watched[] {
+    const { member, failAfterMs } = this.#init;
+    const { system, peers } = member.engine;
+    const managed = system.state.members.filter(({ awaitsPromotion }) => awaitsPromotion !== true);
+    return managed.map(({ id, name, address }) => {
+      const { report, askedMs, heardMs, isUnmanaged } = this.#entry(id);
+      const isVoter = voters.includes(id);
+      const silentMs = id === member.id ? 0 : member.nowMs() - heardMs;
+      // A new member has had no connection yet, which is no sign of failure.
+      const isDisconnected =
+        id !== member.id &&
+        (isVoter || report !== undefined) &&
+        !peers.isUp(id) &&
+        peers.silentMs(id) >= failAfterMs / 3;
+      const isSilent = isDisconnected || silentMs >= failAfterMs;
+      const state = isSilent ? 'silent' : stateOf(report, isVoter);
+      const place = { zone: report?.zone ?? '', host: report?.host ?? '' };
+      return {
+        id,
+        name,
+        address,
+        ...place,
+        state,
+        isVoter,
+        report,
+        askedMs,
+        silentMs,
+        isUnmanaged: isUnmanaged && !isSilent,
+      };
+    });
+  }
+
+  #entry(id: MemberId): Entry {
+    let entry = this.#entries.get(id);
+    if (entry === undefined) {
+      const heardMs = this.#init.member.nowMs();
+      entry = { report: undefined, askedMs: -1, heardMs, isAsking: false, isUnmanaged: false };
+      this.#entries.set(id, entry);
+    }
+    return entry;
+  }
+
+  async #ask(id: MemberId, entry: Entry, confirm: number | undefined): Promise<void> {
+    const { member, failAfterMs } = this.#init;
+    const askedMs = member.nowMs();
+    entry.isAsking = true;
+    try {
+      const request = { type: 'report', confirm } as const;
+      this.#note(entry, askedMs, await callMember<Report>(member, id, request, failAfterMs));
+    } catch (err) {
+      if (err instanceof QuorateError && err.code === 'unknown-command') {
+        entry.isUnmanaged = true;
+        entry.report = undefined;
+        entry.heardMs = member.nowMs();
+      } else member.logger.debug({ member: id, err }, 'a member did not report its state');
+    } finally {
+      entry.isAsking = false;
+    }
+  }
+
+  #note(entry: Entry, askedMs: number, report: Report): void {
+    entry.report = report;
+    entry.askedMs = askedMs;
+    entry.heardMs = this.#init.member.nowMs();
+    entry.isUnmanaged = false;
+    this.#init.confirmed(report.revision, report.confirmed);
+  }
+}
+
+/** A voter that has restarted keeps its vote while it catches up. */
+function stateOf(report: Report | undefined, isVoter: boolean): MemberView['state'] {
+  if (report !== undefined && report.leaving !== 'no') return 'leaving';
+  if (report?.isFaulty === true) return 'faulty';
+  return isVoter || report?.isCaughtUp === true ? 'ready' : 'starting';
+}

@@ -1,0 +1,144 @@
+/**
+ * The JSON requests with which replicas coordinate their roles. The coordinator polls members for
+ * reports. Every other request may be sent to any member, which forwards it to the coordinator.
+ */
+import { QuorateError } from '../base/errors.ts';
+import { joinBytes } from '../base/join-bytes.ts';
+import { parseJson } from '../base/json.ts';
+import { encodeJson } from '../base/json-bytes.ts';
+import { callKinds } from '../engine/call-kinds.ts';
+import type { GroupId } from '../engine/ids.ts';
+import type { ArchivedGroup } from '../member/archive/archive.ts';
+import type { ManagedStatus } from '../member/cluster/manager.ts';
+import { operatorQuestions } from '../member/cluster/operator-calls.ts';
+import type { Member } from '../member/member.ts';
+import type { MemberId } from '../raft/entry.ts';
+import type { Place } from './plan.ts';
+import type { Endpoint } from './record.ts';
+
+/** A replica that is not a member announces itself, again and again. */
+export interface Application extends Place {
+  readonly type: 'apply';
+  /** Random, and new for each attempt to join. */
+  readonly id: string;
+  /** The preferred name, and the one to use if that is taken. */
+  readonly names: readonly [string, string];
+  /** `always` for a replica that cannot be a client. */
+  readonly joins: 'never' | 'if-needed' | 'always';
+  /** Set while it is joining, to keep its seat under this name. */
+  readonly joinsAs?: string | undefined;
+}
+
+export type CoordinatorRequest =
+  | Application
+  | { readonly type: 'withdraw'; readonly id: string }
+  /** A member asks whether it is ready, or may leave. `id` is new for each wait. */
+  | { readonly type: 'ask'; readonly id: string }
+  | { readonly type: 'status' };
+
+export type RolesRequest =
+  | (CoordinatorRequest & { readonly isForwarded?: boolean })
+  | { readonly type: 'position' }
+  /** With `confirm`, the member proves that assignment in the groups that it leads. */
+  | { readonly type: 'report'; readonly confirm?: number | undefined };
+
+/** A member's own state. */
+export interface Report extends Place {
+  /** The revision of the assignment that it has applied. */
+  readonly revision: number;
+  readonly confirmed: readonly GroupId[];
+  readonly isCaughtUp: boolean;
+  readonly isFaulty: boolean;
+  /** Its application holds the member, so it cannot become a client. */
+  readonly mustStay: boolean;
+  /** `urgent` once it can no longer wait for a successor to catch up. */
+  readonly leaving: 'no' | 'yes' | 'urgent';
+}
+
+/** How far a member has got, which an operator's restore asks. */
+export interface Position {
+  readonly groups: readonly ArchivedGroup[];
+  /** Whether every group is open and intact, so that the member can be backed up. */
+  readonly isComplete: boolean;
+  readonly hasQuorum: boolean;
+}
+
+/** The coordinator's response. */
+export interface Verdict {
+  readonly clusterId: number;
+  /** The members that clients should use. */
+  readonly endpoints: readonly Endpoint[];
+  /** Absent while some member lacks the `cluster` option. Every member then votes. */
+  readonly status?: ManagedStatus | undefined;
+  /** The name under which the applicant should join. */
+  readonly admittedAs?: string | undefined;
+  /** Why the cluster could not lose a replica yet. */
+  readonly pending?: string | undefined;
+  /** The leaving members that the cluster no longer needs. */
+  readonly released?: readonly MemberId[];
+  /** Whether leaving members should stop with their votes, since all have volumes and none stays. */
+  readonly mayStop?: boolean;
+}
+
+export function encodeRequest(request: RolesRequest): Uint8Array {
+  return joinBytes([Uint8Array.of(operatorQuestions.roles), encodeJson(request)]);
+}
+
+const textCharactersMax = 256;
+
+/** @throws QuorateError `malformed-message` */
+export function decodeRequest(bytes: Uint8Array): RolesRequest {
+  const request = decodeMessage<RolesRequest>(bytes);
+  const isText = (value: unknown) => typeof value === 'string' && value.length <= textCharactersMax;
+  switch (request.type) {
+    case 'report':
+    case 'position':
+    case 'status':
+      return request;
+    case 'ask':
+    case 'withdraw':
+      if (isText(request.id)) return request;
+      break;
+    case 'apply': {
+      const { id, zone, host, names } = request;
+      if ([id, zone, host, names?.[0], names?.[1], request.joinsAs ?? ''].every(isText))
+        return request;
+    }
+  }
+  throw new QuorateError('malformed-message', 'a request about roles is missing required fields');
+}
+
+/** @throws QuorateError `malformed-message` */
+export function decodeMessage<Message>(bytes: Uint8Array): Message {
+  try {
+    return Object(parseJson(new TextDecoder().decode(bytes)));
+  } catch (cause) {
+    throw new QuorateError('malformed-message', 'a message about roles is not JSON', { cause });
+  }
+}
+
+/** @throws QuorateError `unreachable`, `timeout`, or `unknown-command` from an unmanaged member */
+export function callMember<Response>(
+  member: Member,
+  to: MemberId,
+  request: RolesRequest,
+  timeoutMs: number,
+): Promise<Response> {
+  return new Promise<Uint8Array>((resolve, reject) => {
+    const payload = encodeRequest(request);
+    const deadlineMs = member.nowMs() + timeoutMs;
+    const unlisten = member.manager!.onStop(() =>
+      reject(new QuorateError('closing', 'this member has closed')),
+    );
+    member.engine.peers.call(
+      to,
+      { kind: callKinds.clientOperator, payload, deadlineMs },
+      (result) => {
+        unlisten();
+        if (result.ok) resolve(result.value.slice());
+        else reject(result.error);
+      },
+    );
+    member.wake();
+  }).then((bytes) => decodeMessage<Response>(bytes));
+}

@@ -1,0 +1,42 @@
+/** Says why a replica is waiting, at increasing intervals, and what an operator can do. */
+import { WaitingNotice } from '../engine/cluster/waiting-notice.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { Logger } from '../ports/logger.ts';
+
+export class Notices {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #firstAfterMs: number;
+  #notice: WaitingNotice | undefined;
+
+  /** @param firstAfterMs a shorter wait is normal, and is not logged */
+  constructor(clock: Clock, logger: Logger, firstAfterMs: number) {
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#firstAfterMs = firstAfterMs;
+  }
+
+  waiting(message: string): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#notice ??= new WaitingNotice(nowMs, this.#firstAfterMs);
+    if (this.#notice.isDue(nowMs)) this.#logger.warn({}, message);
+  }
+
+  /** The wait is over. */
+  reset(): void {
+    this.#notice = undefined;
+  }
+}
+
+export function restoreAdvice(location: string): string {
+  return `If a majority of the voters is permanently gone, run: quorate restore --bucket ${shellWord(location)}`;
+}
+
+/** Quotes text for a command that an operator may paste. */
+export function shellWord(text: string): string {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}
+
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -1,0 +1,147 @@
+/** The `cluster` option, and its validation. */
+import { QuorateError } from '../base/errors.ts';
+import { checkOptions, type NamesOf, wrongValue } from '../base/known-options.ts';
+import { parseAddress } from '../engine/peers/address.ts';
+import { engineDefaults } from '../engine/settings.ts';
+import type { MemberOptions } from '../member/options.ts';
+import type { Bucket, BucketOptions } from '../ports/bucket.ts';
+
+/** How identical replicas find each other and share the work. Set `bucket`, `dns` or both. */
+export interface ClusterOptions {
+  /**
+   * Holds the cluster's record and continuous backup: `s3://BUCKET/PREFIX`, a directory that all
+   * replicas share, the settings of an S3-compatible store, or your own implementation. Default: none.
+   */
+  readonly bucket?: string | BucketOptions | Bucket | undefined;
+  /**
+   * A name that resolves to the replicas' addresses, optionally with a port, which is otherwise that
+   * of `listen`, or 7400. Without `bucket`, the replicas need volumes. Default: none.
+   */
+  readonly dns?: string | undefined;
+  /** `client` never stores data or votes, and never starts a cluster. For scripts. Default `auto`. */
+  readonly role?: 'auto' | 'client' | undefined;
+  /** The number of voters, from 1 to 9. Default 3. */
+  readonly voters?: number | undefined;
+  /** The most replicas that keep a copy without voting, from 0 to 9. Default 2. */
+  readonly standbys?: number | undefined;
+  /** This replica's availability zone. Voters are spread over zones first. Default: none. */
+  readonly zone?: string | undefined;
+  /** The machine that this replica runs on. Voters are spread over hosts. Default: the host name. */
+  readonly host?: string | undefined;
+  /** Encrypts the backup. In a list, the first key encrypts and any decrypts. Default: none. */
+  readonly encryptionKey?: string | readonly string[] | undefined;
+  /** How far back the backup can be restored. Default one day. */
+  readonly retentionMs?: number | undefined;
+  /**
+   * How long a connected voter may be unresponsive before it loses its vote. A disconnected one gets
+   * a third of that. Default three election timeouts, or 3,000.
+   */
+  readonly failAfterMs?: number | undefined;
+  /** How long an unresponsive member without a vote stays in the cluster. Default 60,000. */
+  readonly forgetAfterMs?: number | undefined;
+  /**
+   * How long `close()` may take to hand over this replica's vote, or to seal the backup. Keep it
+   * below the platform's grace period. Default 20,000.
+   */
+  readonly leaveTimeoutMs?: number | undefined;
+}
+
+/** Options of `openMember()` for a cluster that manages its own membership. */
+export interface ClusterMemberOptions extends Omit<MemberOptions, 'name'> {
+  /** Gets a suffix if another member has it. Default: the host name and a random suffix. */
+  readonly name?: string | undefined;
+  /** Makes identical replicas form a cluster and keep it through deploys. */
+  readonly cluster: ClusterOptions;
+}
+
+const clusterOptionNames: NamesOf<ClusterOptions> = {
+  bucket: true,
+  dns: 'text',
+  role: ['auto', 'client'],
+  voters: 'number',
+  standbys: 'number',
+  zone: 'text',
+  host: 'text',
+  encryptionKey: true,
+  retentionMs: 'number',
+  failAfterMs: 'number',
+  forgetAfterMs: 'number',
+  leaveTimeoutMs: 'number',
+};
+
+/** The validated options, with defaults. */
+export interface ClusterSettings {
+  readonly dns: { readonly host: string; readonly port: number } | undefined;
+  readonly isClient: boolean;
+  readonly voters: number;
+  readonly standbys: number;
+  readonly zone: string;
+  readonly host: string;
+  readonly keys: readonly string[];
+  readonly retentionMs: number;
+  readonly failAfterMs: number;
+  readonly forgetAfterMs: number;
+  readonly leaveTimeoutMs: number;
+}
+
+const dnsPortDefault = 7400;
+const labelCharactersMax = 253;
+
+/** @throws QuorateError `invalid-config` */
+export function clusterSettings(options: ClusterMemberOptions, hostName: string): ClusterSettings {
+  const { cluster, settings } = options;
+  checkOptions(cluster, clusterOptionNames, true);
+  if (!cluster.bucket && !cluster.dns) {
+    const text = "`cluster` needs a `bucket` or `dns`, such as { bucket: 's3://my-bucket/shop' }";
+    throw new QuorateError('invalid-config', text, { details: { setting: 'cluster' } });
+  }
+  if (options.discovery !== undefined) {
+    const text = '`discovery` cannot be combined with `cluster`, which finds the members itself';
+    throw new QuorateError('invalid-config', text, { details: { setting: 'discovery' } });
+  }
+  const tickMs = options.tickMs ?? settings?.tickMs ?? engineDefaults.tickMs;
+  const electionTimeoutMs = tickMs * (settings?.electionTicks ?? engineDefaults.electionTicks);
+  return {
+    dns: cluster.dns ? dnsTarget(cluster.dns.trim(), options.listen) : undefined,
+    isClient: cluster.role === 'client',
+    voters: count('voters', cluster.voters ?? 3, 1),
+    standbys: count('standbys', cluster.standbys ?? 2, 0),
+    zone: label(cluster.zone ?? ''),
+    host: label(cluster.host || hostName),
+    keys: encryptionKeys(cluster.encryptionKey),
+    retentionMs: duration('retentionMs', cluster.retentionMs ?? 86_400_000, 0),
+    failAfterMs: duration('failAfterMs', cluster.failAfterMs ?? 3 * electionTimeoutMs, 1),
+    forgetAfterMs: duration('forgetAfterMs', cluster.forgetAfterMs ?? 60_000, 0),
+    leaveTimeoutMs: duration('leaveTimeoutMs', cluster.leaveTimeoutMs ?? 20_000, 0),
+  };
+}
+
+function dnsTarget(dns: string, listen: string | undefined): ClusterSettings['dns'] {
+  const port = (listen === undefined ? 0 : parseAddress(listen).port) || dnsPortDefault;
+  return parseAddress(/:\d+$/.test(dns) ? dns : `${dns}:${port}`);
+}
+
+function count(name: string, value: number, min: number): number {
+  if (Number.isInteger(value) && value >= min && value <= 9) return value;
+  throw wrongValue(`cluster.${name}`, value, `an integer from ${min} to 9`);
+}
+
+function duration(name: string, value: number, min: number): number {
+  if (value >= min) return value;
+  throw wrongValue(`cluster.${name}`, value, `${min} or more`);
+}
+
+function label(text: string): string {
+  return text.trim().toLowerCase().slice(0, labelCharactersMax);
+}
+
+/** @throws QuorateError `invalid-config` */
+export function encryptionKeys(given: ClusterOptions['encryptionKey']): readonly string[] {
+  if (given === undefined || given === null) return [];
+  const keys: readonly unknown[] = Array.isArray(given) ? given : [given];
+  if (keys.length > 0 && keys.every((key) => typeof key === 'string' && key !== ''))
+    return keys as readonly string[];
+  // The value is left out, because it may contain a key.
+  const text = '`cluster.encryptionKey` must be non-empty text, or a list of such texts';
+  throw new QuorateError('invalid-config', text, { details: { setting: 'cluster.encryptionKey' } });
+}

@@ -1,0 +1,89 @@
+/** What a member knows about its own replicas, for its reports to the coordinator. */
+import { type GroupId, SYSTEM_GROUP } from '../engine/ids.ts';
+import type { Member } from '../member/member.ts';
+import type { Position } from './messages.ts';
+
+const barrierMsMax = 2_000;
+/** Less than a client's attempt. */
+const quorumMsMax = 1_500;
+
+/** Resolves once this member has applied everything that was committed before the call. */
+export function readBarrier(
+  member: Member,
+  group: GroupId,
+  timeoutMs = barrierMsMax,
+): Promise<unknown> {
+  const deadlineMs = member.nowMs() + timeoutMs;
+  return member.requests.ask(
+    {},
+    (ticket) => member.dispatch({ type: 'read', group, ticket, deadlineMs }),
+    (ticket) => member.dispatch({ type: 'cancel', group, ticket }),
+  );
+}
+
+export class OwnState {
+  readonly #member: Member;
+  #hasCaughtUp = false;
+  #isCatchingUp = false;
+
+  constructor(member: Member) {
+    this.#member = member;
+  }
+
+  /** Whether it replicates every group, and has been up to date since it started. */
+  get isCaughtUp(): boolean {
+    if (!this.#replicatesAll()) return false;
+    if (!this.#hasCaughtUp && !this.#isCatchingUp) void this.#catchUp();
+    return this.#hasCaughtUp;
+  }
+
+  /** Whether another member would be a better voter. */
+  get isFaulty(): boolean {
+    const { quarantines, log } = this.#member.engine;
+    return quarantines.length > 0 || log.space !== 'enough';
+  }
+
+  async position(): Promise<Position> {
+    const member = this.#member;
+    const hasQuorum = await readBarrier(member, SYSTEM_GROUP, quorumMsMax).then(
+      () => true,
+      () => false,
+    );
+    const { engine } = member;
+    const groups = engine.system.state.groups.map(({ id, name }) => ({
+      name,
+      index: engine.replica(id)?.appliedIndex ?? 0,
+    }));
+    const isComplete =
+      this.#hasCaughtUp || engine.replica(SYSTEM_GROUP)!.raft.core.isVoter(member.id);
+    return {
+      groups,
+      hasQuorum,
+      isComplete: isComplete && this.#replicatesAll() && engine.quarantines.length === 0,
+    };
+  }
+
+  #replicatesAll(): boolean {
+    const { engine, id: self } = this.#member;
+    return [SYSTEM_GROUP, ...engine.system.state.groups.map(({ id }) => id)].every((group) => {
+      const replica = engine.replica(group);
+      if (replica === undefined || replica.isInstalling) return false;
+      const { core } = replica.raft;
+      return core.suspicion === undefined && core.progressOf(self) !== undefined;
+    });
+  }
+
+  async #catchUp(): Promise<void> {
+    const member = this.#member;
+    this.#isCatchingUp = true;
+    try {
+      await readBarrier(member, SYSTEM_GROUP);
+      await Promise.all([...member.engine.replicas()].map(({ id }) => readBarrier(member, id)));
+      this.#hasCaughtUp = true;
+    } catch (err) {
+      member.logger.debug({ err }, 'this member has not caught up yet');
+    } finally {
+      this.#isCatchingUp = false;
+    }
+  }
+}

@@ -1,0 +1,64 @@
+/** The waits of a polling loop, which can be cut short. */
+import { CancelController, type CancelSignal, whenFired } from '../base/cancel-signal.ts';
+import { type Clock, timerDelayMsMax } from '../ports/clock.ts';
+
+export class Pacer {
+  readonly #clock: Clock;
+  readonly #stop: CancelSignal;
+  #woken = new CancelController();
+
+  /** @param stop ends the current wait and all later ones */
+  constructor(clock: Clock, stop: CancelSignal) {
+    this.#clock = clock;
+    this.#stop = stop;
+  }
+
+  /** Resolves early if {@link wake} is called, or has been called since the previous wait. */
+  async wait(delayMs: number): Promise<void> {
+    await sleep(this.#clock, delayMs, [this.#stop, this.#woken]);
+    if (this.#woken.aborted) this.#woken = new CancelController();
+  }
+
+  wake(): void {
+    this.#woken.fire(undefined);
+  }
+}
+
+/** Resolves after the delay, or when one of the signals fires. */
+export function sleep(
+  clock: Clock,
+  delayMs: number,
+  signals: readonly (CancelSignal | undefined)[],
+): Promise<void> {
+  return new Promise((resolve) => {
+    const cancel = clock.after(Math.min(Math.max(0, delayMs), timerDelayMsMax), () => {
+      unlisten();
+      resolve();
+    });
+    const unlisten = whenFired(signals, () => {
+      cancel();
+      resolve();
+    });
+  });
+}
+
+/** Runs `work` with a signal that fires after the timeout, or with `parent`. */
+export async function withTimeout<Value>(
+  clock: Clock,
+  limits: { readonly timeoutMs: number; readonly parent?: CancelSignal | undefined },
+  work: (signal: CancelSignal) => Promise<Value>,
+): Promise<Value> {
+  const { timeoutMs, parent } = limits;
+  const ended = new CancelController();
+  const delayMs = Math.min(Math.max(0, timeoutMs), timerDelayMsMax);
+  const cancel = clock.after(delayMs, () =>
+    ended.fire(new Error(`no response within ${Math.round(delayMs)} ms`)),
+  );
+  const unlisten = whenFired([parent], (reason) => ended.fire(reason));
+  try {
+    return await work(ended);
+  } finally {
+    cancel();
+    unlisten();
+  }
+}

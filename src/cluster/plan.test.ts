@@ -1,0 +1,59 @@
+/** The choice of voters and standbys. */
+import { expect, test } from 'vitest';
+import { chooseVoters, isNeeded, type MemberView, surplusMembers } from './plan.ts';
+
+const states = {
+  '': 'ready',
+  '.': 'starting',
+  '-': 'leaving',
+  '?': 'silent',
+  '!': 'faulty',
+} as const;
+
+/** One word for each member: `V` or `s`, a state sign, and optionally `@ZONE/HOST`. Ids count from 1. */
+function members(text: string): MemberView[] {
+  return text.split(' ').map((word, at) => {
+    const [, role, sign, zone = '', host = `host${at}`] =
+      /^(.)([.?!-]?)(?:@(\w*)(?:\/(\w+))?)?$/.exec(word)!;
+    return { id: at + 1, isVoter: role === 'V', state: states[sign as ''], zone, host };
+  });
+}
+
+test.each([
+  ['V V V s s', 3, true, [1, 2, 3]],
+  ['s s V V V', 3, true, [3, 4, 5]],
+  ['V V? V s. s', 3, true, [1, 3, 5]],
+  ['V V! V s', 3, false, [1, 3, 4]],
+  ['V V? V', 3, true, [1, 3]],
+  ['V V? V', 3, false, [1, 2, 3]],
+  ['V V? V-', 3, false, [1]],
+  ['V- V- V- s s', 3, true, [4, 5]],
+  ['V- V- s.', 3, true, undefined],
+  ['V V V s', 5, true, [1, 2, 3]],
+  ['V V V V V?', 5, false, [1, 2, 3, 4, 5]],
+  ['V@a V@a V@b s@a s@c', 3, true, [1, 3, 5]],
+  ['V@/x V@/x V@/y s@/z', 3, true, [1, 3, 4]],
+])('%s, wanting %i voters (may shrink: %s), gives %j', (text, voters, mayShrink, expected) => {
+  const chosen = chooseVoters(members(text), { voters, mayShrink });
+  expect(chosen).toEqual(expected);
+  const after = members(text).map((each) => ({
+    ...each,
+    isVoter: chosen?.includes(each.id) ?? false,
+  }));
+  expect(chooseVoters(after, { voters, mayShrink })).toEqual(expected);
+});
+
+const limits = { voters: 3, standbys: 1 };
+
+test('the newest and least useful standbys are surplus', () => {
+  expect(surplusMembers(members('V V V s. s s s?'), limits)).toEqual([4, 6]);
+  expect(surplusMembers(members('V@a V@a V@a s@a s.@b s@a'), limits)).toEqual([4, 6]);
+});
+
+test('a replica is needed for a free seat, or for a new zone', () => {
+  const place = (zone: string) => ({ zone, host: 'new' });
+  expect(isNeeded(place('a'), members('V@a V@a V@a s?@a'), limits)).toBe(true);
+  expect(isNeeded(place('a'), members('V@a V@a V@a s.@a'), limits)).toBe(false);
+  expect(isNeeded(place('b'), members('V@a V@a V@a s@a'), limits)).toBe(true);
+  expect(isNeeded(place('d'), members('V@a V@b V@c s@a'), limits)).toBe(false);
+});

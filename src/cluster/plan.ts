@@ -1,0 +1,105 @@
+/** Chooses the voters and standbys. Pure: the coordinator supplies the facts and acts on the result. */
+import type { MemberId } from '../raft/entry.ts';
+
+/** Where a replica runs. */
+export interface Place {
+  readonly zone: string;
+  readonly host: string;
+}
+
+/** A member as the coordinator sees it. Only a `ready` one can be given a vote. */
+export interface MemberView extends Place {
+  readonly id: MemberId;
+  readonly state: 'ready' | 'starting' | 'faulty' | 'leaving' | 'silent';
+  readonly isVoter: boolean;
+}
+
+export interface VoterRules {
+  readonly voters: number;
+  /** Whether a failed voter may be dropped without a successor, which needs the bucket's takeover. */
+  readonly mayShrink: boolean;
+}
+
+/** The next voters, ascending; undefined if no member is ready. */
+export function chooseVoters(
+  members: readonly MemberView[],
+  { voters: target, mayShrink }: VoterRules,
+): MemberId[] | undefined {
+  const ready = members.filter(({ state }) => state === 'ready');
+  if (ready.length === 0) return undefined;
+  const failed = members.filter(
+    ({ isVoter, state }) => isVoter && (state === 'silent' || state === 'faulty'),
+  );
+  // A failed voter may return, so it keeps its seat while the others remain a majority.
+  const seats = Math.min(target - ready.length, ready.length - 1);
+  const kept = mayShrink ? [] : failed.slice(0, Math.max(0, seats));
+  const available = Math.min(target, ready.length);
+  // Four voters tolerate no more failures than three.
+  const isWasteful =
+    kept.length === 0 && available > 2 && available < target && available % 2 === 0;
+  const chosen = bestSpread(ready, isWasteful ? available - 1 : available);
+  return [...chosen, ...kept].map(({ id }) => id).sort((a, b) => a - b);
+}
+
+/** The members that are not needed as voters or standbys. */
+export function surplusMembers(
+  members: readonly MemberView[],
+  limits: { readonly voters: number; readonly standbys: number },
+): MemberId[] {
+  const live = members.filter(isLive);
+  const wanted = bestSpread(live, Math.min(limits.voters, live.length));
+  const kept = fill(wanted, live, limits.voters + limits.standbys);
+  return live.filter((each) => !each.isVoter && !kept.includes(each)).map(({ id }) => id);
+}
+
+/** Whether another replica should become a member: a seat is free, or it improves the spread. */
+export function isNeeded(
+  candidate: Place,
+  members: readonly MemberView[],
+  limits: { readonly voters: number; readonly standbys: number },
+): boolean {
+  const live = members.filter(isLive);
+  if (live.length < limits.voters + limits.standbys) return true;
+  const joined: MemberView = { ...candidate, id: Infinity, state: 'starting', isVoter: false };
+  const before = spread(bestSpread(live, limits.voters));
+  return spread(bestSpread([...live, joined], limits.voters)) > before;
+}
+
+function isLive({ state }: MemberView): boolean {
+  return state === 'ready' || state === 'starting';
+}
+
+/** Keeps the current voters unless other members are spread better. */
+function bestSpread(members: readonly MemberView[], count: number): MemberView[] {
+  const voters = members.filter(({ isVoter }) => isVoter);
+  const steady = fill(fill([], voters, count), members, count);
+  const fresh = fill([], members, count);
+  return spread(fresh) > spread(steady) ? fresh : steady;
+}
+
+/** Adds the member that improves the spread most, until there are `count`. */
+function fill(
+  start: readonly MemberView[],
+  members: readonly MemberView[],
+  count: number,
+): MemberView[] {
+  const chosen = [...start];
+  for (;;) {
+    const gain = (member: MemberView): number => spread([...chosen, member]);
+    const [best] = members
+      .filter((member) => !chosen.includes(member))
+      .sort((a, b) => gain(b) - gain(a) || seniority(b) - seniority(a) || a.id - b.id);
+    if (best === undefined || chosen.length >= count) return chosen;
+    chosen.push(best);
+  }
+}
+
+function seniority({ isVoter, state }: MemberView): number {
+  return isVoter ? 2 : state === 'ready' ? 1 : 0;
+}
+
+/** A further zone outweighs any number of hosts. A replica without a zone adds none. */
+function spread(places: readonly Place[]): number {
+  const distinct = (labels: readonly string[]) => new Set(labels.filter(Boolean)).size;
+  return 100 * distinct(places.map(({ zone }) => zone)) + distinct(places.map(({ host }) => host));
+}

@@ -1,0 +1,196 @@
+/**
+ * A member's ties to the bucket. It watches the record, publishes its address there, takes over from
+ * a failed partner, and stops when the record has moved on to another cluster.
+ */
+import type { CancelSignal } from '../base/cancel-signal.ts';
+import { QuorateError } from '../base/errors.ts';
+import { SYSTEM_GROUP } from '../engine/ids.ts';
+import { deleteArchive } from '../member/archive/read-archive.ts';
+import type { Member } from '../member/member.ts';
+import { type MemberId, NOBODY } from '../raft/entry.ts';
+import type { ReplicaDirectory } from './directory.ts';
+import { messageOf, Notices, restoreAdvice } from './notices.ts';
+import type { ClusterSettings } from './options.ts';
+import { Pacer } from './pacer.ts';
+import { type ClusterRecord, firstRecord, type RecordStore } from './record.ts';
+import { claimTakeover, failedPartner, isRunning, type PairHost } from './takeover.ts';
+
+export interface KeeperInit extends PairHost {
+  readonly settings: ClusterSettings;
+  readonly directory: ReplicaDirectory;
+  /** Undefined for a member that is adopting `cluster`. */
+  readonly storeId: string | undefined;
+  /** Whether this member keeps the backup, and it is complete. */
+  isBackedUp(): boolean;
+}
+
+/** Bounds how long a member of an old epoch runs on, while it can reach the bucket. */
+export const readEveryMs = 5_000;
+const retryMs = 500;
+
+export class RecordKeeper implements PairHost {
+  readonly member: Member;
+  readonly records: RecordStore;
+  readonly clusterId: number;
+  readonly stop: CancelSignal;
+  /** Undefined until an adopting member has found or created the record. */
+  storeId: string | undefined;
+  readonly #init: KeeperInit;
+  readonly #pacer: Pacer;
+  readonly #outage: Notices;
+  readonly #noQuorum: Notices;
+  #partner: MemberId | undefined;
+  #isDeleting = false;
+
+  constructor(init: KeeperInit) {
+    this.member = init.member;
+    this.records = init.records;
+    this.clusterId = init.clusterId;
+    this.stop = init.stop;
+    this.storeId = init.storeId;
+    this.#init = init;
+    const { clock } = init.records.access.ports;
+    this.#pacer = new Pacer(clock, init.stop);
+    this.#outage = new Notices(clock, init.member.logger, 2 * retryMs);
+    this.#noQuorum = new Notices(clock, init.member.logger, 3 * init.settings.failAfterMs);
+  }
+
+  /** The latest record, if it is this cluster's. */
+  get record(): ClusterRecord | undefined {
+    const { latest } = this.records;
+    return isRunning(latest, this.clusterId) ? latest : undefined;
+  }
+
+  wake(): void {
+    this.#pacer.wake();
+  }
+
+  /** Checks the partner and the quorum. It makes no request itself. */
+  check(): void {
+    const { member, record } = this;
+    const before = this.#partner;
+    this.#partner = record && failedPartner(member, record, this.#init.settings.failAfterMs);
+    if (this.#partner !== before) this.wake();
+    this.#standIn();
+    if (this.#hasLeader) return this.#noQuorum.reset();
+    const advice = restoreAdvice(this.records.access.opened.location);
+    this.#noQuorum.waiting(`the cluster has no quorum${member.engine.obstacle}. ${advice}`);
+  }
+
+  /** Runs until the member stops. */
+  async run(): Promise<void> {
+    while (!this.stop.aborted) {
+      let waitMs = retryMs;
+      try {
+        await this.#synchronize();
+        this.#outage.reset();
+        if (!this.stop.aborted && this.#hasLeader && this.record !== undefined)
+          waitMs = readEveryMs;
+      } catch (error) {
+        if (!this.stop.aborted)
+          this.#outage.waiting(`cannot use the cluster's record: ${messageOf(error)}`);
+      }
+      await this.#pacer.wait(waitMs);
+    }
+  }
+
+  get #hasLeader(): boolean {
+    return this.member.engine.replica(SYSTEM_GROUP)!.leader !== NOBODY;
+  }
+
+  async #synchronize(): Promise<void> {
+    if (this.#partner !== undefined) await claimTakeover(this, this.#partner);
+    if (this.stop.aborted) return;
+    this.#standIn();
+    const record = await this.records.update((found) => this.#maintained(found), this.stop);
+    if (this.stop.aborted || record === undefined) return;
+    if (!isRunning(record, this.clusterId)) return this.#yieldTo(record);
+    this.#standIn();
+    void this.#deleteExpired(record);
+    if (this.storeId === record.storeId) return;
+    await this.#init.directory.mark({ storeId: record.storeId });
+    this.storeId = record.storeId;
+  }
+
+  /** The record with this member's address and without removed members; undefined if it is current. */
+  #maintained(found: ClusterRecord | undefined): ClusterRecord | undefined {
+    if (this.stop.aborted) return undefined;
+    const { member, clusterId } = this;
+    // Without a leader, this member may belong to an old epoch.
+    const record = found ?? (this.#hasLeader ? this.#newRecord() : undefined);
+    if (!isRunning(record, clusterId)) return undefined;
+    const { removed } = member.engine.system.state;
+    const own = { id: member.id, name: member.name, address: member.advertise };
+    const isOwn = ({ id }: { readonly id: MemberId }) => id === own.id;
+    const isListed = record.members.find(isOwn)?.address === own.address;
+    const kept = record.members.filter(({ id }) => !removed.includes(id));
+    if (isListed && kept.length === record.members.length) return undefined;
+    if (removed.includes(own.id)) return undefined;
+    return { ...record, members: [...kept.filter((each) => !isOwn(each)), own] };
+  }
+
+  /**
+   * Continues a record that was deleted while this process ran, so that nobody mistakes it for a restore.
+   * Otherwise the store may still have a record in another bucket. It then gets a new id, or each of two
+   * voters could take over through its own bucket.
+   */
+  #newRecord(): ClusterRecord {
+    const { access } = this.records;
+    const first = firstRecord(access.randomId(), this.clusterId, access.randomId());
+    const { storeId, epoch, restores } = this.record ?? first;
+    return { ...first, storeId, epoch, restores };
+  }
+
+  #standIn(): void {
+    const { member } = this;
+    const takeover = this.record?.takeover;
+    const { standIn } = member.engine.messages;
+    if (takeover?.by !== member.id || standIn.replaces(takeover.evicted)) return;
+    standIn.evict(takeover.evicted);
+    member.wake();
+    const name = member.engine.system.member(takeover.evicted)?.name;
+    const facts = { name, epoch: this.record?.epoch };
+    member.logger.warn(facts, 'the other voter has failed; this member continues alone');
+  }
+
+  #yieldTo(record: ClusterRecord): void {
+    const { location } = this.records.access.opened;
+    if (record.storeId === this.storeId) {
+      const text = `the cluster of this member has been replaced in epoch ${record.epoch}`;
+      return this.member.stop(new QuorateError('removed-member', text));
+    }
+    const error = foreignRecordError(location);
+    // A cluster that has been serving is worth more than its backup.
+    if (this.storeId !== undefined) throw error;
+    this.member.stop(error);
+  }
+
+  /** Deletes one backup that a restore replaced longer ago than the retention. */
+  async #deleteExpired({ formerArchives }: ClusterRecord): Promise<void> {
+    const { settings } = this.#init;
+    const { member, records, stop } = this;
+    const expired = formerArchives.find(
+      ({ replacedMs }) => member.wallMs() - replacedMs > settings.retentionMs,
+    );
+    if (expired === undefined || this.#isDeleting || !this.#init.isBackedUp()) return;
+    this.#isDeleting = true;
+    try {
+      await deleteArchive(records.access.archive(expired.id, settings.keys), { signal: stop });
+      await records.update((record) => {
+        if (!isRunning(record, this.clusterId)) return undefined;
+        const kept = record.formerArchives.filter(({ id }) => id !== expired.id);
+        return { ...record, formerArchives: kept };
+      }, stop);
+    } catch (err) {
+      if (!stop.aborted)
+        member.logger.warn({ err }, 'could not delete an expired backup; retrying');
+    } finally {
+      this.#isDeleting = false;
+    }
+  }
+}
+
+export function foreignRecordError(location: string): QuorateError {
+  const text = `the data directory belongs to a different cluster than the bucket ${location}: correct one of them, or use an empty directory to join the bucket's cluster`;
+  return new QuorateError('wrong-cluster', text);
+}

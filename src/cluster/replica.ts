@@ -1,0 +1,425 @@
+/**
+ * One replica of a self-managing cluster. It finds the cluster, and then resumes its member, joins,
+ * stays a client, or starts an epoch. After its member is removed, it does so again.
+ *
+ * It starts an empty cluster only by creating the record or on an operator's request, and restores
+ * only a sealed record. In every other case it waits.
+ */
+import { CancelController, type CancelSignal, whenFired } from '../base/cancel-signal.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { Identity } from '../engine/log/identity.ts';
+import type { Member } from '../member/member.ts';
+import { openMemberOn } from '../member/open-member.ts';
+import type { Tuning } from '../member/startup-options.ts';
+import { configuredEndpoints, listening } from './addresses.ts';
+import { applyEveryMs } from './applicants.ts';
+import {
+  type Claim,
+  type ClaimHost,
+  claimEpoch,
+  claimState,
+  foundEmptyCluster,
+  prepareBootstrap,
+  prepareRestore,
+} from './claim.ts';
+import type { LocalState, ReplicaDirectory } from './directory.ts';
+import { Finder, type FinderInit } from './finder.ts';
+import { Manager, type ManagerInit } from './manager.ts';
+import type { Verdict } from './messages.ts';
+import { messageOf, Notices, restoreAdvice, shellWord } from './notices.ts';
+import { sleep } from './pacer.ts';
+import type { ClusterRecord, RecordStore } from './record.ts';
+import { foreignRecordError, readEveryMs } from './record-keeper.ts';
+import { isRunning } from './takeover.ts';
+
+export interface ReplicaInit extends FinderInit {
+  readonly tuning: Tuning;
+  /** Undefined for a replica that stays a client. */
+  readonly directory: ReplicaDirectory | undefined;
+}
+
+/** A running member and its manager. */
+export interface Seat {
+  readonly member: Member;
+  readonly manager: Manager;
+}
+
+const noDirectory: LocalState = { marker: {}, identity: undefined, hasData: false };
+
+export class ClusterReplica {
+  readonly #init: ReplicaInit;
+  readonly #finder: Finder;
+  readonly #notices: Notices;
+  #isReady = false;
+  #recordReadMs = Number.NEGATIVE_INFINITY;
+  #hasBootstrapRequest = false;
+  /** The history that the application has seen, once it has been served. */
+  #history: Pick<ClusterRecord, 'storeId' | 'restores'> | undefined;
+  #hasServed = false;
+  /** The Raft cluster that this replica was last in touch with. */
+  #clusterId = 0;
+
+  constructor(init: ReplicaInit) {
+    this.#init = init;
+    this.#finder = new Finder(init);
+    this.#notices = new Notices(init.ports.clock, init.logger, 2_000);
+  }
+
+  /** From now on, a restore by an operator ends this replica, because it would rewind the state. */
+  serve(): void {
+    this.#hasServed = true;
+    const record = this.#init.records?.latest;
+    if (record?.clusterId === this.#clusterId) this.#history ??= record;
+  }
+
+  /**
+   * Resolves once this replica runs a member. Until then it is a client, or waits.
+   * @throws QuorateError `cluster-restored`, `wrong-cluster`, or what keeps it from ever starting
+   */
+  async nextSeat(): Promise<Seat> {
+    const { ports, stop, logger } = this.#init;
+    const finder = this.#finder;
+    for (;;) {
+      let waitMs = applyEveryMs;
+      try {
+        const seat = await this.#attempt();
+        if (seat !== undefined) return seat;
+        if (finder.isConnected && !this.#isReady) waitMs /= 10;
+      } catch (error) {
+        if (stop.aborted) throw stop.reason;
+        if (this.#isFatal(error)) throw error;
+        if (finder.isConnected && !isTransient(error)) {
+          logger.error(
+            { err: error },
+            'this replica could not become a member, and stays a client',
+          );
+          finder.rest();
+        } else this.#wait(messageOf(error));
+      }
+      await sleep(ports.clock, waitMs, [stop]);
+      if (stop.aborted) throw stop.reason;
+    }
+  }
+
+  /** Closes the connection as a client, which a member that has caught up no longer needs. */
+  dismissGuest(): Promise<void> {
+    return this.#finder.dismissGuest();
+  }
+
+  /** Call it after the member has closed. */
+  async close(): Promise<void> {
+    await this.#finder.close();
+    await this.#init.directory?.close();
+  }
+
+  #isFatal(error: unknown): boolean {
+    if (!(error instanceof QuorateError)) return true;
+    if (error.code === 'cluster-restored' || error.code === 'wrong-cluster') return true;
+    const mayPass = this.#finder.isConnected || error.code.startsWith('bucket-');
+    return !isTransient(error) && !(this.#hasServed && mayPass);
+  }
+
+  async #attempt(): Promise<Seat | undefined> {
+    const { directory, records, settings, options, stop } = this.#init;
+    if (stop.aborted) throw stop.reason;
+    const local = (await directory?.read()) ?? noDirectory;
+    if (records !== undefined) return this.#attemptWithBucket(records, local);
+    if (local.identity !== undefined) return this.#resume(local.identity, undefined);
+    // DNS is searched twice after the request, in case a cluster was only slow to respond.
+    const wasRequested = this.#hasBootstrapRequest;
+    this.#hasBootstrapRequest = (await directory?.isBootstrapRequested()) === true;
+    const verdict = await this.#apply(undefined);
+    if (typeof verdict !== 'string') return this.#follow(verdict, undefined);
+    if (this.#isAdopting(local)) return this.#openConfigured();
+    if (await this.#finder.reachesMember()) return this.#wait(noVerdict(verdict));
+    if (wasRequested && this.#hasBootstrapRequest && !this.#hasServed && !local.hasData)
+      return this.#bootstrapOnRequest();
+    const advice =
+      local.hasData || this.#hasServed || directory === undefined
+        ? 'Start the replicas that stopped last, on their volumes'
+        : `For the first start only, run this beside one replica: quorate bootstrap --data ${shellWord(options.dataDir)}`;
+    return this.#wait(`no cluster responds at ${settings.dns!.host} (${verdict}). ${advice}`);
+  }
+
+  async #attemptWithBucket(records: RecordStore, local: LocalState): Promise<Seat | undefined> {
+    const { directory, logger } = this.#init;
+    const { identity, marker } = local;
+    const { location } = records.access.opened;
+    let record: ClusterRecord | undefined;
+    try {
+      record = await this.#readRecord(records);
+    } catch (err) {
+      // Raft alone keeps an existing member safe, so it needs no bucket to restart.
+      const mayResume = identity !== undefined && marker.claimsAfter === undefined;
+      if (!mayResume || !isTransient(err)) throw err;
+      logger.warn({ err }, "starting without the cluster's record, which cannot be read");
+      return this.#resume(identity, marker.storeId);
+    }
+    if (identity !== undefined && marker.claimsAfter !== undefined) {
+      const { clusterId } = identity;
+      const { claimsAfter, archive } = marker;
+      const claim = { storeId: marker.storeId!, clusterId, claimsAfter, archive };
+      if (claimState(record, claim) !== 'lost') return this.#claim(identity, claim, record);
+      // The empty cluster of a lost bootstrap would claim the bucket if the record went missing.
+      if (claimsAfter === 0) await directory!.discard(record!.storeId);
+      else if (record !== undefined && record.storeId !== claim.storeId)
+        throw foreignRecordError(location);
+    } else if (identity !== undefined) {
+      const isOwnCluster = record?.clusterId === identity.clusterId;
+      if (record === undefined || isRunning(record, identity.clusterId))
+        return this.#resume(identity, marker.storeId);
+      if (!isOwnCluster && record.storeId !== marker.storeId) throw foreignRecordError(location);
+    }
+    if (record === undefined) return this.#bootstrap(records, local);
+    if (record.state === 'sealed') {
+      await this.#finder.dropGuest();
+      if (directory === undefined)
+        return this.#wait('the cluster has stopped; waiting for a replica to start it');
+      await prepareRestore(this.#claimHost, record, { name: this.#finder.names[0], local });
+      return this.#attempt();
+    }
+    const verdict = await this.#apply(record.clusterId);
+    if (typeof verdict !== 'string') return this.#follow(verdict, record.storeId);
+    return this.#wait(
+      `the cluster of epoch ${record.epoch} was not sealed, and does not respond (${verdict}). ${restoreAdvice(location)}`,
+    );
+  }
+
+  async #readRecord(records: RecordStore): Promise<ClusterRecord | undefined> {
+    const { ports, stop, directory, logger } = this.#init;
+    const { guest, isConnected } = this.#finder;
+    const nowMs = ports.clock.monotonicMs();
+    const read = async (): Promise<ClusterRecord | undefined> => {
+      this.#recordReadMs = nowMs;
+      const record = await records.read(stop);
+      if (directory !== undefined) await records.access.probe(stop);
+      return record;
+    };
+    // A replica that knows the cluster must not depend on the bucket to reach it.
+    const knowsCluster = guest !== undefined || (this.#hasServed && records.latest !== undefined);
+    const inBackground = knowsCluster && (isConnected || !records.access.isHealthy);
+    if (inBackground && nowMs - this.#recordReadMs >= (isConnected ? readEveryMs : applyEveryMs))
+      read().catch((err: unknown) => logger.debug({ err }, "could not read the cluster's record"));
+    const record = inBackground ? records.latest : await read();
+    if (!this.#hasServed || record === undefined) return record;
+    if (record.clusterId === this.#clusterId) this.#history ??= record;
+    if (record.storeId === this.#history?.storeId && record.restores === this.#history.restores)
+      return record;
+    const text = `the store in ${records.access.opened.location} was restored or replaced, so what this process has read may no longer be true: restart it`;
+    throw new QuorateError('cluster-restored', text);
+  }
+
+  async #bootstrap(records: RecordStore, local: LocalState): Promise<Seat | undefined> {
+    const { location } = records.access.opened;
+    if (this.#isAdopting(local)) return this.#openConfigured();
+    // A running cluster creates its record again, or is about to adopt this bucket.
+    const verdict = await this.#apply(undefined);
+    if (typeof verdict !== 'string') return this.#follow(verdict, undefined);
+    if (this.#init.directory === undefined || this.#hasServed)
+      return this.#wait(
+        `the bucket ${location} has no cluster; waiting for a replica to start one`,
+      );
+    if (await this.#finder.reachesMember()) return this.#wait(noVerdict(verdict));
+    if (local.marker.storeId !== undefined && local.marker.claimsAfter !== 0) {
+      const text = `the data directory was part of a store that the bucket ${location} has no record of: check the bucket and its prefix, or delete the directory to start an empty store`;
+      throw new QuorateError('wrong-cluster', text);
+    }
+    await prepareBootstrap(this.#claimHost, this.#finder.names[0]);
+    return this.#attempt();
+  }
+
+  async #bootstrapOnRequest(): Promise<Seat | undefined> {
+    const { ports, directory, logger } = this.#init;
+    await this.#finder.dropGuest();
+    await directory!.discard(undefined);
+    await foundEmptyCluster(ports, this.#finder.names[0]);
+    await directory!.mark({});
+    logger.info({}, 'started a new cluster, as requested');
+    return this.#attempt();
+  }
+
+  /** Whether `peers` or `join` name a cluster that may not have adopted `cluster` yet. */
+  #isAdopting({ hasData }: LocalState): boolean {
+    const { options, directory } = this.#init;
+    const isConfigured = configuredEndpoints(options).length > 0;
+    return isConfigured && directory !== undefined && !hasData && !this.#hasServed;
+  }
+
+  /**
+   * Resolves to the coordinator's verdict, or to the reason why there is none.
+   * @param recorded the cluster that the bucket names, if any
+   */
+  async #apply(recorded: number | undefined): Promise<Verdict | string> {
+    const known = this.#hasServed ? this.#clusterId : (this.#finder.guest?.clusterId ?? 0);
+    const verdict = await this.#finder.apply(recorded ?? known);
+    if (this.#init.stop.aborted) throw this.#init.stop.reason;
+    if (!(verdict instanceof QuorateError)) return verdict;
+    const isMisconfigured = ['wrong-secret', 'version-mismatch'].includes(verdict.code);
+    if (isMisconfigured && !this.#hasServed) throw verdict;
+    return verdict.message;
+  }
+
+  /** Joins if the coordinator has admitted this replica, and otherwise works as a client. */
+  async #follow(verdict: Verdict, storeId: string | undefined): Promise<Seat | undefined> {
+    const { directory, settings, onGuest } = this.#init;
+    const { admittedAs: name, pending, clusterId } = verdict;
+    this.#clusterId = clusterId;
+    await directory?.clearBootstrapRequest();
+    this.#isReady ||= settings.isClient || (name === undefined && pending === undefined);
+    onGuest?.(this.#finder.guest, this.#isReady);
+    if (name === undefined) {
+      if (!this.#isReady && !this.#hasServed)
+        return this.#wait(`this replica is not ready: ${pending}`);
+      this.#notices.reset();
+      return undefined;
+    }
+    const joining = new CancelController();
+    this.#finder.holdSeat(name, joining);
+    try {
+      // The cluster has a leader, so it has everything that the old files could contribute.
+      await directory!.discard(storeId);
+      await directory!.mark({ storeId });
+      const member = await this.#open(name, clusterId, joining);
+      return this.#manage(member, { storeId, hasClaimed: false });
+    } finally {
+      joining.fire(undefined);
+    }
+  }
+
+  async #resume(identity: Identity, storeId: string | undefined): Promise<Seat> {
+    await this.#init.directory!.clearBootstrapRequest();
+    await this.#finder.resolve();
+    const member = await this.#open(identity.name, identity.clusterId);
+    return this.#manage(member, { storeId, hasClaimed: false });
+  }
+
+  async #openConfigured(): Promise<Seat> {
+    await this.#finder.dropGuest();
+    await this.#init.directory!.discard(undefined);
+    await this.#init.directory!.mark({});
+    const member = await this.#open(this.#finder.names[0], undefined);
+    return this.#manage(member, { storeId: undefined, hasClaimed: false });
+  }
+
+  /** The member opens first, so that a failure to listen leaves the record as it is. */
+  async #claim(
+    { name, clusterId }: Identity,
+    claim: Claim,
+    before: ClusterRecord | undefined,
+  ): Promise<Seat | undefined> {
+    const { storeId } = claim;
+    await this.#finder.dropGuest();
+    const member = await this.#open(name, clusterId);
+    try {
+      const own = { id: member.id, name, address: member.advertise };
+      if (await claimEpoch(this.#claimHost, claim, [own])) {
+        await this.#init.directory!.mark({ storeId });
+        const { epoch } = this.#init.records!.latest!;
+        member.logger.info({ epoch }, 'started an epoch of the store');
+        const claimed = before?.state === 'sealed' ? before : undefined;
+        return this.#manage(member, { storeId, hasClaimed: true, claimed });
+      }
+    } catch (error) {
+      await member.close();
+      throw error;
+    }
+    await member.close();
+    return this.#attempt();
+  }
+
+  /**
+   * @param clusterId undefined to bootstrap or join as `peers` and `join` say
+   * @param joining ends an attempt to join
+   */
+  async #open(
+    name: string,
+    clusterId: number | undefined,
+    joining?: CancelSignal,
+  ): Promise<Member> {
+    const { ports, options, settings, access, tuning, stop, logger } = this.#init;
+    const { cluster: _, ...plain } = options;
+    const finder = this.#finder;
+    const opening = new AbortController();
+    const unlisten = whenFired([stop, joining], () => opening.abort());
+    // The record may list hosts that are gone, and each would cost a joiner a timeout.
+    const endpoints = () => (joining?.aborted === false ? finder.reported : finder.endpoints);
+    const addresses = () => endpoints().map(({ address }) => address);
+    const where = listening(options, settings, ports.streams, finder.endpoints);
+    try {
+      const member = await openMemberOn(
+        ports,
+        { ...plain, ...access, ...where, name, logger, signal: opening.signal },
+        { ...tuning, isManaged: true, ...(clusterId && { seeds: { clusterId, addresses } }) },
+      );
+      await member.joined.catch(async (error: unknown) => {
+        await member.closed;
+        throw error;
+      });
+      if (!opening.signal.aborted) return member;
+      throw await member.closed;
+    } catch (cause) {
+      if (!opening.signal.aborted) throw cause;
+      const text = 'the cluster did not let this replica join in time';
+      throw new QuorateError('timeout', text, { cause });
+    } finally {
+      unlisten();
+    }
+  }
+
+  #manage(member: Member, origin: Pick<ManagerInit, 'storeId' | 'hasClaimed' | 'claimed'>): Seat {
+    const { ports, settings, records, onGuest } = this.#init;
+    const directory = this.#init.directory!;
+    const mustStay = onGuest === undefined;
+    const manager = new Manager({
+      ports,
+      member,
+      settings,
+      directory,
+      records,
+      mustStay,
+      ...origin,
+    });
+    this.#notices.reset();
+    this.#clusterId = member.engine.clusterId;
+    // While it catches up, the application may still be using the guest.
+    member.onMembership(() =>
+      this.#finder.guest?.use(member.engine.cluster.members.filter(({ id }) => id !== member.id)),
+    );
+    const stopped = new CancelController();
+    manager.onStop(() => stopped.fire(undefined));
+    void this.#keepResolving(stopped);
+    member.addCleanup(async () => {
+      if (member.wasRemoved) await directory.mark({ storeId: manager.storeId, isObsolete: true });
+    });
+    return { member, manager };
+  }
+
+  /** Members find each other through DNS after all their addresses have changed. */
+  async #keepResolving(stopped: CancelSignal): Promise<void> {
+    while (this.#init.settings.dns !== undefined && !stopped.aborted) {
+      await this.#finder.resolve();
+      await sleep(this.#init.ports.clock, 2 * applyEveryMs, [stopped]);
+    }
+  }
+
+  #wait(reason: string): undefined {
+    this.#notices.waiting(reason);
+    return undefined;
+  }
+
+  get #claimHost(): ClaimHost {
+    const { ports, directory, records, settings, stop } = this.#init;
+    return { ports, directory: directory!, records: records!, keys: settings.keys, stop };
+  }
+}
+
+function noVerdict(reason: string): string {
+  return `a cluster exists, but has no quorum (${reason}). Start its other members, on their volumes`;
+}
+
+/** Errors that another attempt can get past. */
+function isTransient(error: unknown): boolean {
+  if (!(error instanceof QuorateError)) return false;
+  const isRace = ['name-taken', 'removed-member'].includes(error.code);
+  return isRace || (error.retryable && !/^(disk|directory|address)-/.test(error.code));
+}

@@ -1,0 +1,95 @@
+/**
+ * Ends a cluster without loss, so that it can start again from the bucket. The order matters:
+ * 1. The only voter stops appending, and applies what it has. Nothing more can be acknowledged.
+ * 2. It uploads the tail, and marks its directory, so that a restart must claim a new epoch.
+ * 3. It stops serving, reads included.
+ * 4. It seals the record. From then on, another replica may restore the backup.
+ */
+import type { CancelSignal } from '../base/cancel-signal.ts';
+import type { Member } from '../member/member.ts';
+import type { Ports } from '../ports/ports.ts';
+import type { ReplicaDirectory } from './directory.ts';
+import { messageOf } from './notices.ts';
+import { sleep, withTimeout } from './pacer.ts';
+import type { ClusterRecord, RecordStore, Seal } from './record.ts';
+import { isRunning } from './takeover.ts';
+
+export interface SealInit {
+  readonly ports: Ports;
+  readonly member: Member;
+  readonly records: RecordStore;
+  readonly record: ClusterRecord;
+  readonly directory: ReplicaDirectory;
+  readonly deadlineMs: number;
+  /** Fires if the member stops. */
+  readonly stop: CancelSignal;
+}
+
+const retryMs = 100;
+
+/**
+ * Performs the first two steps, and leaves the last to the member's cleanup. Never rejects.
+ * @param upload completes the backup, and resolves to what the record should say about it
+ */
+export async function prepareSeal(
+  init: SealInit,
+  upload: (signal: CancelSignal) => Promise<Seal | undefined>,
+): Promise<void> {
+  const { ports, member, directory, record, deadlineMs, stop } = init;
+  const timeoutMs = deadlineMs - member.nowMs();
+  try {
+    const sealed = await withTimeout(ports.clock, { timeoutMs, parent: stop }, async (signal) => {
+      await freeze(init, signal);
+      return upload(signal);
+    });
+    const { storeId, epoch, archive } = record;
+    await directory.mark({ storeId, claimsAfter: epoch, archive });
+    member.addCleanup(() => seal(init, sealed).catch((error) => reportUnsealed(member, error)));
+  } catch (error) {
+    reportUnsealed(member, error);
+  }
+}
+
+async function freeze({ ports, member }: SealInit, signal: CancelSignal): Promise<void> {
+  const replicas = [...member.engine.replicas()];
+  for (const replica of replicas) replica.isFrozen = true;
+  while (replicas.some(({ appliedIndex, raft }) => appliedIndex < raft.core.log.lastIndex())) {
+    await sleep(ports.clock, 1, [signal]);
+    if (signal.aborted) throw signal.reason;
+  }
+  if (!replicas.every(({ raft }) => raft.core.isOnlyVoter))
+    throw new Error('another member has become a voter');
+}
+
+async function seal(init: SealInit, sealed: Seal | undefined): Promise<void> {
+  const { ports, member, records, record: own, deadlineMs } = init;
+  const change = (record: ClusterRecord | undefined): ClusterRecord | undefined => {
+    if (!isRunning(record, own.clusterId) || record.epoch !== own.epoch) return undefined;
+    return record.archive === own.archive
+      ? { ...record, state: 'sealed', sealed, members: [], pair: undefined }
+      : undefined;
+  };
+  const timeoutMs = deadlineMs - member.nowMs();
+  const record = await withTimeout(ports.clock, { timeoutMs }, async (signal) => {
+    for (;;) {
+      try {
+        return await records.update(change, signal);
+      } catch (error) {
+        await sleep(ports.clock, retryMs, [signal]);
+        if (signal.aborted) throw error;
+      }
+    }
+  });
+  // After a lost response, the next replica may have claimed the sealed record already.
+  const isSealed =
+    record?.storeId === own.storeId &&
+    record.restores === own.restores &&
+    (record.state === 'sealed' || record.epoch > own.epoch);
+  if (!isSealed) throw new Error('the record was changed by someone else');
+  member.logger.info({ epoch: own.epoch }, 'sealed the backup; the next replica will restore it');
+}
+
+export function reportUnsealed(member: Member, error: unknown): void {
+  const text = `could not seal the backup: ${messageOf(error)}. The newest writes may be only in ${member.dataDir}: keep that directory, and start the next replica with it`;
+  member.logger.error({ err: error }, text);
+}

@@ -1,0 +1,108 @@
+/**
+ * The web console of a connected or in-memory store, or of a replica that is a client. It shows keys,
+ * queues, scheduled jobs and the replicas' roles, with the permissions of that store. Members,
+ * leases and users are managed on a member's console.
+ */
+import { QuorateError } from '../base/errors.ts';
+import { version } from '../base/version.ts';
+import { rangeRequest } from '../mvcc/make-request.ts';
+import type { KeyValue } from '../mvcc/request.ts';
+import type { Core } from '../store/runtime/core.ts';
+import type { DataContext } from './call.ts';
+import { answerJson } from './exchange.ts';
+import { jobCalls } from './job-calls.ts';
+import { keyCalls } from './key-calls.ts';
+import type { Leases, Session } from './protocol.ts';
+import { queueCalls } from './queue-calls.ts';
+import { RolesPoller } from './roles-poller.ts';
+import { type ApiCall, ConsoleServer, checkWrite, type ServerOptions } from './server.ts';
+import { Viewers } from './viewers.ts';
+import { watchBackend } from './watching.ts';
+
+const calls = new Map(Object.entries({ ...keyCalls, ...jobCalls, ...queueCalls }));
+const noLeases: Leases = { items: [], total: 0, locks: [] };
+const rolesTimeoutMs = 2_000;
+
+export class ClientConsole extends ConsoleServer {
+  readonly #core: Core;
+  readonly #viewers: Viewers;
+
+  constructor(core: Core, options: ServerOptions) {
+    super(options);
+    this.#core = core;
+    const { clock } = options;
+    const { backend, closed: signal } = core.client;
+    const fetchRoles = async () => backend.clusterStatus?.({ signal, timeoutMs: rolesTimeoutMs });
+    const roles = new RolesPoller(clock, fetchRoles, false);
+    this.#viewers = new Viewers(clock, {
+      watch: (ranges) => watchBackend(core.client.backend, ranges),
+      async update() {
+        if (core.client.closed.aborted) throw new QuorateError('closing', 'the store is closed');
+        // This ends the stream, and the viewer reconnects to the member's console.
+        if ((backend.served ?? backend.consoleHost) !== undefined)
+          throw new QuorateError('connection-lost', 'this replica has become a member');
+        const managed = await roles.current();
+        const atMs = Math.floor(clock.wallMs());
+        return { atMs, self: 0, members: [], reports: [], alarms: [], ...managed };
+      },
+    });
+  }
+
+  close(): void {
+    this.#viewers.close();
+  }
+
+  protected async call({ request, name, fields, rights }: ApiCall): Promise<void> {
+    const { exchange } = request;
+    const core = this.#core;
+    switch (name) {
+      case 'session':
+        return answerJson(exchange, 200, {
+          ...{ cluster: '', member: core.instance, version, rights, accessControl: false },
+          ...{ hasMember: false, hasStore: true, hasMachines: false },
+        } satisfies Session);
+      case 'leases':
+        return answerJson(exchange, 200, noLeases);
+      case 'live':
+        return this.#viewers.serve(request, fields, async () => {
+          await this.reauthorize(exchange);
+          return {};
+        });
+    }
+    const call = calls.get(name);
+    if (call === undefined) {
+      const text = `the console of a store without a local member has no call "${name}"`;
+      throw new QuorateError('unknown-command', text);
+    }
+    if (call.needs === 'write') checkWrite(rights);
+    const context: DataContext = { kv: keysOf(core), options: {}, withCore: (run) => run(core) };
+    answerJson(exchange, 200, await call.run(fields, context));
+  }
+}
+
+function keysOf({ client }: Core): DataContext['kv'] {
+  return {
+    range: (request) => client.range(request),
+    // Not retried: after a lost response, a repeated edit would conflict with itself.
+    txn: (request) =>
+      client.backend.transact(request, { signal: client.closed, timeoutMs: client.timeoutMs }),
+    /** Reads one version after another, back to the key's creation. A client cannot see further. */
+    async keyHistory({ key, before = 0, changesMax }) {
+      const changes: { deleted: boolean; kv: KeyValue }[] = [];
+      let revision = Math.max(0, before - 1);
+      while (changes.length < changesMax) {
+        let kv: KeyValue | undefined;
+        try {
+          [kv] = (await client.range(rangeRequest(key, { revision }))).kvs;
+        } catch (error) {
+          if (!(error instanceof QuorateError && error.code === 'compacted')) throw error;
+          return { changes, more: false, compacted: true };
+        }
+        if (kv !== undefined) changes.push({ deleted: false, kv });
+        if (kv === undefined || kv.version === 1) return { changes, more: false, compacted: false };
+        revision = kv.modRevision - 1;
+      }
+      return { changes, more: true, compacted: false };
+    },
+  };
+}

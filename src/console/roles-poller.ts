@@ -1,0 +1,52 @@
+/** Fetches the roles of a self-managing cluster for updates, which must not wait for a leader. */
+import type { ManagedStatus } from '../member/cluster/manager.ts';
+import type { Clock } from '../ports/clock.ts';
+import { type Update, updateEveryMs } from './protocol.ts';
+
+/** How long an update waits for the roles. */
+const waitMs = 500;
+/** Older roles are not shown, because a wrong fault tolerance is worse than none. */
+const freshMs = 3_000;
+
+export class RolesPoller {
+  readonly #clock: Clock;
+  readonly #fetch: () => Promise<ManagedStatus | undefined>;
+  #isManaged: boolean;
+  #latest: { readonly status: ManagedStatus; readonly atMs: number } | undefined;
+  #askedMs = Number.NEGATIVE_INFINITY;
+  #isInFlight = false;
+  #waited: Promise<void> = Promise.resolve();
+
+  /** @param isManaged whether the cluster is already known to manage its own membership */
+  constructor(clock: Clock, fetch: () => Promise<ManagedStatus | undefined>, isManaged: boolean) {
+    this.#clock = clock;
+    this.#fetch = fetch;
+    this.#isManaged = isManaged;
+  }
+
+  /** Viewers share one request. Never rejects. */
+  async current(): Promise<Pick<Update, 'managed'>> {
+    const clock = this.#clock;
+    if (!this.#isInFlight && clock.monotonicMs() - this.#askedMs >= updateEveryMs / 2) {
+      this.#waited = new Promise((resolve) => {
+        const cancel = clock.after(waitMs, resolve);
+        void this.#refresh().then(cancel).then(resolve);
+      });
+    }
+    await this.#waited;
+    const latest = this.#latest;
+    if (latest !== undefined && clock.monotonicMs() - latest.atMs < freshMs)
+      return { managed: latest.status };
+    return this.#isManaged ? { managed: 'unknown' } : {};
+  }
+
+  async #refresh(): Promise<void> {
+    this.#isInFlight = true;
+    this.#askedMs = this.#clock.monotonicMs();
+    // A failure is reported to the viewer, as `unknown`.
+    const status = await this.#fetch().catch(() => undefined);
+    this.#latest = status && { status, atMs: this.#clock.monotonicMs() };
+    this.#isManaged ||= status !== undefined;
+    this.#isInFlight = false;
+  }
+}

@@ -1,0 +1,159 @@
+/** Serves the web console's files and API under any path that ends in a slash, to authorized requests. */
+import { type ErrorCode, QuorateError } from '../base/errors.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { PageFile, ReadConsolePage } from '../ports/console-page.ts';
+import type { HttpExchange } from '../ports/http.ts';
+import { answerJson, answerText, PageRequest } from './exchange.ts';
+import { Fields } from './fields.ts';
+import { type HostNames, refusalOf } from './guards.ts';
+import type { Failure, Rights } from './protocol.ts';
+
+export interface ServerOptions {
+  readonly clock: Clock;
+  readonly readPage: ReadConsolePage;
+  /** Allowed host names besides localhost and IP addresses; `*` allows all. */
+  readonly hostNames: HostNames;
+  /** Returns a request's access level. The store's own permissions apply in addition. */
+  readonly authorize: (exchange: HttpExchange) => Rights | Promise<Rights>;
+}
+
+/** A request to `api/NAME` that has at least read access. */
+export interface ApiCall {
+  readonly request: PageRequest;
+  readonly name: string;
+  readonly fields: Fields;
+  readonly rights: Rights;
+}
+
+/** The Content Security Policy: only same-origin scripts, styles, images and requests. */
+const pagePolicy = [
+  "default-src 'none'",
+  "script-src 'self'",
+  "style-src 'self'",
+  "img-src 'self'",
+  "connect-src 'self'",
+  "base-uri 'none'",
+  "form-action 'none'",
+  "frame-ancestors 'none'",
+  "require-trusted-types-for 'script'",
+  "trusted-types 'none'",
+].join('; ');
+
+/** Maps paths to HTML files: the console, and the lab, which is a single file. */
+const pages: ReadonlyMap<string, string> = new Map([
+  ['', 'index.html'],
+  ['lab', 'lab.html'],
+]);
+
+export abstract class ConsoleServer {
+  readonly #options: ServerOptions;
+
+  constructor(options: ServerOptions) {
+    this.#options = options;
+  }
+
+  /** Responds to a call, or throws the error to respond with. */
+  protected abstract call(call: ApiCall): Promise<void>;
+
+  /** Handles one HTTP request. Never throws. */
+  handle(exchange: HttpExchange): void {
+    const request = new PageRequest(exchange);
+    this.#answer(request).catch((error: unknown) => refuse(request, error));
+  }
+
+  async #answer(request: PageRequest): Promise<void> {
+    const { exchange } = request;
+    const refusal = refusalOf(exchange.request, this.#options.hostNames);
+    if (refusal !== undefined) return answerPlain(exchange, 403, refusal);
+    const rights = await this.#options.authorize(exchange);
+    if (rights !== 'read' && rights !== 'write') {
+      return answerPlain(exchange, 403, 'you do not have access to this console');
+    }
+    const { method, path: target } = exchange.request;
+    const path = target.replace(/\?.*$/s, '');
+    const call = /\/api\/([a-z-]+)$/.exec(path)?.[1];
+    if (call !== undefined && method === 'POST') return this.#readCall(request, call, rights);
+    if (method !== 'GET' && method !== 'HEAD') return answerPlain(exchange, 405, 'use GET');
+    return this.#page(exchange, path);
+  }
+
+  async #page(exchange: HttpExchange, path: string): Promise<void> {
+    const asked = path.slice(path.lastIndexOf('/') + 1);
+    const name = pages.get(asked) ?? asked;
+    const files = await this.#options.readPage();
+    const file = files.get(name);
+    if (file === undefined && !name.includes('.')) {
+      // Assets use relative URLs, so the console's URL must end in a slash.
+      const headers = { location: `${name}/` };
+      return answerText(exchange, 307, { text: '', type: 'text/plain', headers });
+    }
+    if (file === undefined) return answerPlain(exchange, 404, '404 page not found');
+    const headers = name.endsWith('.html')
+      ? { 'content-security-policy': policyOf(file), 'cross-origin-opener-policy': 'same-origin' }
+      : // Asset names contain a content hash.
+        { 'cache-control': 'private, max-age=31536000, immutable' };
+    answerText(exchange, 200, { ...file, headers });
+  }
+
+  async #readCall(request: PageRequest, name: string, granted: Rights): Promise<void> {
+    const { exchange } = request;
+    // The client decides how long its body takes, and may lose its rights meanwhile.
+    const isComplete = request.hasBody;
+    const fields = Fields.read(await request.body);
+    const rights = isComplete ? granted : await this.reauthorize(exchange);
+    return this.call({ request, name, fields, rights });
+  }
+
+  /** @throws QuorateError `access-denied` if the request has lost its rights since it began */
+  protected async reauthorize(exchange: HttpExchange): Promise<Rights> {
+    const rights = await this.#options.authorize(exchange);
+    if (rights === 'read' || rights === 'write') return rights;
+    throw new QuorateError('access-denied', 'access to this console was revoked');
+  }
+}
+
+/** Checks the console's access level only. The store checks the user's permissions. */
+export function checkWrite(rights: Rights): void {
+  if (rights === 'write') return;
+  throw new QuorateError('access-denied', 'this console is read-only');
+}
+
+/** A page with an inline script declares its own, stricter policy in a meta tag. */
+function policyOf({ text }: PageFile): string {
+  const own = /http-equiv="Content-Security-Policy" content="([^"]*)"/.exec(text)?.[1];
+  return own === undefined ? pagePolicy : `${own}; frame-ancestors 'none'`;
+}
+
+function answerPlain(exchange: HttpExchange, status: number, text: string): void {
+  answerText(exchange, status, { text: `${text}\n`, type: 'text/plain; charset=utf-8' });
+}
+
+/** HTTP statuses that the web console or a proxy acts on. */
+const statuses: Partial<Readonly<Record<ErrorCode, number>>> = {
+  'invalid-auth-token': 401,
+  'user-name-empty': 401,
+  'auth-revision-old': 401,
+  'authentication-failed': 403,
+  'access-denied': 403,
+  'too-many-requests': 429,
+  'too-many-attempts': 429,
+  'request-too-large': 413,
+  'unknown-command': 404,
+  'no-leader': 503,
+  'server-stopped': 503,
+  closing: 503,
+};
+
+function refuse({ exchange, signal, streaming }: PageRequest, error: unknown): void {
+  if (signal.aborted) return;
+  // The status has been sent. Reset the stream so that a partial response does not look complete.
+  if (streaming) return exchange.reset('internal');
+  const isCoded = error instanceof QuorateError;
+  const code = isCoded ? error.code : 'member-failed';
+  const failure: Failure = {
+    code,
+    message: error instanceof Error ? error.message : String(error),
+  };
+  const status = isCoded ? (statuses[error.code] ?? (error.retryable ? 503 : 400)) : 500;
+  answerJson(exchange, status, failure);
+}

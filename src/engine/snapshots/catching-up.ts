@@ -1,0 +1,41 @@
+/** Tracks the members that were sent a snapshot, until they have caught up from the log. */
+import type { MemberId } from '../../raft/entry.ts';
+import type { Context } from '../context.ts';
+import type { Replica } from '../group/replica.ts';
+import type { GroupId } from '../ids.ts';
+
+export class CatchingUp {
+  readonly #context: Context;
+  /** The index of each member's snapshot. */
+  readonly #sent = new WeakMap<Replica, Map<MemberId, number>>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  sent(group: GroupId, member: MemberId, index: number): void {
+    const replica = this.#context.replicas.get(group);
+    if (replica === undefined) return;
+    this.#sent.set(replica, (this.#sent.get(replica) ?? new Map()).set(member, index));
+  }
+
+  /**
+   * The lowest index that these members have, or infinity. Forgets those that have acknowledged
+   * `upTo`, are disconnected, or no longer follow this member.
+   */
+  neededFrom(group: GroupId, upTo: number): number {
+    const { replicas, peers } = this.#context;
+    const replica = replicas.get(group);
+    const sent = replica && this.#sent.get(replica);
+    let needed = Number.POSITIVE_INFINITY;
+    if (replica === undefined || sent === undefined) return needed;
+    for (const [member, index] of sent) {
+      const progress = replica.role === 'leader' ? replica.raft.core.progressOf(member) : undefined;
+      const isOver =
+        progress === undefined || progress.match >= Math.max(index, upTo) || !peers.isUp(member);
+      if (isOver) sent.delete(member);
+      else needed = Math.min(needed, Math.max(index, progress.match));
+    }
+    return needed;
+  }
+}

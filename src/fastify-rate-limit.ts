@@ -1,0 +1,101 @@
+/** `quorate/fastify-rate-limit`: a store for `@fastify/rate-limit` that all instances of a service share. */
+import { checkOptions } from './base/known-options.ts';
+import { NodeCrypto } from './platform/crypto/node-crypto.ts';
+import type { HitCount } from './primitives/hit-count.ts';
+import { HitCounts, type Penalty } from './store/adapters/hit-counts.ts';
+import type { Store } from './store/store.ts';
+
+/** Options of {@link rateLimitStore}. */
+export interface FastifyStoreOptions {
+  /** The key prefix, which separates this registration of the plugin from others. Default `fastify/`. */
+  readonly prefix?: string;
+  /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
+  readonly timeoutMs?: number;
+}
+
+/** Receives a client's hit count, and the milliseconds until it resets. */
+export type HitsCallback = (error: Error | null, result?: { current: number; ttl: number }) => void;
+
+/** The methods that `@fastify/rate-limit` calls. */
+export interface FastifyStore {
+  incr(key: string, callback: HitsCallback, timeWindow: number, max: number): void;
+  read(key: string, callback: HitsCallback): void;
+  decr(key: string, callback: HitsCallback): void;
+  child(routeOptions: object): FastifyStore;
+}
+
+/** The options that the plugin passes for itself, a route or a limiter. */
+interface LimiterOptions {
+  readonly continueExceeding?: boolean;
+  readonly exponentialBackoff?: boolean;
+  readonly max?: unknown;
+  readonly timeWindow?: unknown;
+  readonly routeInfo?: { readonly method?: string | readonly string[]; readonly url?: string };
+}
+
+/**
+ * Creates the class to pass as the `store` option of `@fastify/rate-limit` 10 and later. Each route
+ * with its own limit has its own counts.
+ *
+ * @param store the backing store, which the caller must close
+ *
+ * @example
+ * ```ts
+ * import { rateLimitStore } from 'quorate/fastify-rate-limit';
+ * import { memoryStore } from 'quorate/store';
+ *
+ * const options = { max: 100, timeWindow: 60_000, store: rateLimitStore(memoryStore()) };
+ * ```
+ */
+export function rateLimitStore(
+  store: Store,
+  options: FastifyStoreOptions = {},
+): new (
+  pluginOptions: object,
+) => FastifyStore {
+  checkOptions(options, { prefix: true, timeoutMs: true }, store?.core?.isStrict);
+  const counts = new HitCounts(store, options.prefix ?? 'fastify/', options, new NodeCrypto());
+  return class Limiter implements FastifyStore {
+    readonly #scope: string;
+    readonly #penalizes: Penalty['on'] | undefined;
+
+    constructor(limiter: LimiterOptions) {
+      this.#scope = scopeOf(limiter);
+      if (limiter.continueExceeding) this.#penalizes = 'each';
+      else if (limiter.exponentialBackoff) this.#penalizes = 'doubling';
+    }
+
+    incr(key: string, callback: HitsCallback, windowMs: number, points: number): void {
+      const on = this.#penalizes;
+      // The plugin passes on whatever a `max` function returns, such as text.
+      const penalty = on && { points: Number(points), blockMs: windowMs, on };
+      settle(counts.run('add', this.#scope + key, { windowMs, penalty }), callback);
+    }
+
+    read(key: string, callback: HitsCallback): void {
+      settle(counts.run('read', this.#scope + key), callback);
+    }
+
+    decr(key: string, callback: HitsCallback): void {
+      settle(counts.run('refund', this.#scope + key), callback);
+    }
+
+    child(routeOptions: object): FastifyStore {
+      return new Limiter(routeOptions);
+    }
+  };
+}
+
+/** Names a limiter the same way on every instance. One without a route is named by its limit. */
+function scopeOf({ routeInfo, max, timeWindow }: LimiterOptions): string {
+  if (routeInfo === undefined) return '* ';
+  if (routeInfo.url !== undefined) return `${routeInfo.method}${routeInfo.url} `;
+  return `${[max, timeWindow].map((value) => (typeof value === 'number' ? value : '?')).join('/')} `;
+}
+
+function settle(counted: Promise<HitCount | null>, callback: HitsCallback): void {
+  counted.then(
+    (count) => callback(null, { current: count?.[0] ?? 0, ttl: count?.[1] ?? 0 }),
+    (error: Error) => callback(error),
+  );
+}

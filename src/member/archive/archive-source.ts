@@ -1,0 +1,125 @@
+/**
+ * Presents a snapshot and the log after it as one backup stream. A group with later entries has the
+ * form of a stopped member's backup: a state, and entries that the restored member applies.
+ */
+import { ByteWriter } from '../../base/binary.ts';
+import { hexOf } from '../../base/hex.ts';
+import { encodeJson } from '../../base/json-bytes.ts';
+import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
+import { BackupWriter } from '../../engine/backup/backup-writer.ts';
+import { gatherBytes, writeEntry } from '../../engine/backup/contents.ts';
+import { isBeginning } from '../../engine/group/origin.ts';
+import {
+  type BackupSource,
+  backupPieces,
+  type RestoredPiece,
+  summaries,
+} from '../backup/backup-source.ts';
+import { partKey } from './archive.ts';
+import { type SnapshotGroup, tracksOf } from './manifest.ts';
+import { type Objects, prefetched } from './objects.ts';
+import type { GroupEnd, RestorePlan } from './restore-plan.ts';
+
+export function archiveSource(objects: Objects, plan: RestorePlan): BackupSource {
+  const { snapshot, ends, sequence } = plan;
+  const groups = snapshot.groups.map(({ head }, at) => extendedHead(head, ends[at]!));
+  // The restored cluster's id derives from this. Every cluster that continues the archive adds a
+  // segment, so the id of a former cluster never returns.
+  const identity = encodeJson([snapshot.key, snapshot.sha256, sequence, ends]);
+  const sha256 = hexOf(objects.archive.ports.crypto.sha256(identity));
+  const pieces = () => extendedPieces(objects, plan, groups);
+  const source = { read: () => encoded(objects, pieces()) };
+  summaries.set(source, { groups, sha256, pieces });
+  return source;
+}
+
+/** Whether it is a running machine's empty state, which a restore would move to a later index. */
+function isInitial(head: BackupGroupHead): boolean {
+  return head.source === 'machine' && isBeginning(head);
+}
+
+function extendedHead(head: BackupGroupHead, { index, term }: GroupEnd): BackupGroupHead {
+  if (index === head.index && !isInitial(head)) return head;
+  const { hash: _, ...kept } = head;
+  const base = head.base ?? { index: head.index, term: head.term };
+  return { ...kept, source: 'directory', base, index, term, commit: index };
+}
+
+async function* encoded(
+  { archive }: Objects,
+  pieces: AsyncIterable<RestoredPiece>,
+): AsyncGenerator<Uint8Array, void> {
+  const writer = new BackupWriter(archive.ports.crypto.createSha256());
+  for await (const piece of pieces) {
+    if (piece.kind === 'backup') yield writer.begin(piece.head);
+    else if (piece.kind === 'group') yield writer.group(piece.head);
+    else if (piece.kind === 'group-end') yield writer.groupEnd();
+    else if (piece.kind !== 'end') yield* writer.content(piece.kind, piece.content);
+  }
+  yield writer.end();
+}
+
+async function* extendedPieces(
+  objects: Objects,
+  plan: RestorePlan,
+  heads: readonly BackupGroupHead[],
+): AsyncGenerator<RestoredPiece, void> {
+  const { snapshot, ends } = plan;
+  const parts = { read: () => snapshotBytes(objects, plan) };
+  const mismatch = () => objects.damaged(snapshot.key, 'does not match its parts');
+  let at = -1;
+  let areEntriesDue = false;
+  for await (const piece of backupPieces(parts, objects.archive.ports.crypto.createSha256())) {
+    if (areEntriesDue && (piece.kind === 'pairs' || piece.kind === 'group-end')) {
+      areEntriesDue = false;
+      for await (const content of laterEntries(objects, plan, snapshot.groups[at]!, ends[at]!))
+        yield { kind: 'entries', content };
+    }
+    if (piece.kind === 'group') {
+      const head = heads[++at];
+      if (head?.name !== piece.head.name) throw mismatch();
+      areEntriesDue = head.index > piece.head.index;
+      yield { kind: 'group', head };
+    } else if (piece.kind === 'end') {
+      if (piece.end.sha256 !== snapshot.sha256) throw mismatch();
+    } else if (piece.kind === 'engine' || piece.kind === 'chunk') {
+      if (!isInitial(snapshot.groups[at]!.head)) yield piece;
+    } else yield piece;
+  }
+}
+
+async function* snapshotBytes(
+  parent: Objects,
+  { snapshot }: RestorePlan,
+): AsyncGenerator<Uint8Array, void> {
+  const keys = Array.from({ length: snapshot.parts }, (_, part) => partKey(snapshot.upload, part));
+  const parts = prefetched(parent, keys, (objects, key) =>
+    objects.read(key, ({ content }) => ({ content, sizeBytes: content.length })),
+  );
+  for await (const { content } of parts) yield content;
+}
+
+/** Yields a group's encoded entries in large batches, because a restore syncs after each. */
+async function* laterEntries(
+  objects: Objects,
+  { log, snapshot }: RestorePlan,
+  group: SnapshotGroup,
+  end: GroupEnd,
+): AsyncGenerator<Uint8Array, void> {
+  const { name } = group.head;
+  let { index } = group.head;
+  let batch = new ByteWriter(gatherBytes);
+  for await (const segment of log.segments(name)) {
+    if (tracksOf({ groups: [group] }, segment)[0] === undefined) continue;
+    for (const entry of log.entries(segment, name, index)) {
+      writeEntry(batch, entry);
+      index = entry.index;
+      if (index < end.index && batch.length < gatherBytes) continue;
+      yield batch.finish();
+      if (index === end.index) return;
+      batch = new ByteWriter(gatherBytes);
+    }
+  }
+  const what = `is followed by a log of group ${name} that ends at entry ${index} instead of ${end.index}`;
+  throw objects.damaged(snapshot.key, what);
+}

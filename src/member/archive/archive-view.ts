@@ -1,0 +1,39 @@
+/** What an uploader knows about the archive: its head and its newest snapshot. */
+import { QuorateError } from '../../base/errors.ts';
+import type { Logger } from '../../ports/logger.ts';
+import { segmentKey, snapshotName } from './archive.ts';
+import { findLogEnd, listSnapshots } from './listing.ts';
+import { readManifest, type Snapshot } from './manifest.ts';
+import { currentKeyId } from './object-format.ts';
+import type { Objects } from './objects.ts';
+import { emptyHead, readSegment, type SegmentHead } from './segment.ts';
+
+export interface ArchiveView {
+  head: SegmentHead;
+  /** Undefined if there is none, or if it or the log after it is damaged. */
+  snapshot: Snapshot | undefined;
+  /** The key of the newest manifest, even if it is damaged, or an empty string. */
+  newestKey: string;
+  /** Whether a restore needs a key other than the one that encrypts now. */
+  needsOldKey: boolean;
+}
+
+/** Damage is logged and makes the uploader start again with a snapshot. Other errors are thrown. */
+export async function readView(objects: Objects, logger: Logger): Promise<ArchiveView> {
+  const report = (err: unknown): undefined => {
+    if (!(err instanceof QuorateError) || err.code !== 'backup-damaged') throw err;
+    logger.error({ err }, 'the backup in the bucket is damaged; uploading a new snapshot');
+  };
+  const listed = (await listSnapshots(objects)).at(-1);
+  const { last, gap } = await findLogEnd(objects, listed);
+  const segment = last === 0 ? undefined : await readSegment(objects, last).catch(report);
+  // The entries are not kept.
+  const { runs: _, ...head } = segment ?? { ...emptyHead, sequence: last, runs: [] };
+  const name = head.snapshot > (listed?.key ?? '') ? snapshotName(head.snapshot) : listed;
+  let snapshot = name && (await readManifest(objects, name).catch(report));
+  if (snapshot !== undefined && gap !== undefined && gap >= snapshot.from)
+    snapshot = report(objects.damaged(segmentKey(gap), 'is missing'));
+  const keyId = await currentKeyId(objects.archive);
+  const needsOldKey = [snapshot, segment].some((each) => (each?.keyId ?? keyId) !== keyId);
+  return { head, snapshot, newestKey: name?.key ?? '', needsOldKey };
+}

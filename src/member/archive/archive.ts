@@ -1,0 +1,90 @@
+/**
+ * A continuous backup in a bucket. All objects are immutable and live under `archive/<id>/`:
+ *
+ *     log/<sequence>             a segment: every group's position, and the entries that lead to it
+ *     parts/<upload>/<number>    4 MiB of a snapshot, which is an ordinary backup stream
+ *     snapshots/<upload>-<time>  the snapshot's manifest, written last; the time is its capture
+ *
+ *     <upload> = <first segment to read after the snapshot>-<start time>-<random>
+ *
+ * Numbers have a fixed width, so keys sort by age, and a prefix lists a thousand segments at a time.
+ * object-format.ts has the envelope of every object, and segment.ts and manifest.ts the contents.
+ *
+ * Segments form one chain. Each is created conditionally by an uploader that has seen its
+ * predecessor, so overlapping uploaders and late writes cannot fork it. The newest segment is the
+ * head.
+ *
+ * A track is a gapless range of one group's log, identified by the group's name and the segment in
+ * which it began. A group gets a new track if its log does not continue the old one. A snapshot names
+ * the track of each group, and a restore applies the entries of exactly those tracks. The log is
+ * therefore uploaded while a snapshot is, and an unfinished snapshot affects no restore.
+ */
+import type { Bucket } from '../../ports/bucket.ts';
+import type { Ports } from '../../ports/ports.ts';
+
+/** Where an archive is, and how to read it. */
+export interface Archive {
+  readonly bucket: Bucket;
+  /** Objects live under `archive/<id>/`. ASCII letters, digits, `-`, `_` and `.`. */
+  readonly id: string;
+  /** Encryption keys. The first encrypts and any decrypts. Empty for no encryption. */
+  readonly keys: readonly string[];
+  readonly ports: Pick<Ports, 'clock' | 'crypto' | 'random'>;
+}
+
+/** A group and the last log index that the archive can restore. */
+export interface ArchivedGroup {
+  readonly name: string;
+  readonly index: number;
+}
+
+export const logPrefix = 'log/';
+export const partsPrefix = 'parts/';
+export const snapshotsPrefix = 'snapshots/';
+
+const sequenceDigits = 12;
+const timeDigits = 15;
+/** The trailing digits that vary within one listing of segments. */
+export const blockDigits = 3;
+
+function padded(value: number, digits: number): string {
+  return String(Math.max(0, Math.floor(value))).padStart(digits, '0');
+}
+
+export function segmentKey(sequence: number): string {
+  return logPrefix + padded(sequence, sequenceDigits);
+}
+
+export function uploadName(from: number, startMs: number, random: string): string {
+  return `${padded(from, sequenceDigits)}-${padded(startMs, timeDigits)}-${random}`;
+}
+
+export function partKey(upload: string, part: number): string {
+  return `${partsPrefix}${upload}/${padded(part, 6)}`;
+}
+
+export function manifestKey(upload: string, timeMs: number): string {
+  return `${snapshotsPrefix}${upload}-${padded(timeMs, timeDigits)}`;
+}
+
+/** What a manifest's key says about its snapshot. */
+export interface SnapshotName {
+  readonly key: string;
+  readonly upload: string;
+  /** The first segment that can hold entries after the snapshot. */
+  readonly from: number;
+  /** When its last group was captured. */
+  readonly timeMs: number;
+}
+
+/** Undefined for a key that is not a manifest's. */
+export function snapshotName(key: string): SnapshotName | undefined {
+  const match = /^snapshots\/((\d{12})-\d{15}-[0-9a-f]+)-(\d{15})$/.exec(key);
+  if (match === null) return undefined;
+  return { key, upload: match[1]!, from: Number(match[2]), timeMs: Number(match[3]) };
+}
+
+/** Undefined for a key that is not a segment's. */
+export function segmentSequence(key: string): number | undefined {
+  return /^log\/\d{12}$/.test(key) ? Number(key.slice(logPrefix.length)) : undefined;
+}

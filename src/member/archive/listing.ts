@@ -1,0 +1,55 @@
+/** Finds an archive's snapshots and the end of its log, without listing the whole log. */
+import {
+  blockDigits,
+  logPrefix,
+  type SnapshotName,
+  segmentKey,
+  segmentSequence,
+  snapshotName,
+  snapshotsPrefix,
+} from './archive.ts';
+import type { Objects } from './objects.ts';
+
+/** The complete snapshots, oldest first. */
+export async function listSnapshots(objects: Objects): Promise<readonly SnapshotName[]> {
+  return (await objects.list(snapshotsPrefix)).flatMap((key) => snapshotName(key) ?? []);
+}
+
+async function listSegments(objects: Objects, prefix: string): Promise<readonly number[]> {
+  return (await objects.list(prefix)).flatMap((key) => segmentSequence(key) ?? []);
+}
+
+export interface LogEnd {
+  /** The newest segment, or 0 if there is none. */
+  readonly last: number;
+  /** The first missing segment after the snapshot, if any. */
+  readonly gap: number | undefined;
+}
+
+/** @param newest the newest snapshot; without one, the log is short and is listed whole */
+export async function findLogEnd(
+  objects: Objects,
+  newest: SnapshotName | undefined,
+): Promise<LogEnd> {
+  if (newest === undefined)
+    return { last: (await listSegments(objects, logPrefix)).at(-1) ?? 0, gap: undefined };
+  const blockSize = 10 ** blockDigits;
+  const list = (sequence: number) =>
+    listSegments(objects, segmentKey(sequence).slice(0, -blockDigits));
+  // The segment before a snapshot's first exists, because the snapshot was started after it.
+  let last = newest.from - 1;
+  let gap: number | undefined;
+  // Looking two blocks beyond the end also exposes the loss of an entire block.
+  for (let start = last; ; start += 3 * blockSize) {
+    const blocks = await Promise.all([0, 1, 2].map((ahead) => list(start + ahead * blockSize)));
+    for (const sequence of blocks.flat()) {
+      if (sequence <= last) continue;
+      if (sequence > last + 1) gap ??= last + 1;
+      last = sequence;
+    }
+    if (blocks[1]!.length + blocks[2]!.length === 0) break;
+  }
+  // Listings are not atomic, so a concurrent upload can look like a gap.
+  if (gap !== undefined && (await list(gap)).includes(gap)) return findLogEnd(objects, newest);
+  return { last, gap };
+}

@@ -1,0 +1,115 @@
+/** Reads a member's applied entries, and decides whether they continue a track. */
+import { QuorateError } from '../../base/errors.ts';
+import type { GroupRecord } from '../../engine/cluster/system-machine.ts';
+import { isBeginning } from '../../engine/group/origin.ts';
+import type { Replica } from '../../engine/group/replica.ts';
+import type { GroupLog } from '../../engine/log/group-log.ts';
+import type { Entry } from '../../raft/entry.ts';
+import type { Member } from '../member.ts';
+import type { Objects } from './objects.ts';
+import { commandSum, commandTimeMs, type Track } from './segment.ts';
+
+/** A group that is open on this member and has a state. */
+export interface LocalGroup {
+  readonly record: GroupRecord;
+  readonly replica: Replica;
+  readonly log: GroupLog;
+}
+
+/** Bounds the work of one event loop turn. */
+const readBytesMax = 256 * 2 ** 10;
+const diskPollMsMax = 100;
+
+export function localGroup({ engine }: Member, record: GroupRecord): LocalGroup | undefined {
+  const replica = engine.replica(record.id);
+  const log = engine.log.group(record.id);
+  if (replica === undefined || log === undefined || replica.isInstalling) return undefined;
+  const hasState = replica.appliedIndex >= Math.max(1, log.base.index);
+  return hasState ? { record, replica, log } : undefined;
+}
+
+/** Grows by one with each group that the cluster adds or deletes. */
+export function groupsVersion({ engine }: Member): number {
+  const { nextGroupId, groups } = engine.system.state;
+  return 2 * nextGroupId - groups.length;
+}
+
+export function notOpenError(name: string): QuorateError {
+  const text = `group ${name} cannot be backed up because it is not open on this member: open every group on every member`;
+  return new QuorateError('unknown-group', text, { details: { group: name } });
+}
+
+/** Yields the applied entries after `after` and up to `upTo`, one batch per turn. */
+export async function* appliedEntries(
+  { member, objects }: { readonly member: Member; readonly objects: Objects },
+  { record, replica, log }: LocalGroup,
+  after: number,
+  upTo: number,
+): AsyncGenerator<readonly Entry[], void> {
+  let pollMs = 1;
+  for (let index = after; index < upTo; ) {
+    const isStored = log.base.index <= index && upTo <= log.lastIndex();
+    if (!isStored || member.engine.replica(record.id) !== replica) {
+      const text = `the log of group ${record.name} no longer has entry ${index + 1}`;
+      throw new QuorateError('changes-compacted', text);
+    }
+    const entries = log.entries(index + 1, upTo + 1, readBytesMax);
+    if (entries === undefined) {
+      // The disk read starts in the member's next turn.
+      member.wake();
+      await objects.sleep(pollMs);
+      pollMs = Math.min(2 * pollMs, diskPollMsMax);
+      continue;
+    }
+    pollMs = 1;
+    index += entries.length;
+    yield entries;
+    if (index < upTo) await objects.nextTurn();
+  }
+}
+
+/**
+ * - `continues`: the local log has the track's last entry.
+ * - `behind`: the track has this group's log, and more of it than is applied here.
+ * - `undecided`: another cluster wrote the track, and this replica must catch up to compare.
+ * - `broken`: the local log has another history, or no longer reaches back to the track.
+ */
+export type Continuity = 'continues' | 'behind' | 'undecided' | 'broken';
+
+export async function continuity(
+  host: { readonly member: Member; readonly objects: Objects },
+  group: LocalGroup,
+  track: Track,
+): Promise<Continuity> {
+  const { record, replica, log } = group;
+  const isOwn = track.clusterId === host.member.engine.clusterId;
+  if (isOwn && track.groupId !== record.id) return 'broken';
+  if (replica.appliedIndex < track.index) {
+    const { term } = replica.raft.core;
+    const lacksEntry = log.lastIndex() < track.index;
+    if (replica.appliedTerm > track.term) return 'broken';
+    // A leader has every committed entry of its own and earlier terms.
+    if (lacksEntry && replica.role === 'leader' && term >= track.term) return 'broken';
+    if (isOwn) return 'behind';
+    // An entry of the current term comes after everything that this cluster was restored with.
+    return lacksEntry && replica.appliedTerm === term ? 'broken' : 'undecided';
+  }
+  const { base } = log;
+  if (base.index > track.index || log.term(track.index) !== track.term) return 'broken';
+  // A restored cluster repeats the terms of a tail that its predecessor uploaded too late.
+  const { commandIndex } = track;
+  const hasCommand = track.commandSum !== 0 && commandIndex > base.index;
+  const after = hasCommand ? commandIndex - 1 : Math.max(commandIndex, base.index);
+  for await (const entries of appliedEntries(host, group, after, track.index)) {
+    for (const entry of entries) {
+      const isEqual =
+        entry.index === commandIndex
+          ? commandSum(entry) === track.commandSum
+          : commandTimeMs(entry) === undefined;
+      if (!isEqual) return 'broken';
+    }
+  }
+  if (hasCommand || isOwn) return 'continues';
+  const isInherited = record.restored !== undefined || isBeginning(base);
+  return isInherited && base.index >= commandIndex ? 'continues' : 'broken';
+}

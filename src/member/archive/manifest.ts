@@ -1,0 +1,112 @@
+/** Snapshots: uploading their parts, and the JSON manifest that completes them. */
+import { hexOf } from '../../base/hex.ts';
+import { parseJson } from '../../base/json.ts';
+import { encodeJson } from '../../base/json-bytes.ts';
+import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
+import { partKey, type SnapshotName, uploadName } from './archive.ts';
+import type { Objects } from './objects.ts';
+import type { SegmentHead, Track } from './segment.ts';
+
+export interface SnapshotGroup {
+  readonly head: BackupGroupHead;
+  /** The segment in which the track began that continues this state. */
+  readonly since: number;
+  /** The latest time of a command in this state, or 0. */
+  readonly changedMs: number;
+}
+
+export interface Manifest {
+  readonly parts: number;
+  readonly sizeBytes: number;
+  /** The checksum of the backup stream. */
+  readonly sha256: string;
+  /** The log's `totalCost` before the snapshot's first segment. */
+  readonly totalCost: number;
+  readonly groups: readonly SnapshotGroup[];
+}
+
+/** A complete snapshot. */
+export interface Snapshot extends SnapshotName, Manifest {
+  readonly keyId: string;
+}
+
+const partBytes = 4 * 2 ** 20;
+const uploadsAtOnce = 3;
+
+/** Names a snapshot that is captured after `head` was written. */
+export function newUpload({ archive }: Objects, head: SegmentHead): string {
+  const { clock, crypto } = archive.ports;
+  return uploadName(head.sequence + 1, clock.wallMs(), hexOf(crypto.randomBytes(6)));
+}
+
+/** Stores a stream in parts, with a few requests in flight. */
+export async function uploadParts(
+  parent: Objects,
+  upload: string,
+  stream: AsyncIterable<Uint8Array>,
+): Promise<Pick<Manifest, 'parts' | 'sizeBytes'>> {
+  const { objects, end } = parent.scope();
+  const pending: Promise<void>[] = [];
+  let buffer = new Uint8Array(partBytes);
+  let length = 0;
+  let parts = 0;
+  let sizeBytes = 0;
+  const send = (): void => {
+    const sending = objects.put(partKey(upload, parts++), buffer.subarray(0, length));
+    // It is awaited in its turn, unless an earlier failure ends the upload.
+    sending.catch(() => {});
+    pending.push(sending);
+  };
+  try {
+    for await (const bytes of stream) {
+      objects.checkSignal();
+      sizeBytes += bytes.length;
+      for (let at = 0; at < bytes.length; ) {
+        if (length === partBytes) {
+          send();
+          if (pending.length >= uploadsAtOnce) await pending.shift();
+          buffer = new Uint8Array(partBytes);
+          length = 0;
+        }
+        const piece = bytes.subarray(at, at + partBytes - length);
+        buffer.set(piece, length);
+        length += piece.length;
+        at += piece.length;
+      }
+    }
+    send();
+    await Promise.all(pending);
+    return { parts, sizeBytes };
+  } finally {
+    end();
+  }
+}
+
+export function writeManifest(objects: Objects, key: string, manifest: Manifest): Promise<void> {
+  return objects.put(key, encodeJson(manifest));
+}
+
+/** @throws QuorateError `backup-damaged` if it is missing or corrupt, or as `decodeObject` */
+export function readManifest(objects: Objects, name: SnapshotName): Promise<Snapshot> {
+  return objects.read(name.key, ({ content, keyId }) => {
+    return { ...(parseJson(new TextDecoder().decode(content)) as Manifest), ...name, keyId };
+  });
+}
+
+/** For each group of the snapshot, its track in a segment, or undefined if that has ended. */
+export function tracksOf(
+  { groups }: Pick<Manifest, 'groups'>,
+  { tracks }: SegmentHead,
+): readonly (Track | undefined)[] {
+  const byName = new Map(tracks.map((track) => [track.name, track]));
+  return groups.map(({ head, since }) => {
+    const track = byName.get(head.name);
+    return track?.since === since ? track : undefined;
+  });
+}
+
+/** Whether the snapshot has exactly the segment's tracks, so that all of them are restorable. */
+export function covers(snapshot: Pick<Manifest, 'groups'>, head: SegmentHead): boolean {
+  const isSameSize = snapshot.groups.length === head.tracks.length;
+  return isSameSize && !tracksOf(snapshot, head).includes(undefined);
+}

@@ -1,0 +1,196 @@
+/** An archive's bucket requests, with timeouts, retries and cancellation. Keys are relative. */
+import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { wrongValue } from '../../base/known-options.ts';
+import type { BucketRequestOptions } from '../../ports/bucket.ts';
+import type { Archive } from './archive.ts';
+import {
+  archiveDamaged,
+  decodeObject,
+  encodeObject,
+  type Opened,
+  parsed,
+} from './object-format.ts';
+
+const requestTimeoutMs = 30_000;
+/** The pauses between the attempts of an idempotent request. */
+const retryDelaysMs = [50, 200, 500, 1000];
+const deletesAtOnce = 8;
+
+export class Objects {
+  readonly archive: Archive;
+  readonly signal: CancelSignal | undefined;
+  readonly #root: string;
+  readonly #onFailure: (error: unknown) => void;
+
+  /** @param onFailure called for each failed attempt that is retried */
+  constructor(archive: Archive, signal?: CancelSignal, onFailure = (_error: unknown) => {}) {
+    if (!/^[\w-][\w.-]*$/.test(archive.id))
+      throw wrongValue('the archive id', archive.id, 'ASCII letters, digits, "-", "_" and "."');
+    this.archive = archive;
+    this.signal = signal;
+    this.#root = `archive/${archive.id}/`;
+    this.#onFailure = onFailure;
+  }
+
+  /** A view whose pending requests can be cancelled separately, with `end`. */
+  scope(): { readonly objects: Objects; end(): void } {
+    const controller = new CancelController();
+    const unlink = whenFired([this.signal], (reason) => controller.fire(reason));
+    const end = (): void => {
+      unlink();
+      controller.fire(undefined);
+    };
+    return { objects: new Objects(this.archive, controller, this.#onFailure), end };
+  }
+
+  damaged(key: string, what: string): QuorateError {
+    return archiveDamaged(this.#root + key, what);
+  }
+
+  /** Reads an object that must exist. @throws QuorateError `backup-damaged` if it does not */
+  async read<Value>(key: string, decode: (opened: Opened) => Value): Promise<Value> {
+    const path = this.#root + key;
+    const object = await this.#retried(path, (options) => this.archive.bucket.get(path, options));
+    if (object === undefined) throw this.damaged(key, 'is missing');
+    const opened = await decodeObject(this.archive, path, object.bytes);
+    return parsed(path, () => decode(opened));
+  }
+
+  async put(key: string, content: Uint8Array): Promise<void> {
+    const path = this.#root + key;
+    const bytes = await encodeObject(this.archive, path, content);
+    await this.#retried(path, (options) => this.archive.bucket.put(path, bytes, options));
+  }
+
+  /** Returns false if the object exists, which may be the result of an earlier attempt. */
+  async create(key: string, content: Uint8Array): Promise<boolean> {
+    const path = this.#root + key;
+    const bytes = await encodeObject(this.archive, path, content);
+    const version = await this.#retried(path, (options) =>
+      this.archive.bucket.swap(path, bytes, undefined, options),
+    );
+    return version !== undefined;
+  }
+
+  async list(prefix: string): Promise<readonly string[]> {
+    const path = this.#root + prefix;
+    const keys = await this.#retried(path, (options) => this.archive.bucket.list(path, options));
+    return keys.map((key) => key.slice(this.#root.length));
+  }
+
+  async delete(keys: readonly string[]): Promise<void> {
+    for (let at = 0; at < keys.length; at += deletesAtOnce) {
+      const paths = keys.slice(at, at + deletesAtOnce).map((key) => this.#root + key);
+      await Promise.all(
+        paths.map((path) =>
+          this.#retried(path, (options) => this.archive.bucket.delete(path, options)),
+        ),
+      );
+    }
+  }
+
+  /** @throws QuorateError `aborted` */
+  sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const cancel = this.archive.ports.clock.after(delayMs, () => {
+        unlink();
+        resolve();
+      });
+      const unlink = whenFired([this.signal], (reason) => {
+        cancel();
+        reject(cancelled(reason));
+      });
+    });
+  }
+
+  /** Lets other work run. @throws QuorateError `aborted` */
+  async nextTurn(): Promise<void> {
+    await new Promise<void>((resolve) => this.archive.ports.clock.endOfTurn(resolve));
+    this.checkSignal();
+  }
+
+  /** @throws QuorateError `aborted` */
+  checkSignal(): void {
+    if (this.signal?.aborted === true) throw cancelled(this.signal.reason);
+  }
+
+  async #retried<Value>(path: string, request: Request<Value>): Promise<Value> {
+    for (const delayMs of retryDelaysMs) {
+      try {
+        return await this.#attempt(path, request);
+      } catch (error) {
+        if (this.signal?.aborted === true) throw error;
+        this.#onFailure(error);
+      }
+      await this.sleep(delayMs);
+    }
+    return this.#attempt(path, request);
+  }
+
+  /** Settles on a timeout or cancellation even if the bucket ignores its signal. */
+  #attempt<Value>(path: string, request: Request<Value>): Promise<Value> {
+    if (this.signal?.aborted === true) return Promise.reject(cancelled(this.signal.reason));
+    return new Promise((resolve, reject) => {
+      const signal = new CancelController();
+      const end = (): void => {
+        cancel();
+        unlink();
+      };
+      const fail = (error: QuorateError): void => {
+        end();
+        reject(error);
+        signal.fire(error);
+      };
+      const cancel = this.archive.ports.clock.after(requestTimeoutMs, () => {
+        const text = `the bucket did not respond within ${requestTimeoutMs} ms to a request for ${path}`;
+        fail(new QuorateError('timeout', text));
+      });
+      const unlink = whenFired([this.signal], (reason) => fail(cancelled(reason)));
+      const send = async (): Promise<Value> => request({ signal });
+      void send().then(resolve, reject).finally(end);
+    });
+  }
+}
+
+type Request<Value> = (options: BucketRequestOptions) => Promise<Value>;
+
+function cancelled(cause: unknown): QuorateError {
+  return new QuorateError('aborted', 'the backup request was aborted by its signal', { cause });
+}
+
+/** How many bytes of objects are requested ahead, judging by the sizes of recent ones. */
+const prefetchBytes = 24 * 2 ** 20;
+const prefetchMin = 4;
+const prefetchMax = 24;
+
+/** Loads items concurrently and yields them in order. Ending early cancels the pending requests. */
+export async function* prefetched<Item, Value extends { readonly sizeBytes: number }>(
+  parent: Objects,
+  items: Iterable<Item>,
+  load: (objects: Objects, item: Item) => Promise<Value>,
+): AsyncGenerator<Value, void> {
+  const { objects, end } = parent.scope();
+  const source = items[Symbol.iterator]();
+  const pending: Promise<Value>[] = [];
+  let recentBytes = prefetchBytes / prefetchMin;
+  try {
+    for (;;) {
+      const ahead = Math.min(prefetchMax, Math.max(prefetchMin, prefetchBytes / recentBytes));
+      while (pending.length < ahead) {
+        const next = source.next();
+        if (next.done === true) break;
+        const loading = load(objects, next.value);
+        // It is awaited in its turn, unless an earlier failure ends the iteration.
+        loading.catch(() => {});
+        pending.push(loading);
+      }
+      const value = await pending.shift();
+      if (value === undefined) return;
+      recentBytes = Math.max(value.sizeBytes, recentBytes / 2, 1);
+      yield value;
+    }
+  } finally {
+    end();
+  }
+}

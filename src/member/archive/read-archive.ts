@@ -1,0 +1,69 @@
+/** Operations on an archive that need no running member: reading, seeding and deleting it. */
+import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { wrongValue } from '../../base/known-options.ts';
+import type { BackupSource } from '../backup/backup-source.ts';
+import { type Archive, type ArchivedGroup, snapshotsPrefix } from './archive.ts';
+import { archiveSource } from './archive-source.ts';
+import { Objects } from './objects.ts';
+import { planRestore } from './restore-plan.ts';
+import { importSnapshot } from './stream-import.ts';
+
+/** A state that an archive can restore. */
+export interface ArchivedState {
+  /** For `restoreMemberOn`. Each `read()` downloads and yields the same bytes. */
+  readonly source: BackupSource;
+  readonly groups: readonly ArchivedGroup[];
+  /** When the last included change was made. */
+  readonly timeMs: number;
+}
+
+/** The range of a `Date`. */
+const timeMsMax = 8.64e15;
+
+/**
+ * Finds the latest state, or the latest one not after the wall time `atMs`. Resolves to undefined only
+ * if the archive never had a complete snapshot. `signal` also cancels reading the source.
+ *
+ * @throws QuorateError `backup-damaged`, `wrong-secret`, `format-too-new`, `timeout`, `aborted`, or the
+ *   bucket's error, also while the source is read; `out-of-range` if `atMs` is too early
+ */
+export async function readArchive(
+  archive: Archive,
+  { atMs, signal }: { readonly atMs?: number; readonly signal?: CancelSignal } = {},
+): Promise<ArchivedState | undefined> {
+  if (atMs !== undefined && !(Math.abs(atMs) <= timeMsMax))
+    throw wrongValue('the time to restore', atMs, 'a Unix time in milliseconds');
+  const objects = new Objects(archive, signal);
+  const plan = await planRestore(objects, atMs);
+  if (plan === undefined) return undefined;
+  const { snapshot, ends } = plan;
+  const changedMs = ends.reduce((latest, end) => Math.max(latest, end.changedMs), 0);
+  return {
+    source: archiveSource(objects, plan),
+    groups: snapshot.groups.map(({ head }, at) => ({ name: head.name, index: ends[at]!.index })),
+    timeMs: changedMs > 0 ? changedMs : snapshot.timeMs,
+  };
+}
+
+/**
+ * Stores a backup stream as the archive's latest snapshot.
+ * @throws QuorateError `backup-damaged` if the stream is, the stream's error, or as `readArchive`
+ */
+export async function writeSnapshot(
+  archive: Archive,
+  backup: AsyncIterable<Uint8Array>,
+  { signal }: { readonly signal?: CancelSignal } = {},
+): Promise<readonly ArchivedGroup[]> {
+  return importSnapshot(new Objects(archive, signal), backup);
+}
+
+/** Deletes every object. If it is interrupted, call it again. */
+export async function deleteArchive(
+  archive: Archive,
+  { signal }: { readonly signal?: CancelSignal } = {},
+): Promise<void> {
+  const objects = new Objects(archive, signal);
+  // Manifests go first, so that a partly deleted log is never mistaken for an earlier state.
+  await objects.delete(await objects.list(snapshotsPrefix));
+  await objects.delete(await objects.list(''));
+}

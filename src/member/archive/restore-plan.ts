@@ -1,0 +1,168 @@
+/** Chooses the snapshot to restore, and the log position at which each of its groups ends. */
+import { ByteReader } from '../../base/binary.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { Entry } from '../../raft/entry.ts';
+import { type SnapshotName, segmentKey, snapshotName } from './archive.ts';
+import { findLogEnd, listSnapshots } from './listing.ts';
+import { readManifest, type Snapshot, tracksOf } from './manifest.ts';
+import { type Objects, prefetched } from './objects.ts';
+import { commandTimeMs, readEntry, readSegment, type Segment } from './segment.ts';
+
+/** Where a restored group's log ends. */
+export interface GroupEnd {
+  index: number;
+  term: number;
+  changedMs: number;
+}
+
+export interface RestorePlan {
+  readonly snapshot: Snapshot;
+  readonly log: SnapshotLog;
+  /** In the order of the snapshot's groups. */
+  readonly ends: readonly GroupEnd[];
+  /** The last segment that the plan is based on. */
+  readonly sequence: number;
+}
+
+const cacheBytesMax = 64 * 2 ** 20;
+/** How long after its time a command may still be applied by the uploader. */
+const applyDelayMsMax = 10_000;
+
+/** The segments after a snapshot. Each group of a restore needs a pass, so they are cached. */
+export class SnapshotLog {
+  readonly #objects: Objects;
+  readonly #from: number;
+  readonly #last: number;
+  readonly #cache = new Map<number, Segment>();
+  #cachedBytes = 0;
+  /** The groups with entries in each segment that was read but did not fit the cache. */
+  readonly #contents = new Map<number, ReadonlySet<string>>();
+
+  constructor(objects: Objects, from: number, last: number) {
+    this.#objects = objects;
+    this.#from = from;
+    this.#last = last;
+  }
+
+  /** Yields the segments in order. With `group`, it may skip those without entries of that group. */
+  segments(group?: string): AsyncGenerator<Segment, void> {
+    return prefetched(this.#objects, this.#sequences(group), async (objects, sequence) => {
+      return this.#cache.get(sequence) ?? this.keep(await readSegment(objects, sequence));
+    });
+  }
+
+  *#sequences(group: string | undefined): Generator<number, void> {
+    for (let sequence = this.#from; sequence <= this.#last; sequence++) {
+      if (group === undefined || this.#contents.get(sequence)?.has(group) !== false) yield sequence;
+    }
+  }
+
+  keep(segment: Segment): Segment {
+    // A decoded track takes several times its encoded size.
+    const bytes = segment.sizeBytes + 128 * segment.tracks.length;
+    if (this.#cachedBytes + bytes <= cacheBytesMax) {
+      this.#cachedBytes += bytes;
+      this.#cache.set(segment.sequence, segment);
+    } else this.#contents.set(segment.sequence, new Set(segment.runs.map(({ name }) => name)));
+    return segment;
+  }
+
+  /**
+   * Yields a group's entries in a segment that come after `index`.
+   * @throws QuorateError `backup-damaged` if they do not follow it directly
+   */
+  *entries(segment: Segment, group: string, index: number): Generator<Entry, void> {
+    const run = segment.runs.find(({ name }) => name === group);
+    if (run === undefined) return;
+    if (run.firstIndex > index + 1) {
+      const what = `continues group ${group} at entry ${run.firstIndex} instead of ${index + 1}`;
+      throw this.#objects.damaged(segmentKey(segment.sequence), what);
+    }
+    const reader = new ByteReader(run.entries);
+    for (let next = run.firstIndex; reader.remaining > 0; next++) {
+      const entry = readEntry(reader, next);
+      if (next > index) yield entry;
+    }
+  }
+}
+
+/** Undefined if the archive never had a complete snapshot. */
+export async function planRestore(
+  objects: Objects,
+  atMs: number | undefined,
+): Promise<RestorePlan | undefined> {
+  const listed = await listSnapshots(objects);
+  const { last, gap } = await findLogEnd(objects, listed.at(-1));
+  if (last === 0) return undefined;
+  // An earlier time does not depend on the head, so it can be restored if the head is damaged.
+  if (atMs !== undefined && listed.length > 0) return planAt(objects, listed, { last, atMs });
+  const head = await readSegment(objects, last);
+  const name = head.snapshot > (listed.at(-1)?.key ?? '') ? snapshotName(head.snapshot) : undefined;
+  const newest = name ?? listed.at(-1);
+  if (newest === undefined) return undefined;
+  const snapshot = await readManifest(objects, newest);
+  if (atMs !== undefined) return planAt(objects, [newest], { last, atMs });
+  if (gap !== undefined && gap >= newest.from) throw objects.damaged(segmentKey(gap), 'is missing');
+  const log = new SnapshotLog(objects, snapshot.from, last);
+  log.keep(head);
+  const tracks = tracksOf(snapshot, head);
+  if (tracks.includes(undefined)) return scan(objects, { snapshot, log }, Infinity);
+  const ends = snapshotEnds(snapshot).map((end, at): GroupEnd => {
+    const { index, term, changedMs } = tracks[at]!;
+    return index > end.index ? { index, term, changedMs: Math.max(changedMs, end.changedMs) } : end;
+  });
+  return { snapshot, log, ends, sequence: last };
+}
+
+async function planAt(
+  objects: Objects,
+  listed: readonly SnapshotName[],
+  { last, atMs }: { readonly last: number; readonly atMs: number },
+): Promise<RestorePlan> {
+  const name = listed.findLast(({ timeMs }) => timeMs <= atMs);
+  if (name === undefined) {
+    const earliestMs = listed.reduce((least, { timeMs }) => Math.min(least, timeMs), Infinity);
+    const { completeMs } = await readSegment(objects, last);
+    const latestMs = Math.max(earliestMs, completeMs);
+    const [at, from, to] = [atMs, earliestMs, latestMs].map((ms) => new Date(ms).toISOString());
+    const text = `the backup has no state as of ${at}: it covers ${from} to ${to}`;
+    throw new QuorateError('out-of-range', text, { details: { atMs, earliestMs, latestMs } });
+  }
+  const snapshot = await readManifest(objects, name);
+  return scan(objects, { snapshot, log: new SnapshotLog(objects, name.from, last) }, atMs);
+}
+
+function snapshotEnds({ groups }: Snapshot): GroupEnd[] {
+  return groups.map(({ head: { index, term }, changedMs }) => ({ index, term, changedMs }));
+}
+
+/** Follows each group's track until it ends, or until its first command after `atMs`. */
+async function scan(
+  objects: Objects,
+  { snapshot, log }: Pick<RestorePlan, 'snapshot' | 'log'>,
+  atMs: number,
+): Promise<RestorePlan> {
+  const ends = snapshotEnds(snapshot);
+  const isOver = ends.map(() => false);
+  let sequence = snapshot.from - 1;
+  for await (const segment of log.segments()) {
+    sequence = segment.sequence;
+    const newer = segment.snapshot > snapshot.key ? snapshotName(segment.snapshot) : undefined;
+    if (newer !== undefined && newer.timeMs <= atMs) throw objects.damaged(newer.key, 'is missing');
+    for (const [at, track] of tracksOf(snapshot, segment).entries()) {
+      if (track === undefined || isOver[at]) continue;
+      const end = ends[at]!;
+      for (const entry of log.entries(segment, track.name, end.index)) {
+        const timeMs = commandTimeMs(entry) ?? 0;
+        isOver[at] = timeMs > atMs;
+        if (isOver[at]) break;
+        end.index = entry.index;
+        end.term = entry.term;
+        end.changedMs = Math.max(end.changedMs, timeMs);
+      }
+    }
+    if (segment.completeMs > atMs + applyDelayMsMax) break;
+    if (segment.completeMs > atMs && !isOver.includes(false)) break;
+  }
+  return { snapshot, log, ends, sequence };
+}

@@ -1,0 +1,178 @@
+/** The content of a log segment: the state of the whole archive, and then the new entries. */
+import { ByteReader, ByteWriter } from '../../base/binary.ts';
+import { xxhash32Of } from '../../base/xxhash32.ts';
+import { unwrap } from '../../engine/group/envelope.ts';
+import type { Entry } from '../../raft/entry.ts';
+import { segmentKey } from './archive.ts';
+import type { Objects } from './objects.ts';
+
+/** The end of a gapless range of one group's log. */
+export interface Track {
+  readonly name: string;
+  /** The segment in which the track began. */
+  readonly since: number;
+  /** The cluster and group that were last found to have this log. */
+  readonly clusterId: number;
+  readonly groupId: number;
+  readonly index: number;
+  readonly term: number;
+  /**
+   * The last command, which tells two histories apart where their terms are equal. If the track has
+   * none, this is where it began, and `commandSum` is 0.
+   */
+  readonly commandIndex: number;
+  readonly commandSum: number;
+  /** The latest time of a command in the track. */
+  readonly changedMs: number;
+}
+
+export interface SegmentHead {
+  readonly sequence: number;
+  /** The uploader's cluster. */
+  readonly clusterId: number;
+  /** Clusters that wrote earlier segments and must not write again, newest last. */
+  readonly formerClusters: readonly number[];
+  /** Grows whenever the cluster adds or deletes a group. It exposes an uploader that lags. */
+  readonly groupsVersion: number;
+  /** The key of the newest manifest, or an empty string. It exposes a lost manifest. */
+  readonly snapshot: string;
+  /** The cost of restoring all segments so far, in bytes. */
+  readonly totalCost: number;
+  /** Everything that the uploader had applied by this wall time is in the log. */
+  readonly completeMs: number;
+  readonly tracks: readonly Track[];
+}
+
+/** Consecutive entries of a track, as `writeEntry` encodes them. */
+export interface Run {
+  readonly name: string;
+  readonly firstIndex: number;
+  readonly entries: Uint8Array;
+}
+
+export interface Segment extends SegmentHead {
+  readonly runs: readonly Run[];
+  readonly sizeBytes: number;
+  readonly keyId: string;
+}
+
+/** The head of an archive without segments. */
+export const emptyHead: SegmentHead = {
+  sequence: 0,
+  clusterId: 0,
+  formerClusters: [],
+  groupsVersion: 0,
+  snapshot: '',
+  totalCost: 0,
+  completeMs: 0,
+  tracks: [],
+};
+
+const formerClustersMax = 32;
+/** What one more request costs a restore, in bytes. */
+const segmentCost = 32 * 2 ** 10;
+
+/** The head of the segment that `clusterId` writes after `head`, before any other change. */
+export function successor(head: SegmentHead, clusterId: number, entryBytes = 0): SegmentHead {
+  const isSame = head.clusterId === clusterId;
+  const former = isSame ? head.formerClusters : [...head.formerClusters, head.clusterId];
+  return {
+    sequence: head.sequence + 1,
+    clusterId,
+    formerClusters: former.slice(-formerClustersMax),
+    groupsVersion: isSame ? head.groupsVersion : 0,
+    snapshot: head.snapshot,
+    totalCost: head.totalCost + segmentCost + entryBytes,
+    completeMs: head.completeMs,
+    tracks: head.tracks,
+  };
+}
+
+/** The time of an entry's command, or undefined if it holds none. */
+export function commandTimeMs({ type, data }: Entry): number | undefined {
+  if (type !== 'normal' || data.length === 0) return undefined;
+  const { kind, timeMs } = unwrap(data);
+  return kind === 'command' ? timeMs : undefined;
+}
+
+export function commandSum({ data }: Entry): number {
+  return 1 + xxhash32Of(data);
+}
+
+/** The track after these entries. */
+export function advanced(track: Track, entries: readonly Entry[]): Track {
+  let { changedMs } = track;
+  let command: Entry | undefined;
+  for (const entry of entries) {
+    const timeMs = commandTimeMs(entry);
+    if (timeMs === undefined) continue;
+    command = entry;
+    changedMs = Math.max(changedMs, timeMs);
+  }
+  const { index, term } = entries.at(-1) ?? track;
+  const last = command && { commandIndex: command.index, commandSum: commandSum(command) };
+  return { ...track, index, term, changedMs, ...last };
+}
+
+/** Reads what `writeEntry` wrote. The data is a view. */
+export function readEntry(reader: ByteReader, index: number): Entry {
+  const type = reader.flag() ? 'configuration' : 'normal';
+  return { type, term: reader.number(), index, data: reader.bytes() };
+}
+
+/** Returns false if another segment has this sequence number. */
+export function createSegment(
+  objects: Objects,
+  head: SegmentHead,
+  runs: readonly Run[] = [],
+): Promise<boolean> {
+  const writer = new ByteWriter(runs.reduce((sum, run) => sum + run.entries.length + 64, 1024));
+  writer.number(head.clusterId).number(head.formerClusters.length);
+  for (const clusterId of head.formerClusters) writer.number(clusterId);
+  writer.number(head.groupsVersion).text(head.snapshot);
+  writer.number(head.totalCost).number(head.completeMs).number(head.tracks.length);
+  for (const track of head.tracks) {
+    writer.text(track.name).number(track.since).number(track.clusterId).number(track.groupId);
+    writer.number(track.index).number(track.term);
+    writer.number(track.commandIndex).number(track.commandSum).number(track.changedMs);
+  }
+  writer.number(runs.length);
+  for (const run of runs) writer.text(run.name).number(run.firstIndex).bytes(run.entries);
+  return objects.create(segmentKey(head.sequence), writer.finish());
+}
+
+/** @throws QuorateError `backup-damaged` if it is missing or corrupt, or as `decodeObject` */
+export function readSegment(objects: Objects, sequence: number): Promise<Segment> {
+  return objects.read(segmentKey(sequence), ({ content, keyId }) => {
+    const reader = new ByteReader(content);
+    const segment: Segment = {
+      sequence,
+      clusterId: reader.number(),
+      formerClusters: reader.list(1, () => reader.number()),
+      groupsVersion: reader.number(),
+      snapshot: reader.text(),
+      totalCost: reader.number(),
+      completeMs: reader.number(),
+      tracks: reader.list(9, () => ({
+        name: reader.text(),
+        since: reader.number(),
+        clusterId: reader.number(),
+        groupId: reader.number(),
+        index: reader.number(),
+        term: reader.number(),
+        commandIndex: reader.number(),
+        commandSum: reader.number(),
+        changedMs: reader.number(),
+      })),
+      runs: reader.list(3, () => ({
+        name: reader.text(),
+        firstIndex: reader.number(),
+        entries: reader.bytes(),
+      })),
+      sizeBytes: content.length,
+      keyId,
+    };
+    reader.end();
+    return segment;
+  });
+}

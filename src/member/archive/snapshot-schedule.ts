@@ -1,0 +1,74 @@
+/** Decides when the archive needs a snapshot, and uploads its parts beside the log. */
+import { QuorateError } from '../../base/errors.ts';
+import type { Member } from '../member.ts';
+import { manifestKey } from './archive.ts';
+import { type LocalGroup, notOpenError } from './local-log.ts';
+import {
+  covers,
+  type Manifest,
+  newUpload,
+  type Snapshot,
+  type SnapshotGroup,
+  uploadParts,
+} from './manifest.ts';
+import type { Objects } from './objects.ts';
+import type { SegmentHead } from './segment.ts';
+
+/** A log may always cost this much, so that a small state is not uploaded all the time. */
+const logCostMin = 16 * 2 ** 20;
+
+/** A snapshot whose parts are stored, but whose manifest is not. */
+export interface UploadedSnapshot {
+  readonly key: string;
+  readonly manifest: Manifest;
+}
+
+export function isSnapshotDue(
+  snapshot: Snapshot | undefined,
+  head: SegmentHead,
+  groups: ReadonlyMap<string, LocalGroup>,
+): boolean {
+  if (snapshot === undefined || !covers(snapshot, head)) return true;
+  if (head.totalCost - snapshot.totalCost > Math.max(logCostMin, snapshot.sizeBytes / 2))
+    return true;
+  // A later program may drop the code that replays the commands of an earlier machine version.
+  return snapshot.groups.some(({ head: { name, machine } }) => {
+    const version = groups.get(name)?.replica.machine.facts?.().version ?? 0;
+    return version > Math.max(1, machine?.version ?? 0);
+  });
+}
+
+/** @param head a segment with a track for every group, none of which is ahead of this member */
+export async function uploadSnapshot(
+  member: Member,
+  objects: Objects,
+  head: SegmentHead,
+): Promise<UploadedSnapshot> {
+  const upload = newUpload(objects, head);
+  const { signal } = objects;
+  const backup = member.backup({ consistency: 'local', ...(signal && { signal }) });
+  if (backup.missing[0] !== undefined) throw notOpenError(backup.missing[0]);
+  const tracks = new Map(head.tracks.map((track) => [track.name, track]));
+  const groups: SnapshotGroup[] = [];
+  let capturedMs = member.wallMs();
+  async function* stream(): AsyncGenerator<Uint8Array, void> {
+    for await (const bytes of backup) {
+      // A group's header is yielded in the turn in which its state is captured.
+      const captured = backup.groups[groups.length];
+      if (captured !== undefined) {
+        const track = tracks.get(captured.name);
+        if (track?.groupId !== captured.id || track.index > captured.index) {
+          const text = `group ${captured.name} was replaced while a snapshot was uploaded`;
+          throw new QuorateError('group-deleted', text);
+        }
+        const changedMs = member.engine.replica(captured.id)?.state.timeMs ?? 0;
+        groups.push({ head: captured, since: track.since, changedMs });
+        capturedMs = member.wallMs();
+      }
+      yield bytes;
+    }
+  }
+  const stored = await uploadParts(objects, upload, stream());
+  const manifest = { ...stored, sha256: backup.sha256!, totalCost: head.totalCost, groups };
+  return { key: manifestKey(upload, capturedMs), manifest };
+}

@@ -1,0 +1,323 @@
+/**
+ * Brings an archive up to date with a member, one round at a time. A round appends the entries that
+ * were applied when it began, completes a snapshot whose parts are stored, and starts one if it is due.
+ * After any failure, the next round reads the head again, because the write may have taken effect.
+ */
+import { ByteWriter } from '../../base/binary.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { writeEntry } from '../../engine/backup/contents.ts';
+import type { GroupId } from '../../engine/ids.ts';
+import type { GroupLog } from '../../engine/log/group-log.ts';
+import type { Logger } from '../../ports/logger.ts';
+import type { Member } from '../member.ts';
+import { type ArchivedGroup, snapshotName } from './archive.ts';
+import { type ArchiveView, readView } from './archive-view.ts';
+import type { Backlog } from './backlog.ts';
+import { listSnapshots } from './listing.ts';
+import {
+  appliedEntries,
+  continuity,
+  groupsVersion,
+  type LocalGroup,
+  localGroup,
+  notOpenError,
+} from './local-log.ts';
+import { covers, tracksOf, writeManifest } from './manifest.ts';
+import { currentKeyId } from './object-format.ts';
+import type { Objects } from './objects.ts';
+import {
+  advanced,
+  createSegment,
+  type Run,
+  type SegmentHead,
+  successor,
+  type Track,
+} from './segment.ts';
+import { isSnapshotDue, type UploadedSnapshot, uploadSnapshot } from './snapshot-schedule.ts';
+
+export interface UploaderHost {
+  readonly member: Member;
+  readonly objects: Objects;
+  readonly logger: Logger;
+  readonly backlog: Backlog;
+  readonly retentionMs: number;
+  /** Reports a failure outside of a round. */
+  failed(error: unknown): void;
+  /** Keeps the entries after `index` from being compacted. */
+  hold(log: GroupLog, index: number): void;
+  /** Asks for a round. */
+  wake(): void;
+}
+
+/** One round's comparison of the member with the head. */
+interface Round {
+  readonly startedMs: number;
+  readonly version: number;
+  /** The tracks of the next segment, by name. */
+  readonly tracks: Map<string, Track>;
+  /** The groups whose log continues their track, with the index to upload up to. */
+  readonly continued: Map<string, LocalGroup & { readonly upTo: number }>;
+  /** The groups whose track is known to hold their log. */
+  readonly matched: Map<string, GroupId>;
+  /** Why some group is not matched. */
+  obstacle: QuorateError | undefined;
+  isDue: boolean;
+}
+
+/** A segment ends with the batch that reaches this size. An entry has at most 8 MiB. */
+const segmentBytes = 4 * 2 ** 20;
+/** How often a writing uploader checks for the snapshots of others. */
+const trustHeadMs = 30_000;
+const snapshotRetryMs = { min: 250, max: 30_000 };
+
+export class Uploader {
+  readonly #host: UploaderHost;
+  #view: ArchiveView | undefined;
+  #viewedMs = 0;
+  /** The groups that were found to continue their tracks since the head was read. */
+  readonly #verified = new Set<GroupId>();
+  #uploading: { readonly head: SegmentHead; end(): void } | undefined;
+  #uploaded: UploadedSnapshot | undefined;
+  #retry = { atMs: 0, delayMs: snapshotRetryMs.min };
+
+  constructor(host: UploaderHost) {
+    this.#host = host;
+  }
+
+  /**
+   * @param isFlush whether to upload idle entries too
+   * @returns what is restorable, or undefined if some group needs a snapshot or another round first
+   */
+  async round(isFlush: boolean): Promise<readonly ArchivedGroup[] | undefined> {
+    const view = await this.#currentView(isFlush);
+    this.#view = undefined;
+    const uploaded = this.#uploaded;
+    const round = await this.#compare(view, isFlush || uploaded !== undefined);
+    const isWritten =
+      (!round.isDue || (await this.#append(view, round))) &&
+      (uploaded === undefined || (await this.#complete(view, uploaded)));
+    if (!isWritten) {
+      this.#host.logger.debug({}, 'another write extended the backup; reading it again');
+      return undefined;
+    }
+    this.#view = view;
+    this.#scheduleSnapshot(view, round);
+    return this.#report(view, round);
+  }
+
+  async #currentView(isFlush: boolean): Promise<ArchiveView> {
+    const { member, objects, logger } = this.#host;
+    const known = this.#view;
+    if (known !== undefined && !(isFlush && (await this.#isOutdated(known)))) return known;
+    this.#view = undefined;
+    this.#verified.clear();
+    this.#viewedMs = member.nowMs();
+    return readView(objects, logger);
+  }
+
+  /** Retention deletes the segment after the head only once there is a newer snapshot. */
+  async #isOutdated({ newestKey, snapshot }: ArchiveView): Promise<boolean> {
+    const { member, objects } = this.#host;
+    this.#viewedMs = member.nowMs();
+    const listed = (await listSnapshots(objects)).at(-1)?.key ?? '';
+    // Without a usable snapshot, the loss of its manifest is no news.
+    return snapshot === undefined ? listed > newestKey : listed !== newestKey;
+  }
+
+  async #compare({ head, needsOldKey, newestKey }: ArchiveView, isForced: boolean): Promise<Round> {
+    const { member, backlog } = this.#host;
+    const { clusterId, system } = member.engine;
+    const version = groupsVersion(member);
+    const isOwn = head.clusterId === clusterId;
+    if (!isOwn && head.formerClusters.includes(clusterId)) {
+      const text = 'a cluster that was restored from the backup has taken it over';
+      throw new QuorateError('wrong-cluster', text, { details: { clusterId: head.clusterId } });
+    }
+    if (isOwn && head.groupsVersion > version) {
+      const text = "the backup has a newer list of the cluster's groups than this member";
+      throw new QuorateError('leadership-lost', text);
+    }
+    backlog.sample();
+    const round: Round = {
+      startedMs: member.wallMs(),
+      version,
+      tracks: new Map(),
+      continued: new Map(),
+      matched: new Map(),
+      obstacle: undefined,
+      // A new cluster writes at once, which excludes its predecessor.
+      isDue: !isOwn || head.groupsVersion < version || head.snapshot < newestKey,
+    };
+    const known = new Map(head.tracks.map((track) => [track.name, track]));
+    for (const record of system.state.groups) {
+      const { name, id } = record;
+      const group = localGroup(member, record);
+      const track = known.get(name);
+      if (group === undefined) {
+        round.obstacle = notOpenError(name);
+        if (track !== undefined) round.tracks.set(name, track);
+        continue;
+      }
+      const found = track === undefined ? 'broken' : await this.#continuity(group, track);
+      if (found === 'undecided') {
+        const text = `group ${name} has not caught up with the backup on this member`;
+        round.obstacle ??= new QuorateError('timeout', text);
+      } else round.matched.set(name, id);
+      if (found === 'undecided' || found === 'behind') {
+        round.tracks.set(name, track!);
+        continue;
+      }
+      const kept = found === 'continues' ? track! : newTrack(group, head.sequence + 1);
+      const upTo = group.replica.appliedIndex;
+      round.tracks.set(name, { ...kept, clusterId, groupId: id });
+      round.continued.set(name, { ...group, upTo });
+      round.isDue ||= kept !== track || kept.clusterId !== clusterId;
+      round.isDue ||=
+        upTo > kept.index && (isForced || needsOldKey || backlog.isDue(id, kept.index));
+      this.#host.hold(group.log, kept.index);
+      this.#verified.add(id);
+    }
+    round.isDue ||= round.tracks.size !== head.tracks.length;
+    return round;
+  }
+
+  async #continuity(group: LocalGroup, track: Track) {
+    const { record, replica, log } = group;
+    const isKnown = this.#verified.has(record.id) && replica.appliedIndex >= track.index;
+    if (isKnown && log.base.index <= track.index) return 'continues';
+    const found = await continuity(this.#host, group, track);
+    if (found === 'broken') {
+      const facts = { group: record.name, index: track.index };
+      this.#host.logger.info(facts, 'the log does not continue the backup; uploading a snapshot');
+    }
+    return found;
+  }
+
+  /** Returns false if the view turned out to be outdated. */
+  async #append(view: ArchiveView, round: Round): Promise<boolean> {
+    const { member, backlog } = this.#host;
+    for (;;) {
+      const { runs, bytes, isLast } = await this.#gather(round);
+      const next = {
+        ...successor(view.head, member.engine.clusterId, bytes),
+        groupsVersion: round.version,
+        tracks: [...round.tracks.values()],
+        ...(isLast && { completeMs: round.startedMs }),
+      };
+      if (!(await this.#write(view, next, runs))) return false;
+      for (const [name, { log }] of round.continued)
+        this.#host.hold(log, round.tracks.get(name)!.index);
+      if (isLast) return true;
+      for (const [id, index] of restorableIndexes(view, round)) backlog.restorable(id, index);
+    }
+  }
+
+  /** Reads the entries of one segment, and advances the round's tracks past them. */
+  async #gather({ tracks, continued }: Round) {
+    const runs: Run[] = [];
+    let bytes = 0;
+    for (const [name, group] of continued) {
+      const { index } = tracks.get(name)!;
+      if (index >= group.upTo) continue;
+      const writer = new ByteWriter();
+      for await (const entries of appliedEntries(this.#host, group, index, group.upTo)) {
+        for (const entry of entries) writeEntry(writer, entry);
+        tracks.set(name, advanced(tracks.get(name)!, entries));
+        if (bytes + writer.length >= segmentBytes) break;
+      }
+      runs.push({ name, firstIndex: index + 1, entries: writer.finish() });
+      bytes += writer.length;
+      if (bytes >= segmentBytes) break;
+    }
+    const isLast = [...continued].every(([name, { upTo }]) => tracks.get(name)!.index >= upTo);
+    return { runs, bytes, isLast };
+  }
+
+  async #write(view: ArchiveView, next: SegmentHead, runs: readonly Run[]): Promise<boolean> {
+    const { member, objects, retentionMs } = this.#host;
+    const head = { ...next, snapshot: view.newestKey };
+    if (!(await createSegment(objects, head, runs))) return false;
+    // The creation also succeeds if another uploader got far ahead and deleted this segment as expired.
+    const isTrusted = member.nowMs() - this.#viewedMs < Math.min(trustHeadMs, retentionMs / 2);
+    if (!isTrusted && (await this.#isOutdated(view))) return false;
+    view.head = head;
+    return true;
+  }
+
+  /** Writes the manifest once the log has reached the snapshot, so that a restore can continue it. */
+  async #complete(view: ArchiveView, { key, manifest }: UploadedSnapshot): Promise<boolean> {
+    const { objects, logger } = this.#host;
+    const isReached = tracksOf(manifest, view.head).every(
+      (track, at) => track !== undefined && track.index >= manifest.groups[at]!.head.index,
+    );
+    if (!isReached || key <= view.newestKey) {
+      this.#uploaded = undefined;
+      return true;
+    }
+    await writeManifest(objects, key, manifest);
+    this.#uploaded = undefined;
+    const keyId = await currentKeyId(objects.archive);
+    view.snapshot = { ...manifest, ...snapshotName(key)!, keyId };
+    view.newestKey = key;
+    view.needsOldKey = false;
+    logger.debug({ key, sizeBytes: manifest.sizeBytes }, 'uploaded a snapshot to the backup');
+    return this.#write(view, successor(view.head, view.head.clusterId), []);
+  }
+
+  #scheduleSnapshot({ head, snapshot, needsOldKey }: ArchiveView, round: Round): void {
+    const { member, objects: parent, failed, wake } = this.#host;
+    if (this.#uploading !== undefined) {
+      // A snapshot can never be completed once one of its tracks has ended.
+      const { head: started, end } = this.#uploading;
+      if (started.tracks.every(({ name, since }) => round.tracks.get(name)?.since === since))
+        return;
+      end();
+      this.#uploading = undefined;
+    }
+    const isReady = round.obstacle === undefined && round.continued.size === round.tracks.size;
+    if (!isReady || this.#uploaded !== undefined || member.nowMs() < this.#retry.atMs) return;
+    if (!needsOldKey && !isSnapshotDue(snapshot, head, round.continued)) return;
+    const { objects, end } = parent.scope();
+    const uploading = { head, end };
+    this.#uploading = uploading;
+    const ended = (uploaded: UploadedSnapshot | undefined, error?: unknown): void => {
+      end();
+      if (this.#uploading !== uploading) return;
+      this.#uploading = undefined;
+      this.#uploaded = uploaded;
+      if (uploaded !== undefined) {
+        this.#retry = { atMs: 0, delayMs: snapshotRetryMs.min };
+        return wake();
+      }
+      const { delayMs } = this.#retry;
+      const atMs = member.nowMs() + delayMs;
+      this.#retry = { atMs, delayMs: Math.min(2 * delayMs, snapshotRetryMs.max) };
+      failed(error);
+    };
+    uploadSnapshot(member, objects, head).then(ended, (error: unknown) => ended(undefined, error));
+  }
+
+  #report(view: ArchiveView, round: Round): readonly ArchivedGroup[] | undefined {
+    const { backlog, failed } = this.#host;
+    const { snapshot, head } = view;
+    for (const [id, index] of restorableIndexes(view, round)) backlog.restorable(id, index);
+    if (round.obstacle !== undefined) failed(round.obstacle);
+    if (round.obstacle !== undefined || snapshot === undefined || !covers(snapshot, head))
+      return undefined;
+    backlog.groupsRestorable(round.version);
+    return tracksOf(snapshot, head).map((track) => ({ name: track!.name, index: track!.index }));
+  }
+}
+
+function newTrack({ record, replica }: LocalGroup, since: number): Track {
+  const { appliedIndex: index, appliedTerm: term } = replica;
+  const start = { index, term, commandIndex: index, commandSum: 0, changedMs: 0 };
+  return { name: record.name, since, clusterId: 0, groupId: record.id, ...start };
+}
+
+function restorableIndexes({ snapshot, head }: ArchiveView, { matched }: Round) {
+  return (snapshot === undefined ? [] : tracksOf(snapshot, head)).flatMap((track) => {
+    const id = track && matched.get(track.name);
+    return id === undefined ? [] : [[id, track!.index] as const];
+  });
+}

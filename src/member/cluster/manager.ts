@@ -1,0 +1,37 @@
+/** The interface through which src/cluster manages a member's role. */
+import type { QuorateError } from '../../base/errors.ts';
+import type { RequestOptions } from '../requests.ts';
+
+/** The state of a cluster that manages its own membership. */
+export interface ManagedStatus {
+  /** The role of each member. A `joining` member is catching up. */
+  readonly roles: readonly {
+    readonly name: string;
+    readonly role: 'voter' | 'standby' | 'joining' | 'leaving';
+    readonly responding: boolean;
+  }[];
+  /** The number of replicas that are connected as clients. */
+  readonly clients: number;
+  /** How many voters can fail at once without stopping the cluster. */
+  readonly failuresTolerated: number;
+  /** The age of the oldest change that is not in the bucket yet; 0 if there is none. Absent without a bucket. */
+  readonly backupAgeMs?: number;
+  /** Grows with each bootstrap, start from zero, takeover and restore. Absent without a bucket. */
+  readonly epoch?: number;
+}
+
+export interface MemberManager {
+  /** Handles a request about roles. */
+  answer(payload: Uint8Array): Promise<Uint8Array>;
+  /** Undefined while some member lacks the `cluster` option. */
+  status(): Promise<ManagedStatus | undefined>;
+  ready(options: RequestOptions): Promise<void>;
+  /** Hands over the member's vote, or prepares the seal. Never rejects. */
+  leave(): Promise<void>;
+  /** Whether {@link leave} was called, so that a removal is the expected end. */
+  readonly isLeaving: boolean;
+  /** Calls `listener` when the member stops. Returns a function that unsubscribes. */
+  onStop(listener: () => void): () => void;
+  /** Called as soon as the member stops, with the reason. */
+  stopped(error: QuorateError | null): void;
+}

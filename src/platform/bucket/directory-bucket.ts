@@ -1,0 +1,276 @@
+/**
+ * A bucket in a directory that processes, containers or machines share.
+ *
+ * `put` stores an object as the file `KEY`, and `swap` as the directory `KEY@versions`. Temporary
+ * files are in `@staging/ID`. That directory is never removed and its name is random, so it also
+ * proves that the bucket is still the one that was opened, and not an empty mount point.
+ */
+import { subtle } from 'node:crypto';
+import fs from 'node:fs/promises';
+import path from 'node:path';
+import { QuorateError } from '../../base/errors.ts';
+import type { Bucket, BucketObject, BucketRequestOptions } from '../../ports/bucket.ts';
+import { rename } from '../files/durable-files.ts';
+import { plainBytes } from '../plain-bytes.ts';
+import { systemCode } from '../system-errors.ts';
+import { checkKey, isKeySegment } from './keys.ts';
+import {
+  attemptsMax,
+  discard,
+  isFound,
+  makePrivateDirectory,
+  missingCodes,
+  removeIfEmpty,
+  syncDirectory,
+  uniqueName,
+  unless,
+  writePrivateFile,
+} from './shared-files.ts';
+import { untilAborted } from './until-aborted.ts';
+import {
+  currentVersion,
+  deleteVersioned,
+  prepareVersioned,
+  publishVersioned,
+  readVersioned,
+  replaceVersioned,
+} from './versioned-file.ts';
+
+const versioned = '@versions';
+/** A temporary file of this age is removed. If its writer was only paused, the write fails. */
+const temporaryAgeMsMax = 3_600_000;
+
+export class DirectoryBucket implements Bucket {
+  readonly #root: string;
+  readonly #staging: string;
+  #sweptAtMs = Number.NEGATIVE_INFINITY;
+  /** The version that `get` has synced last. */
+  #synced: string | undefined;
+
+  private constructor(root: string, id: string) {
+    this.#root = root;
+    this.#staging = path.join(root, '@staging', id);
+  }
+
+  /**
+   * Opens the directory at an absolute path, and creates it if needed.
+   * @throws QuorateError `bucket-failed`, `bucket-rejected`
+   */
+  static async open(root: string): Promise<DirectoryBucket> {
+    try {
+      const parent = path.join(root, '@staging');
+      await makeWithParents(parent);
+      let [id] = await stagingIds(parent);
+      if (id === undefined) {
+        // Processes that start together may each create one. All are kept.
+        id = uniqueName();
+        await makePrivateDirectory(path.join(parent, id));
+        await syncDirectory(parent);
+      }
+      return new DirectoryBucket(root, id);
+    } catch (error) {
+      throw failure(error, `opening the bucket directory ${root}`, ['ENOTDIR', 'ENOENT']);
+    }
+  }
+
+  get(key: string, options?: BucketRequestOptions): Promise<BucketObject | undefined> {
+    return this.#request(`reading ${key}`, options, async () => {
+      const at = this.#pathOf(key);
+      await this.#refresh(key);
+      const object = await readVersioned(at + versioned);
+      if (object !== undefined) {
+        // Its writer may not have synced yet, and what has been read must survive a power loss.
+        if (object.version !== this.#synced) await this.#syncParents(`${key}${versioned}/`);
+        this.#synced = object.version;
+        return { bytes: plainBytes(object.bytes), version: object.version };
+      }
+      const bytes = await readPlain(at);
+      if (bytes === undefined) return undefined;
+      const version = Buffer.from(await subtle.digest('SHA-256', bytes)).toString('hex');
+      return { bytes: plainBytes(bytes), version };
+    });
+  }
+
+  put(key: string, bytes: Uint8Array, options?: BucketRequestOptions): Promise<void> {
+    return this.#request(`writing ${key}`, options, async () => {
+      const at = this.#pathOf(key);
+      await this.#withTemporary(async (temporary) => {
+        await writePrivateFile(temporary, bytes);
+        await this.#publish(key, () => rename(temporary, at));
+      });
+    });
+  }
+
+  swap(
+    key: string,
+    bytes: Uint8Array,
+    expected: string | undefined,
+    options?: BucketRequestOptions,
+  ): Promise<string | undefined> {
+    return this.#request(`writing ${key}`, options, async () => {
+      const at = this.#pathOf(key);
+      if (expected !== undefined) return replaceVersioned(at + versioned, bytes, expected);
+      if ((await unless(missingCodes, fs.stat(at)))?.isFile()) return undefined;
+      return this.#withTemporary(async (temporary) => {
+        const version = await prepareVersioned(temporary, bytes);
+        const isNew = await this.#publish(key, () => publishVersioned(temporary, at + versioned));
+        // NFS may repeat a rename whose reply was lost, and report the second attempt's failure.
+        return isNew || (await currentVersion(at + versioned)) === version ? version : undefined;
+      });
+    });
+  }
+
+  list(prefix: string, options?: BucketRequestOptions): Promise<readonly string[]> {
+    return this.#request(`listing ${JSON.stringify(prefix)}`, options, async () => {
+      const keys = new Set<string>();
+      await this.#collect('', prefix, keys);
+      return [...keys].sort();
+    });
+  }
+
+  delete(key: string, options?: BucketRequestOptions): Promise<void> {
+    return this.#request(`deleting ${key}`, options, async () => {
+      const at = this.#pathOf(key);
+      await this.#refresh(key);
+      await this.#withTemporary((trash) => deleteVersioned(at + versioned, trash));
+      if ((await unless(missingCodes, fs.stat(at)))?.isFile()) await isFound(fs.unlink(at));
+      await syncDirectory(path.dirname(at));
+      for (const parent of this.#parentsOf(key).slice(1).reverse())
+        if (!(await removeIfEmpty(parent))) break;
+    });
+  }
+
+  #request<Value>(
+    doing: string,
+    options: BucketRequestOptions | undefined,
+    work: () => Promise<Value>,
+  ): Promise<Value> {
+    return untilAborted(options?.signal, async () => {
+      try {
+        await this.#checkPresent();
+        const value = await work();
+        await this.#checkPresent();
+        return value;
+      } catch (error) {
+        throw failure(error, `${doing} in the bucket directory ${this.#root}`);
+      }
+    });
+  }
+
+  async #checkPresent(): Promise<void> {
+    if (await isFound(fs.stat(this.#staging))) return;
+    throw new Error('the directory was removed, replaced or unmounted after it was opened');
+  }
+
+  #pathOf(key: string): string {
+    checkKey(key);
+    return path.join(this.#root, key);
+  }
+
+  /** The directories that contain a key, starting with the root. */
+  #parentsOf(key: string): string[] {
+    const names = key.split('/');
+    return names.map((_, depth) => path.join(this.#root, ...names.slice(0, depth)));
+  }
+
+  /** NFS clients remember that a name is missing, until its directory is opened again. */
+  async #refresh(key: string): Promise<void> {
+    for (const parent of this.#parentsOf(key))
+      await (await unless(missingCodes, fs.opendir(parent)))?.close();
+  }
+
+  /** Syncs all of them, because the process that created one may have died before it did. */
+  async #syncParents(key: string): Promise<void> {
+    for (const parent of this.#parentsOf(key).reverse()) await syncDirectory(parent);
+  }
+
+  /** Runs a rename to `key`, again if a concurrent `delete` has removed its empty parents. */
+  async #publish<Value>(key: string, move: () => Promise<Value>): Promise<Value> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        for (const parent of this.#parentsOf(key).slice(1)) await makePrivateDirectory(parent);
+        const value = await move();
+        await this.#syncParents(key);
+        return value;
+      } catch (error) {
+        if (systemCode(error) !== 'ENOENT' || attempt === attemptsMax) throw error;
+        await this.#checkPresent();
+      }
+    }
+  }
+
+  async #withTemporary<Value>(use: (temporary: string) => Promise<Value>): Promise<Value> {
+    await this.#sweep();
+    const temporary = path.join(this.#staging, uniqueName());
+    try {
+      return await use(temporary);
+    } finally {
+      await discard(temporary);
+    }
+  }
+
+  /** Removes what killed processes have left. */
+  async #sweep(): Promise<void> {
+    const nowMs = Date.now();
+    if (Math.abs(nowMs - this.#sweptAtMs) < temporaryAgeMsMax) return;
+    this.#sweptAtMs = nowMs;
+    const parent = path.dirname(this.#staging);
+    for (const id of await stagingIds(parent)) {
+      for (const name of await fs.readdir(path.join(parent, id))) {
+        const at = path.join(parent, id, name);
+        const facts = await unless(missingCodes, fs.stat(at));
+        if (facts === undefined || nowMs - facts.mtimeMs < temporaryAgeMsMax) continue;
+        // Renamed first, so that a paused writer cannot publish a half-removed directory.
+        const trash = path.join(this.#staging, uniqueName());
+        if (await isFound(rename(at, trash))) await discard(trash);
+      }
+    }
+  }
+
+  /** Adds the keys below `folder`, which is empty or ends in a slash. */
+  async #collect(folder: string, prefix: string, keys: Set<string>): Promise<void> {
+    const at = path.join(this.#root, folder);
+    const entries = await unless(missingCodes, fs.readdir(at, { withFileTypes: true }));
+    for (const entry of entries ?? []) {
+      const isVersioned = entry.name.endsWith(versioned);
+      const name = isVersioned ? entry.name.slice(0, -versioned.length) : entry.name;
+      if (!isKeySegment(name)) continue;
+      const key = folder + name;
+      if (!isVersioned && !entry.isFile()) {
+        if (key.startsWith(prefix) || prefix.startsWith(`${key}/`))
+          await this.#collect(`${key}/`, prefix, keys);
+      } else if (key.startsWith(prefix)) {
+        if (!isVersioned || (await currentVersion(path.join(at, entry.name)))) keys.add(key);
+      }
+    }
+  }
+}
+
+async function stagingIds(parent: string): Promise<string[]> {
+  return (await fs.readdir(parent)).filter((name) => /^[0-9a-f]{24}$/.test(name)).sort();
+}
+
+/** `ESTALE` is an error here: on NFS, it may mean that the file was replaced during the read. */
+function readPlain(at: string) {
+  return unless(['ENOENT', 'ENOTDIR', 'EISDIR'], fs.readFile(at));
+}
+
+async function makeWithParents(at: string): Promise<void> {
+  if (await unless(['ENOENT'], fs.stat(at))) return;
+  const parent = path.dirname(at);
+  if (parent !== at) await makeWithParents(parent);
+  await makePrivateDirectory(at);
+  await unless(['EACCES'], syncDirectory(parent));
+}
+
+function failure(cause: unknown, doing: string, lasting: readonly string[] = []): QuorateError {
+  if (cause instanceof QuorateError) return cause;
+  const system = systemCode(cause);
+  // On Windows, `EPERM` also means that another process has the file open.
+  const isDenied =
+    ['EACCES', 'EROFS'].includes(system) || (system === 'EPERM' && process.platform !== 'win32');
+  const advice = isDenied ? '. All replicas must run as the user who owns the directory' : '';
+  const code = isDenied || lasting.includes(system) ? 'bucket-rejected' : 'bucket-failed';
+  const text = `${doing} failed: ${(cause as Error).message}${advice}`;
+  return new QuorateError(code, text, { cause, details: { system } });
+}

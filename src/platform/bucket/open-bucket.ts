@@ -1,0 +1,74 @@
+/** Opens the bucket that `cluster.bucket` describes. */
+import path from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { wrongValue } from '../../base/known-options.ts';
+import {
+  type Bucket,
+  type BucketOptions,
+  bucketMethods,
+  type OpenedBucket,
+} from '../../ports/bucket.ts';
+import { DirectoryBucket } from './directory-bucket.ts';
+import { invalidBucket, s3Settings } from './s3-settings.ts';
+
+/** The folders of a data directory that a replica empties when it rejoins. */
+const memberFolders = ['log', 'snapshots', 'store', 'stores'];
+
+/**
+ * Creates a directory if it is missing. Sends no request to an S3-compatible store.
+ * @param dataDir the member's directory, whose own folders cannot hold a bucket
+ * @throws QuorateError `invalid-config`, `bucket-failed`, `bucket-rejected`
+ */
+export async function openBucket(
+  spec: string | BucketOptions | Bucket,
+  dataDir?: string,
+): Promise<OpenedBucket> {
+  if (typeof spec === 'string') {
+    const text = spec.trim();
+    return /^s3:/i.test(text) ? openS3({ url: text }) : openDirectory(pathOf(text), dataDir);
+  }
+  if (typeof spec !== 'object' || spec === null)
+    throw wrongValue('cluster.bucket', spec, 'a URL, a path, the settings of a store or a Bucket');
+  const missing = bucketMethods.filter((name) => typeof Reflect.get(spec, name) !== 'function');
+  if (missing.length === bucketMethods.length) return openS3(spec as BucketOptions);
+  if (missing.length === 0) return { bucket: spec as Bucket, location: 'BUCKET' };
+  throw invalidBucket(`\`cluster.bucket\` lacks these methods of a Bucket: ${missing.join(', ')}`);
+}
+
+async function openS3(options: BucketOptions): Promise<OpenedBucket> {
+  const settings = await s3Settings(options, process.env);
+  const { S3Bucket } = await import('./s3-bucket.ts');
+  return { bucket: new S3Bucket(settings), location: settings.location };
+}
+
+/** A mistyped URL must not become a local directory, where each replica would start its own cluster. */
+function pathOf(text: string): string {
+  if (/^file:\//i.test(text)) {
+    try {
+      return path.resolve(fileURLToPath(text));
+    } catch (cause) {
+      const reason = (cause as Error).message;
+      throw invalidBucket(`\`cluster.bucket\` is not a file:///PATH URL: ${reason}`);
+    }
+  }
+  // One letter is a Windows drive.
+  const scheme = /^[a-z][a-z0-9+.-]+:|^[^/]*:(?=\/\/)|^s3(?=\/\/)/i.exec(text)?.[0];
+  if (scheme !== undefined && !/^[a-z]:$/i.test(scheme)) {
+    throw invalidBucket(
+      `\`cluster.bucket\` starts with ${JSON.stringify(scheme)}: use s3://BUCKET/PREFIX or a directory. For another S3-compatible store, also set \`endpoint\` or AWS_ENDPOINT_URL_S3`,
+    );
+  }
+  if (text === '' || /^~(?:[\\/]|$)/.test(text))
+    throw wrongValue('cluster.bucket', text, 's3://BUCKET/PREFIX, or a path without "~"');
+  return path.resolve(text);
+}
+
+async function openDirectory(location: string, dataDir?: string): Promise<OpenedBucket> {
+  const [folder = ''] = dataDir ? path.relative(dataDir, location).split(path.sep) : [];
+  if (memberFolders.includes(folder)) {
+    throw invalidBucket(
+      `the bucket ${location} is in the member's own "${folder}" folder, which may be emptied: use a directory outside \`dataDir\``,
+    );
+  }
+  return { bucket: await DirectoryBucket.open(location), location, isDirectory: true };
+}

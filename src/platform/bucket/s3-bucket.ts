@@ -1,0 +1,164 @@
+/** A bucket in an S3-compatible store. Only S3's own `NoSuchKey` ever means that an object is missing. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { QuorateError } from '../../base/errors.ts';
+import type { Bucket, BucketObject, BucketRequestOptions } from '../../ports/bucket.ts';
+import { systemCode } from '../system-errors.ts';
+import { checkKey, isKeySegment } from './keys.ts';
+import { S3Http, type S3Request, type S3Response } from './s3-http.ts';
+import { adviceFor, isTransient, parseError, parseList } from './s3-responses.ts';
+import type { S3Settings } from './s3-settings.ts';
+import { untilAborted } from './until-aborted.ts';
+
+const conflictsMax = 4;
+const conflictDelayMsMax = 50;
+const messageCharactersMax = 400;
+
+/** A response, and the means to reject it. */
+interface Reply extends S3Response {
+  /** S3's error code, or the empty string. */
+  readonly code: string;
+  unexpected(): QuorateError;
+}
+
+export class S3Bucket implements Bucket {
+  readonly #settings: S3Settings;
+  readonly #http: S3Http;
+  /** Once the endpoint has responded as S3, a foreign response comes from a proxy in trouble. */
+  #isS3 = false;
+
+  constructor(settings: S3Settings) {
+    this.#settings = settings;
+    this.#http = new S3Http(settings);
+  }
+
+  async get(key: string, options?: BucketRequestOptions): Promise<BucketObject | undefined> {
+    const request = { method: 'GET', target: this.#pathOf(key), signal: options?.signal } as const;
+    const reply = await this.#send(`reading ${key}`, request);
+    return isMissing(reply) ? undefined : { bytes: reply.body, version: this.#versionOf(reply) };
+  }
+
+  async put(key: string, body: Uint8Array, options?: BucketRequestOptions): Promise<void> {
+    const request = { method: 'PUT', target: this.#pathOf(key), signal: options?.signal } as const;
+    this.#versionOf(await this.#send(`writing ${key}`, { ...request, body }));
+  }
+
+  async swap(
+    key: string,
+    body: Uint8Array,
+    expected: string | undefined,
+    options?: BucketRequestOptions,
+  ): Promise<string | undefined> {
+    // Stores take an empty condition for none, and `*` for any version.
+    if (expected === '' || expected === '*') return undefined;
+    const headers = expected === undefined ? { 'if-none-match': '*' } : { 'if-match': expected };
+    const request = { method: 'PUT', target: this.#pathOf(key), signal: options?.signal } as const;
+    for (let conflicts = 1; ; conflicts++) {
+      const reply = await this.#send(`writing ${key}`, { ...request, headers, body });
+      if (reply.status === 412 || (expected !== undefined && isMissing(reply))) return undefined;
+      // After a conflict nothing was written, but the condition may still hold.
+      if (reply.code !== 'ConditionalRequestConflict' || conflicts === conflictsMax)
+        return this.#versionOf(reply);
+      await sleep(Math.random() * conflictDelayMsMax);
+    }
+  }
+
+  async list(prefix: string, options?: BucketRequestOptions): Promise<readonly string[]> {
+    const root = this.#settings.prefix;
+    const keys = new Set<string>();
+    const tokens = new Set<string>();
+    for (let after = ''; ; ) {
+      const target = `/?list-type=2&prefix=${encode(root + prefix)}${after}`;
+      const request = { method: 'GET', target, signal: options?.signal } as const;
+      const reply = await this.#send(`listing ${JSON.stringify(prefix)}`, request);
+      const page = reply.status === 200 ? parseList(reply.body) : undefined;
+      if (!page?.keys.every((key) => key.startsWith(root + prefix))) throw reply.unexpected();
+      this.#isS3 = true;
+      for (const key of page.keys) keys.add(key.slice(root.length));
+      if (page.next === undefined) break;
+      if (tokens.has(page.next)) throw reply.unexpected();
+      tokens.add(page.next);
+      after = `&continuation-token=${encode(page.next)}`;
+    }
+    // Consoles add empty objects that stand for folders.
+    return [...keys].filter((key) => key.split('/').every(isKeySegment)).sort();
+  }
+
+  async delete(key: string, options?: BucketRequestOptions): Promise<void> {
+    const target = this.#pathOf(key);
+    const request = { method: 'DELETE', target, signal: options?.signal } as const;
+    const reply = await this.#send(`deleting ${key}`, request);
+    const isDone = reply.status === 204 || (reply.status === 200 && reply.body.length === 0);
+    if (!isDone && !isMissing(reply)) throw reply.unexpected();
+  }
+
+  #pathOf(key: string): string {
+    checkKey(key);
+    return `/${(this.#settings.prefix + key).split('/').map(encode).join('/')}`;
+  }
+
+  #versionOf(reply: Reply): string {
+    const { etag } = reply.headers;
+    if (reply.status !== 200 || !etag) throw reply.unexpected();
+    this.#isS3 = true;
+    return etag;
+  }
+
+  #send(doing: string, request: S3Request): Promise<Reply> {
+    const { location, base } = this.#settings;
+    const failed = `${doing} in ${location} at ${new URL(base).origin} failed`;
+    return untilAborted(request.signal, async () => {
+      const credentials = await this.#settings.credentials().catch((cause: unknown) => {
+        const isInvalid = cause instanceof QuorateError && cause.code === 'invalid-config';
+        const text = `${failed}: could not get credentials: ${reasonOf(cause)}`;
+        throw new QuorateError(isInvalid ? 'bucket-rejected' : 'bucket-failed', text, { cause });
+      });
+      const response = await this.#http.send(request, credentials).catch((cause: unknown) => {
+        const details = { system: systemCode(cause) };
+        throw new QuorateError('bucket-failed', `${failed}: ${reasonOf(cause)}`, {
+          cause,
+          details,
+        });
+      });
+      const code = response.status < 300 ? '' : parseError(response).code;
+      this.#isS3 ||= code !== '';
+      const unexpected = () => this.#errorOf(failed, response, Object.values(credentials));
+      return { ...response, code, unexpected };
+    });
+  }
+
+  #errorOf(failed: string, response: S3Response, secrets: readonly unknown[]): QuorateError {
+    const { status } = response;
+    const error = parseError(response);
+    const isForeign = error.code === '';
+    let said = isForeign ? 'without a valid S3 response' : `${error.code}: ${error.message}`;
+    // Some stores quote the request in their message.
+    for (const secret of secrets)
+      if (typeof secret === 'string') said = said.replaceAll(secret, '[hidden]');
+    said = said
+      .slice(0, messageCharactersMax)
+      .replace(/\s+/g, ' ')
+      .replace(/[.: ]+$/, '');
+    const mayPass = isTransient(status, error) || (isForeign && this.#isS3 && status !== 501);
+    const advice =
+      adviceFor(status, error, this.#settings.region) ||
+      (isForeign && !mayPass ? 'Check that `endpoint` is an S3 API' : '');
+    const text = `${failed}: HTTP ${status} ${said}${advice && `. ${advice}`}`;
+    const details = { status };
+    return new QuorateError(mayPass ? 'bucket-failed' : 'bucket-rejected', text, { details });
+  }
+}
+
+function isMissing({ status, code }: Reply): boolean {
+  return status === 404 && code === 'NoSuchKey';
+}
+
+/** Encodes as signatures do, so that the store sees the text that was signed. */
+function encode(text: string): string {
+  const escaped = (character: string) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`;
+  return encodeURIComponent(text).replace(/[!'()*]/g, escaped);
+}
+
+/** A failure to connect to several addresses has a code, but no message. */
+function reasonOf(cause: unknown): string {
+  return Object(cause).message || systemCode(cause) || String(cause);
+}

@@ -1,0 +1,117 @@
+/** Sends one signed request to an S3-compatible store, and reads the whole response. */
+import { subtle } from 'node:crypto';
+import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import { AwsV4Signer } from 'aws4fetch';
+import { type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import type { BucketCredentials } from '../../ports/bucket.ts';
+import { builtinModule, http } from '../node-modules.ts';
+import type { S3Settings } from './s3-settings.ts';
+
+export interface S3Request {
+  readonly method: 'GET' | 'PUT' | 'DELETE';
+  /** The encoded path and query below the bucket's URL. */
+  readonly target: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array;
+  readonly signal: CancelSignal | undefined;
+}
+
+export interface S3Response {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Uint8Array;
+}
+
+/** Twice the largest object. */
+const responseBytesMax = 32 << 20;
+/** Ends a request that has no signal. */
+const silenceMsMax = 60_000;
+/** Shorter than servers keep a connection, so that a request rarely meets one that is closing. */
+const idleMsMax = 4000;
+
+export class S3Http {
+  readonly #settings: S3Settings;
+  readonly #transport: Pick<typeof http, 'request' | 'Agent'>;
+  /** Its idle connections do not keep the process alive. */
+  readonly #agent: Agent;
+
+  constructor(settings: S3Settings) {
+    this.#settings = settings;
+    this.#transport = settings.base.startsWith('https:') ? builtinModule('node:https') : http;
+    this.#agent = new this.#transport.Agent({ keepAlive: true, timeout: idleMsMax });
+  }
+
+  /** Follows no redirects and never retries. */
+  async send(request: S3Request, credentials: BucketCredentials): Promise<S3Response> {
+    const { method, body, signal } = request;
+    const url = this.#settings.base + request.target;
+    const headers = await this.#signedHeaders(url, request, credentials);
+    if (signal?.aborted) throw signal.reason;
+    const options = { method, headers, agent: this.#agent, timeout: silenceMsMax };
+    const outgoing = this.#transport.request(url, options);
+    const unlisten = whenFired([signal], () => outgoing.destroy());
+    try {
+      const response = await new Promise<S3Response>((resolve, reject) => {
+        outgoing.on('error', reject);
+        outgoing.on('timeout', () => reject(new Error(`no response for ${silenceMsMax} ms`)));
+        outgoing.on('response', (incoming) => readResponse(incoming).then(resolve, reject));
+        outgoing.end(body);
+      });
+      // A store may reject an upload without reading it.
+      if (!outgoing.writableFinished) outgoing.destroy();
+      return response;
+    } catch (error) {
+      outgoing.destroy();
+      throw error;
+    } finally {
+      unlisten();
+    }
+  }
+
+  async #signedHeaders(url: string, request: S3Request, credentials: BucketCredentials) {
+    const { method, body } = request;
+    const { accessKeyId, secretAccessKey, sessionToken } = credentials;
+    // With the hash, the store rejects an upload that was damaged on its way.
+    const hash = Buffer.from(await subtle.digest('SHA-256', body ?? new Uint8Array(0)));
+    const signed = await new AwsV4Signer({
+      ...{ url, method, accessKeyId, secretAccessKey },
+      ...(sessionToken === undefined ? {} : { sessionToken }),
+      service: 's3',
+      region: this.#settings.region,
+      headers: { ...request.headers, 'x-amz-content-sha256': hash.toString('hex') },
+    }).sign();
+    // A proxy that compresses also weakens the ETag, which then never matches.
+    const headers: Record<string, string> = { 'accept-encoding': 'identity' };
+    for (const [name, value] of signed.headers) headers[name] = value;
+    if (body === undefined) return headers;
+    const length = String(body.length);
+    return { ...headers, 'content-length': length, 'content-type': 'application/octet-stream' };
+  }
+}
+
+/** Rejects if the connection ends before the body does. */
+async function readResponse(incoming: IncomingMessage): Promise<S3Response> {
+  const { statusCode: status = 0, headers } = incoming;
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  try {
+    for await (const chunk of incoming as AsyncIterable<Uint8Array>) {
+      length += chunk.length;
+      if (length > responseBytesMax) break;
+      chunks.push(chunk);
+    }
+  } catch (cause) {
+    throw new Error(`the response was cut off after ${length} bytes`, { cause });
+  }
+  if (length > responseBytesMax) throw new Error(`the response exceeds ${responseBytesMax} bytes`);
+  const isDelimited = headers['content-length'] ?? headers['transfer-encoding'];
+  if (status === 200 && length > 0 && isDelimited === undefined)
+    throw new Error('the response has no length, so it may be incomplete');
+  const body = new Uint8Array(length);
+  let at = 0;
+  for (const chunk of chunks) {
+    body.set(chunk, at);
+    at += chunk.length;
+  }
+  return { status, headers, body };
+}

@@ -1,0 +1,97 @@
+/** Reads S3's lists and errors. Their few XML elements have no nesting or attributes that matter. */
+import type { S3Response } from './s3-http.ts';
+
+const entities: Readonly<Record<string, string>> = {
+  amp: '&',
+  lt: '<',
+  gt: '>',
+  quot: '"',
+  apos: "'",
+};
+
+function textsOf(xml: string, element: string): string[] {
+  return [...xml.matchAll(new RegExp(`<${element}>([^<]*)</${element}>`, 'g'))].map(([, text]) =>
+    text!.replace(
+      /&(?:#x([0-9a-f]+)|#(\d+)|(amp|lt|gt|quot|apos));/gi,
+      (all, hex, decimal, name) => {
+        if (name !== undefined) return entities[name] ?? all;
+        const point = hex === undefined ? Number(decimal) : Number.parseInt(hex, 16);
+        return point <= 0x10ffff ? String.fromCodePoint(point) : all;
+      },
+    ),
+  );
+}
+
+export interface ListPage {
+  readonly keys: readonly string[];
+  /** The token of the next page, if there is one. */
+  readonly next: string | undefined;
+}
+
+/** Undefined unless the body is a complete page. */
+export function parseList(body: Uint8Array): ListPage | undefined {
+  const xml = new TextDecoder().decode(body);
+  if (!xml.trimEnd().endsWith('</ListBucketResult>')) return undefined;
+  const keys = textsOf(xml, 'Key');
+  if (keys.length !== (xml.match(/<Contents[\s>]/g)?.length ?? 0)) return undefined;
+  const next = textsOf(xml, 'NextContinuationToken')[0] || undefined;
+  const truncated = textsOf(xml, 'IsTruncated')[0]?.trim();
+  if (truncated === 'false') return { keys, next: undefined };
+  return truncated === 'true' && next !== undefined ? { keys, next } : undefined;
+}
+
+export interface S3Error {
+  /** Empty if the response is not an S3 error. */
+  readonly code: string;
+  readonly message: string;
+  /** The bucket's region, if the store names it. */
+  readonly region: string | undefined;
+}
+
+const errorBytesMax = 65_536;
+
+export function parseError({ body, headers }: S3Response): S3Error {
+  const text = new TextDecoder().decode(body.subarray(0, errorBytesMax));
+  const xml = /<Error[\s>]/.test(text) ? text : '';
+  return {
+    code: textsOf(xml, 'Code')[0] ?? '',
+    message: textsOf(xml, 'Message')[0] ?? '',
+    region: headers['x-amz-bucket-region']?.toString() ?? textsOf(xml, 'Region')[0],
+  };
+}
+
+/** Errors below 500 that a later attempt may not get. */
+const transientCodes: ReadonlySet<string> = new Set([
+  'BadDigest',
+  'ConditionalRequestConflict',
+  'ExpiredToken',
+  'IncompleteBody',
+  'OperationAborted',
+  'RequestTimeTooSkewed',
+  'RequestTimeout',
+  'SlowDown',
+  'TokenRefreshRequired',
+  'XAmzContentSHA256Mismatch',
+]);
+
+export function isTransient(status: number, { code }: S3Error): boolean {
+  if (status === 501 || code === 'NotImplemented') return false;
+  return status >= 500 || [408, 409, 429].includes(status) || transientCodes.has(code);
+}
+
+/** What the operator can do about an error, or the empty string. */
+export function adviceFor(status: number, error: S3Error, signedRegion: string): string {
+  const { code, region } = error;
+  if (region !== undefined && region !== signedRegion && status < 500)
+    return `The bucket is in ${region}, not ${signedRegion}: set \`region\` or AWS_REGION`;
+  if (status >= 300 && status < 400)
+    return 'Redirects are not followed: check `region` and `endpoint`';
+  if (code === 'NoSuchBucket') return 'Create the bucket, or correct its name';
+  if (code === 'RequestTimeTooSkewed') return "Check this machine's clock";
+  if (code === 'ExpiredToken') return 'Use `client` or a `credentials` function to renew tokens';
+  if (status === 501 || code === 'NotImplemented')
+    return 'Use a store that supports conditional writes (If-Match and If-None-Match)';
+  if (status === 401 || status === 403)
+    return 'Check the credentials, which need s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket';
+  return '';
+}

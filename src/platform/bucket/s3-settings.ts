@@ -1,0 +1,192 @@
+/**
+ * Works out where an S3 bucket is and how to sign for it, from the options, the application's SDK
+ * client and the environment, in that order. Messages never quote a value that may hold a credential.
+ */
+import { isIP } from 'node:net';
+import { QuorateError } from '../../base/errors.ts';
+import { checkOptions, type NamesOf } from '../../base/known-options.ts';
+import type { BucketCredentials, BucketOptions } from '../../ports/bucket.ts';
+
+export interface S3Settings {
+  /** `s3://BUCKET/PREFIX` */
+  readonly location: string;
+  /** The bucket's HTTP URL, without a trailing slash. */
+  readonly base: string;
+  /** Empty, or ends in a slash. */
+  readonly prefix: string;
+  readonly region: string;
+  credentials(): Promise<BucketCredentials>;
+}
+
+type Environment = Readonly<Record<string, string | undefined>>;
+type ClientConfig = Readonly<Record<string, unknown>>;
+
+const optionNames: NamesOf<BucketOptions> = {
+  url: 'text',
+  endpoint: 'text',
+  region: 'text',
+  credentials: true,
+  client: 'object',
+};
+
+export function invalidBucket(text: string, cause?: unknown): QuorateError {
+  return new QuorateError('invalid-config', text, {
+    cause,
+    details: { setting: 'cluster.bucket' },
+  });
+}
+
+/** @throws QuorateError `invalid-config` */
+export async function s3Settings(options: BucketOptions, env: Environment): Promise<S3Settings> {
+  if (typeof options.url !== 'string')
+    throw invalidBucket("`cluster.bucket` needs a `url`, such as 's3://my-bucket/shop'");
+  checkOptions(options, optionNames, true);
+  const { name, folders } = parseUrl(options.url.trim());
+  const config = options.client ? configOf(options.client) : undefined;
+  const region = await regionOf(options, config, env);
+  return {
+    location: `s3://${[name, ...folders].join('/')}`,
+    base: await baseOf({ name, region, endpoint: firstText(options.endpoint) }, config, env),
+    prefix: folders.map((folder) => `${folder}/`).join(''),
+    region,
+    credentials: credentialsOf(options, config, env),
+  };
+}
+
+function parseUrl(url: string): { name: string; folders: string[] } {
+  const [, name = '', path = ''] = /^s3:\/\/([^/]*)(.*)$/is.exec(url) ?? [];
+  const folders = path.split('/').filter((folder) => folder !== '');
+  if (!/^[a-z0-9][\w.-]*$/i.test(name) || /[?#]/.test(path)) {
+    throw invalidBucket(
+      'the URL in `cluster.bucket` must have the form s3://BUCKET/PREFIX, without credentials, a port or a query: set `endpoint`, `region` and `credentials` separately',
+    );
+  }
+  if (folders.some((folder) => /^\.\.?$|[\p{Cc}\p{Cs}]/u.test(folder)))
+    throw invalidBucket('the prefix in `cluster.bucket` contains ".", ".." or a control character');
+  return { name, folders };
+}
+
+/** An empty variable counts as unset. Values from files often end in a line break. */
+function firstText(...values: readonly unknown[]): string | undefined {
+  return values.map((value) => (typeof value === 'string' ? value.trim() : '')).find(Boolean);
+}
+
+function configOf(client: object): ClientConfig {
+  const config: ClientConfig = Object(Reflect.get(client, 'config'));
+  if (typeof config.credentials === 'function' && typeof config.region === 'function')
+    return config;
+  throw invalidBucket('`cluster.bucket.client` must be an S3Client of the AWS SDK v3');
+}
+
+/** The SDK keeps a setting either as a value or as a function that resolves to it. */
+async function setting(config: ClientConfig | undefined, name: string): Promise<unknown> {
+  const value = config?.[name];
+  try {
+    return typeof value === 'function' ? await value() : value;
+  } catch (cause) {
+    const reason = Object(cause).message ?? cause;
+    throw invalidBucket(
+      `reading \`${name}\` of \`cluster.bucket.client\` failed: ${reason}`,
+      cause,
+    );
+  }
+}
+
+async function regionOf(
+  options: BucketOptions,
+  config: ClientConfig | undefined,
+  env: Environment,
+): Promise<string> {
+  const region =
+    firstText(options.region) ??
+    firstText(await setting(config, 'region'), env.AWS_REGION, env.AWS_DEFAULT_REGION, 'us-east-1');
+  if (/^[\w-]+$/.test(region!)) return region!;
+  throw invalidBucket(`the bucket's region is ${JSON.stringify(region)}: use one like "eu-west-1"`);
+}
+
+async function baseOf(
+  { name, region, endpoint }: { name: string; region: string; endpoint: string | undefined },
+  config: ClientConfig | undefined,
+  env: Environment,
+): Promise<string> {
+  const ofClient = endpoint === undefined ? await clientEndpoint(config) : undefined;
+  const custom = endpoint ?? ofClient ?? firstText(env.AWS_ENDPOINT_URL_S3, env.AWS_ENDPOINT_URL);
+  const url = parseEndpoint(custom ?? (await awsEndpoint(region, config)));
+  // A name with dots would not match the wildcard certificate.
+  const isVirtual =
+    (custom === undefined || ofClient !== undefined) &&
+    /^[a-z0-9][a-z0-9-]{1,61}[a-z0-9]$/.test(name) &&
+    isIP(url.hostname.replace(/^\[|\]$/g, '')) === 0 &&
+    url.hostname !== 'localhost' &&
+    (await setting(config, 'forcePathStyle')) !== true;
+  const path = url.pathname.replace(/\/+$/, '');
+  return isVirtual ? `${url.protocol}//${name}.${url.host}${path}` : `${url.origin}${path}/${name}`;
+}
+
+async function clientEndpoint(config: ClientConfig | undefined): Promise<string | undefined> {
+  const endpoint = await setting(config, 'endpoint');
+  // The SDK reads this one from its own variables and files.
+  if (!endpoint) return firstText(await setting(config, 'serviceConfiguredEndpoint'));
+  if (typeof endpoint === 'string') return endpoint;
+  const { protocol, hostname, port, path, pathname } = Object(endpoint);
+  return `${protocol}//${hostname}${port ? `:${port}` : ''}${path ?? pathname ?? ''}`;
+}
+
+async function awsEndpoint(region: string, config: ClientConfig | undefined): Promise<string> {
+  if (/[A-Z_]/.test(region) || region === 'auto')
+    throw invalidBucket(
+      `AWS has no region "${region}": correct it, or set the store's \`endpoint\``,
+    );
+  const fips = (await setting(config, 'useFipsEndpoint')) === true ? '-fips' : '';
+  const dual = (await setting(config, 'useDualstackEndpoint')) === true ? '.dualstack' : '';
+  return `https://s3${fips}${dual}.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
+}
+
+function parseEndpoint(endpoint: string): URL {
+  const url = URL.canParse(endpoint) ? new URL(endpoint) : undefined;
+  const hasExtras = url?.username || url?.password || url?.search || url?.hash;
+  if (url !== undefined && /^https?:$/.test(url.protocol) && !hasExtras) return url;
+  throw invalidBucket(
+    "the bucket's endpoint (`endpoint`, AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL) must start with https:// or http://, and have no credentials or query",
+  );
+}
+
+function credentialsOf(
+  options: BucketOptions,
+  config: ClientConfig | undefined,
+  env: Environment,
+): S3Settings['credentials'] {
+  const given = options.credentials ?? config?.credentials;
+  if (typeof given === 'function')
+    return async () => checked(await given(), 'the credentials that the function returned');
+  if (given === undefined && !firstText(env.AWS_ACCESS_KEY_ID, env.AWS_SECRET_ACCESS_KEY)) {
+    throw invalidBucket(
+      "the bucket has no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or `credentials`. For a role or profile, pass the AWS SDK's `client`, as in { url, client: new S3Client() }",
+    );
+  }
+  const ambient = {
+    accessKeyId: env.AWS_ACCESS_KEY_ID,
+    secretAccessKey: env.AWS_SECRET_ACCESS_KEY,
+    sessionToken: env.AWS_SESSION_TOKEN,
+  };
+  const fixed =
+    given === undefined
+      ? checked(ambient, 'AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY')
+      : checked(given, '`cluster.bucket.credentials`');
+  return async () => fixed;
+}
+
+function checked(given: unknown, source: string): BucketCredentials {
+  const fields = Object(given);
+  const accessKeyId = firstText(fields.accessKeyId);
+  const secretAccessKey = firstText(fields.secretAccessKey);
+  const sessionToken = firstText(fields.sessionToken);
+  if (accessKeyId === undefined || secretAccessKey === undefined) {
+    const missing = accessKeyId === undefined ? 'accessKeyId' : 'secretAccessKey';
+    throw invalidBucket(`\`${missing}\` is missing from ${source}: set it, or use \`client\``);
+  }
+  // The error for an invalid header would quote the value.
+  if (/[^ -~]/.test(accessKeyId + (sessionToken ?? '')))
+    throw invalidBucket(`the key id or session token in ${source} is not one line of ASCII text`);
+  return { accessKeyId, secretAccessKey, sessionToken };
+}

@@ -1,0 +1,55 @@
+/** Worker threads do not run the application's preloads. */
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import { expect, it } from 'vitest';
+import { temporaryDirectory } from '../files/temporary-directory.ts';
+import { withoutPreloads } from './worker-options.ts';
+
+it('changes nothing without preloads', () => {
+  const env = { NODE_OPTIONS: '--require /app/.pnp.cjs' };
+  expect(withoutPreloads({ execArgv: ['--max-old-space-size=400'], env })).toEqual({});
+});
+
+it("keeps Yarn's resolver and the flags that affect modules", () => {
+  const NODE_OPTIONS = '--require "/my \\"app\\"/.pnp.cjs" --import=./otel.mjs --expose-gc';
+  const execArgv = ['-r', 'agent', '-C', 'production', '--preserve-symlinks', '--inspect'];
+  expect(withoutPreloads({ execArgv, env: { NODE_OPTIONS, TZ: 'UTC' } })).toEqual({
+    execArgv: ['--require', '/my "app"/.pnp.cjs', '-C', 'production', '--preserve-symlinks'],
+    env: { NODE_OPTIONS: '', TZ: 'UTC' },
+  });
+});
+
+it('keeps the settings for TLS and name resolution', async () => {
+  const NODE_OPTIONS = '-r agent --tls-min-v1.3 --dns_result_order ipv4first';
+  const execArgv = ['--no-network-family-autoselection', '--max-http-header-size=30000'];
+  const program = `require('node:worker_threads').parentPort.postMessage([
+    require('node:tls').DEFAULT_MIN_VERSION,
+    require('node:dns').getDefaultResultOrder(),
+    require('node:net').getDefaultAutoSelectFamily(),
+    require('node:http').maxHeaderSize,
+  ])`;
+  const options = withoutPreloads({ execArgv, env: { NODE_OPTIONS } });
+  const worker = new Worker(program, { ...options, eval: true });
+  expect(await once(worker, 'message')).toEqual([['TLSv1.3', 'ipv4first', false, 30_000]]);
+});
+
+it('runs preloads once in a process with a threaded store', async ({ onTestFinished }) => {
+  const directory = await temporaryDirectory();
+  onTestFinished(() => directory.remove());
+  const preloadOf = (name: string): string => {
+    const path = join(directory.path, `${name}.cjs`);
+    writeFileSync(path, `require('node:fs').writeSync(1, '${name} ');`);
+    return path;
+  };
+  const options = { name: 'a', dataDir: join(directory.path, 'data'), thread: true };
+  const program = `import('quorate/store').then(async ({ openStore }) => {
+    await (await openStore(${JSON.stringify(options)})).close();
+  })`;
+  const args = ['--max-old-space-size=400', '-r', preloadOf('flag'), '-e', program];
+  const env = { ...process.env, NODE_OPTIONS: `--require ${JSON.stringify(preloadOf('env'))}` };
+  const printed = execFileSync(process.execPath, args, { env, encoding: 'utf8', stdio: 'pipe' });
+  expect(printed).toBe('env flag ');
+});

@@ -1,0 +1,45 @@
+/**
+ * Keeps the application's preloads (`--require`, `--import`, loaders) out of Quorate's worker threads.
+ * They would start a second tracing agent there, or bind a port twice.
+ */
+import type { WorkerOptions } from 'node:worker_threads';
+
+const preload = /^(?:-r|--require|--import|--loader|--experimental-loader)$/;
+/** Yarn Plug'n'Play resolves every package through these files. */
+const resolver = /[\\/]\.pnp\.(?:c?js|loader\.mjs)$/;
+const takesValue =
+  /^(?:-C|--conditions|--disable-warning|--allow-fs-(?:read|write)|--dns-result-order|--network-family-autoselection-attempt-timeout|--max-http-header-size)$/;
+/** A worker rejects process-wide flags, so it gets only those for its modules, rights and connections. */
+const inherited =
+  /^--(?:preserve-symlinks|enable-source-maps|no-(?:warnings|deprecation|addons)|(?:experimental-)?permission|allow-[a-z-]+|tls-(?:min|max)-v1\.\d|(?:no-|enable-)?network-family-autoselection)$/;
+
+/** Empty if there are no preloads, so that the worker inherits everything. */
+export function withoutPreloads({
+  execArgv,
+  env,
+}: Pick<NodeJS.Process, 'execArgv' | 'env'> = process): Pick<WorkerOptions, 'execArgv' | 'env'> {
+  const words = [...wordsOf(env.NODE_OPTIONS ?? ''), ...execArgv];
+  const kept: string[] = [];
+  let hasPreload = false;
+  for (let at = 0; at < words.length; at++) {
+    const [name = '', joined] = words[at]!.split(/=(.*)/s);
+    const flag = name.replaceAll('_', '-');
+    const isPreload = preload.test(flag);
+    if (!isPreload && !takesValue.test(flag)) {
+      if (inherited.test(flag)) kept.push(words[at]!);
+      continue;
+    }
+    const value = joined ?? words[++at] ?? '';
+    if (isPreload && !resolver.test(value)) hasPreload = true;
+    else kept.push(flag, value);
+  }
+  return hasPreload ? { execArgv: kept, env: { ...env, NODE_OPTIONS: '' } } : {};
+}
+
+/** Splits `NODE_OPTIONS` as Node does: at spaces outside double quotes. */
+function wordsOf(options: string): string[] {
+  const quoted = /"((?:\\.|[^"\\])*)"/gs;
+  return (options.match(/(?:"(?:\\.|[^"\\])*"|[^ "])+/gs) ?? []).map((word) =>
+    word.replace(quoted, (_, inner: string) => inner.replace(/\\(.)/gs, '$1')),
+  );
+}

@@ -1,0 +1,78 @@
+/** Object storage with conditional writes: an S3-compatible bucket or a shared directory. */
+import type { CancelSignal } from '../base/cancel-signal.ts';
+
+/** An object's content and version. */
+export interface BucketObject {
+  readonly bytes: Uint8Array;
+  /** Opaque. It changes whenever the content does. */
+  readonly version: string;
+}
+
+/** Options of every bucket request. */
+export interface BucketRequestOptions {
+  /** Ends the request early. Default: none. */
+  readonly signal?: CancelSignal | undefined;
+}
+
+/**
+ * The storage behind `cluster.bucket`. Keys are relative paths of ASCII letters, digits, `-`, `_`,
+ * `.` and `/`. Objects are at most 16 MiB. Reads and lists must reflect every completed write.
+ *
+ * Each method makes one attempt, and rejects if it fails. A write that rejects may still take
+ * effect, even later. A failure must never be reported as a missing object or an empty list.
+ */
+export interface Bucket {
+  /** Resolves to undefined only if the object does not exist. */
+  get(key: string, options?: BucketRequestOptions): Promise<BucketObject | undefined>;
+  /** Creates or overwrites an object. Never used on a key that `swap` writes. */
+  put(key: string, bytes: Uint8Array, options?: BucketRequestOptions): Promise<void>;
+  /**
+   * Writes an object atomically if it has the `expected` version, or, for undefined, if it does not
+   * exist. Resolves to the new version, or to undefined if the condition does not hold.
+   */
+  swap(
+    key: string,
+    bytes: Uint8Array,
+    expected: string | undefined,
+    options?: BucketRequestOptions,
+  ): Promise<string | undefined>;
+  /** All keys that start with `prefix`, in ascending order. */
+  list(prefix: string, options?: BucketRequestOptions): Promise<readonly string[]>;
+  /** Succeeds if the object does not exist. */
+  delete(key: string, options?: BucketRequestOptions): Promise<void>;
+}
+
+export const bucketMethods = ['get', 'put', 'swap', 'list', 'delete'] as const;
+
+/** An access key of an S3-compatible store. */
+export interface BucketCredentials {
+  readonly accessKeyId: string;
+  readonly secretAccessKey: string;
+  /** Needed for temporary credentials. Default: none. */
+  readonly sessionToken?: string | undefined;
+}
+
+/** The settings of an S3-compatible store. */
+export interface BucketOptions {
+  /** `s3://BUCKET/PREFIX`. Each store needs its own prefix. */
+  readonly url: string;
+  /** The URL of a store other than AWS. Default: `AWS_ENDPOINT_URL_S3` or `AWS_ENDPOINT_URL`. */
+  readonly endpoint?: string | undefined;
+  /** Default: `AWS_REGION`, `AWS_DEFAULT_REGION`, or else `us-east-1`. */
+  readonly region?: string | undefined;
+  /**
+   * A function is called for every request, so it should cache. Default: `AWS_ACCESS_KEY_ID`,
+   * `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN`.
+   */
+  readonly credentials?: BucketCredentials | (() => Promise<BucketCredentials>) | undefined;
+  /** An `S3Client` of the AWS SDK, which supplies the credentials, region and endpoint. Default: none. */
+  readonly client?: object | undefined;
+}
+
+/** A bucket, and what messages and checks need to know about it. */
+export interface OpenedBucket {
+  readonly bucket: Bucket;
+  /** Its URL or path, without credentials. */
+  readonly location: string;
+  readonly isDirectory?: boolean;
+}

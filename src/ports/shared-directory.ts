@@ -1,0 +1,41 @@
+/** How the stores that share a data directory find each other. Each store has its own instance. */
+import type { ThreadPort } from './thread.ts';
+
+/** An authenticated connection to another store. Nothing is delivered before `onMessage` is called. */
+export interface LocalLink extends Pick<ThreadPort, 'post' | 'onMessage'> {
+  /** Resolves with the reason. */
+  readonly closed: Promise<Error>;
+  close(): void;
+}
+
+/** The exclusive right to run the member. The system releases it if the process dies. */
+export interface Ownership {
+  /** The member's name: `given`, else the one that was last used, else a new one. */
+  memberName(given: string | undefined): string;
+  /** Whether a member was opened, and has not been closed for good since. */
+  needsLastClose: boolean;
+  /** Accepts connections until the ownership is released. */
+  listen(accepted: (link: LocalLink) => void): Promise<void>;
+  /** Checks which other stores are alive, even if they are paused or not connected. */
+  survey(): Promise<{ readonly alive: number; readonly departed: readonly Departed[] }>;
+  release(): Promise<void>;
+}
+
+/** A store that has closed, or whose process has died. */
+export interface Departed {
+  /** Its session, only if it is certain to have stopped using it. */
+  readonly lease: bigint | undefined;
+  forget(): Promise<void>;
+}
+
+export interface SharedDirectory {
+  /** Counts this store as alive until it leaves or its process dies. */
+  enter(): Promise<void>;
+  /** Records this store's session, so that the owner can end it after this store has departed. */
+  recordSession(lease: bigint): void;
+  leave(options: { readonly keepsSession: boolean }): Promise<void>;
+  /** Undefined if another store is the owner. */
+  tryOwn(): Promise<Ownership | undefined>;
+  /** @throws QuorateError `unreachable` while no owner responds, `version-mismatch`, `permission-denied` */
+  connect(): Promise<LocalLink>;
+}

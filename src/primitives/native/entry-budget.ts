@@ -1,0 +1,61 @@
+/**
+ * Bounds the work of one log entry. A small call can touch much data, and a batch can repeat it a
+ * thousand times, so the machine stops at the budget and the client sends the remaining calls again.
+ *
+ * Every replica must stop at the same call. Costs therefore depend only on the entry and the state,
+ * never on caches, and changing a number here needs a new cluster feature.
+ */
+import type { Records } from '../records/records.ts';
+
+/** Measured in bytes. Other work is charged as the bytes that would take as long to process. */
+const budgetBytes = 8 * 2 ** 20;
+const recordChangeBytes = 200;
+export const keyChangeBytes = 400;
+/** A range may hold any number of deleted keys, which a scan has to skip. */
+export const rangeScanBytes = 256 * 1024;
+
+export class EntryBudget {
+  readonly #records: Records;
+  #bytes = 0;
+  #changesBefore = 0;
+
+  constructor(records: Records) {
+    this.#records = records;
+  }
+
+  get isSpent(): boolean {
+    const changes = this.#records.changes - this.#changesBefore;
+    return this.#bytes + changes * recordChangeBytes > budgetBytes;
+  }
+
+  renew(): void {
+    this.#bytes = 0;
+    this.#changesBefore = this.#records.changes;
+  }
+
+  charge(bytes: number): void {
+    this.#bytes += bytes;
+  }
+}
+
+/** The approximate length of a value as JSON. Not recursive, because a client chooses the depth. */
+export function sizeOf(value: unknown): number {
+  if (typeof value !== 'object' || value === null) return sizeOfScalar(value);
+  let size = 0;
+  // Most results are flat, and need no list.
+  let open: object[] | undefined;
+  for (let next: object | undefined = value; next !== undefined; next = open?.pop()) {
+    for (const inner of Array.isArray(next) ? next : Object.values(next)) {
+      size += sizeOfScalar(inner);
+      if (typeof inner !== 'object' || inner === null) continue;
+      open ??= [];
+      open.push(inner);
+    }
+  }
+  return size;
+}
+
+function sizeOfScalar(value: unknown): number {
+  // A record that was read back from JSON has lost its undefined fields.
+  return value === undefined ? 0 : 8 + (typeof value === 'string' ? value.length : 0);
+}

@@ -1,0 +1,80 @@
+/**
+ * Authorizes a call whose result comes from a receipt. Its rule does not run again, but the caller may
+ * have lost its permissions since, and a response can include current state.
+ */
+import { authorizeChanges, type Changes } from '../changes.ts';
+import { addToCounter, setCounter } from '../counter.ts';
+import type { FenceArgs } from '../fence.ts';
+import { countHits } from '../hit-count.ts';
+import { deleteRange, pushItem, putKey, write } from '../keys.ts';
+import { resetLimit, takeLimit } from '../limit.ts';
+import { acquireLock, authorizeLock, openSession, releaseLock } from '../lock.ts';
+import { awaitItems, stopAwaiting } from '../queue/awaiting.ts';
+import { authorizeQueue } from '../queue/open-queue.ts';
+import { invokeChild } from '../queue/workflow-steps.ts';
+import { authorizeTopic, lastOffset, publish } from '../topic.ts';
+import type { AnyRule, Rule, View } from '../view.ts';
+
+type Check = (view: View, args: unknown) => void;
+
+function check<Args>(
+  rule: Rule<Args, unknown, unknown>,
+  authorize: (view: View, args: Args) => void,
+): [string, Check] {
+  return [rule.name, authorize as Check];
+}
+
+const checks: ReadonlyMap<string, Check> = new Map([
+  check(putKey, (view, [key]) => view.authorize('write', key)),
+  check(pushItem, (view, item) => authorizeChanges(view, { pushes: [item] })),
+  check(write, (view, { changes, holding, unchanged = [], counters = [], exists }) => {
+    for (const key of [holding?.key, exists]) if (key !== undefined) view.authorize('read', key);
+    for (const { key } of [...unchanged, ...counters]) view.authorize('read', key);
+    authorizeChanges(view, changes);
+  }),
+  check(deleteRange, (view, { key, end, holding }) => {
+    view.authorize('write', key, end);
+    if (holding !== undefined) view.authorize('read', holding.key);
+  }),
+  check(addToCounter, (view, [key]) => {
+    view.authorize('read', key);
+    view.authorize('write', key);
+  }),
+  check(setCounter, (view, [key]) => view.authorize('write', key)),
+  // A limit that only reports its state needs no write access.
+  check(takeLimit, (view, [key]) => view.authorize('read', key)),
+  check(resetLimit, (view, key) => view.authorize('write', key)),
+  check(countHits, (view, { key, action }) => {
+    view.authorize('read', key);
+    if (action !== 'read') view.authorize('write', key);
+  }),
+  check(acquireLock, (view, [key]) => authorizeLock(view, key)),
+  check(releaseLock, (view, [key]) => view.authorize('write', key)),
+  check(invokeChild, (view, { queue, child }) => {
+    authorizeQueue(view, 'write', queue);
+    authorizeQueue(view, 'write', child.queue);
+  }),
+  check(openSession, () => {}),
+  check(awaitItems, (view, { queue }) => authorizeQueue(view, 'read', queue)),
+  check(stopAwaiting, (view, { queue }) => authorizeQueue(view, 'read', queue)),
+  check(publish, (view, { topic }) => authorizeTopic(view, 'write', topic)),
+  check(lastOffset, (view, topic) => authorizeTopic(view, 'read', topic)),
+]);
+
+/** What the arguments of the queue rules have in common. */
+interface QueueArgs {
+  readonly queue?: string;
+  readonly changes?: Changes;
+  readonly holding?: FenceArgs;
+}
+
+/** @throws QuorateError `access-denied`, also to all but root for a rule that has no check here */
+export function authorizeRetry(view: View, rule: AnyRule, args: unknown): void {
+  const own = checks.get(rule.name);
+  if (own !== undefined) return own(view, args);
+  const { queue, changes, holding } = args as QueueArgs;
+  if (queue === undefined) return view.authorize('write', '\0', '\0');
+  authorizeQueue(view, 'write', queue);
+  if (holding !== undefined) view.authorize('read', holding.key);
+  if (changes !== undefined) authorizeChanges(view, changes);
+}

@@ -1,0 +1,81 @@
+/** Delivers events to the waits of queue items, for `send()` and for a handler's `writes`. */
+import { QuorateError } from '../../base/errors.ts';
+import { toText } from '../byte-string.ts';
+import * as is from '../shape.ts';
+import type { View } from '../view.ts';
+import {
+  checkRoom,
+  editJournal,
+  endStep,
+  journalOf,
+  journalSizeMax,
+  stepsMax,
+  wakeHandler,
+} from './journal.ts';
+import { openNativeQueue } from './open-queue.ts';
+
+export const eventFields = {
+  queue: is.name,
+  id: is.name,
+  name: is.text,
+  value: is.text,
+  idempotencyKey: is.optional(is.name),
+};
+export const eventShape = is.object(eventFields);
+export type ItemEvent = is.Infer<typeof eventShape>;
+
+/** The event's item, and whether that has received its idempotency key before. */
+export function targetOf(view: View, { queue, id, name, idempotencyKey: key }: ItemEvent) {
+  const layout = openNativeQueue(view, 'write', queue, 'send()');
+  const item = layout.get('waiting', id) ?? layout.failed(id);
+  const sent = item === undefined || key === undefined ? undefined : journalOf(layout, item)?.sent;
+  const isRepeat = sent?.some((each) => each[1] === key && each[0] === name) === true;
+  return { layout, item, isRepeat };
+}
+
+export function eventSize({ name, value, idempotencyKey: key }: ItemEvent): number {
+  return name.length + value.length + (key === undefined ? 0 : name.length + key.length);
+}
+
+/**
+ * Checks that all events fit, also into items that the same command is about to push.
+ * @throws QuorateError `step-limit`, `access-denied`
+ */
+export function checkEvents(view: View, events: readonly ItemEvent[]): void {
+  const totals = new Map<string, { count: number; size: number }>();
+  for (const event of events) {
+    const { layout, item, isRepeat } = targetOf(view, event);
+    if (isRepeat) continue;
+    const key = `${event.queue}/${event.id}`;
+    const total = totals.get(key) ?? {
+      count: (item && journalOf(layout, item)?.events.length) ?? 0,
+      size: 0,
+    };
+    totals.set(key, total);
+    total.size += eventSize(event);
+    if (item !== undefined) checkRoom(layout, item, 'events', total.size);
+    if (++total.count <= stepsMax && total.size <= journalSizeMax) continue;
+    const text = `item "${toText(event.id)}" can hold ${stepsMax} events and ${journalSizeMax} characters of JSON: send fewer or smaller ones`;
+    throw new QuorateError('step-limit', text);
+  }
+}
+
+/** Delivers an event that has been checked. An event for an unknown item is dropped. */
+export function deliverEvent(view: View, event: ItemEvent, target = targetOf(view, event)): void {
+  const { layout, item, isRepeat } = target;
+  if (item === undefined || isRepeat) return;
+  const { name, value, idempotencyKey: key } = event;
+  const journal = editJournal(layout, item, eventSize(event));
+  if (key !== undefined) {
+    journal.sent ??= [];
+    journal.sent.push([name, key]);
+  }
+  const waiting = journal.steps.find(
+    (step) => step.kind === 'wait' && step.name === name && step.endedMs === undefined,
+  );
+  if (waiting === undefined) journal.events.push({ name, value });
+  else {
+    endStep(journal, waiting, view.nowMs, value);
+    wakeHandler(layout, item, journal);
+  }
+}

@@ -1,0 +1,81 @@
+/** The rules behind `onFailed` and `onCancelled`. See `notices.ts`. */
+import { type ByteString, leadingNumber, sortable } from '../byte-string.ts';
+import { timerKinds } from '../records/timers.ts';
+import * as is from '../shape.ts';
+import { type NativeView, rule } from '../view.ts';
+import {
+  addNotice,
+  hookStates,
+  noticeKeptMs,
+  noticeQueueOf,
+  ownerOf,
+  type Subscription,
+  subscriptionKey,
+} from './notices.ts';
+import { openNativeQueue } from './open-queue.ts';
+import { entryOf, idOfEntry } from './queue-state.ts';
+import { RecordLayout } from './record-layout.ts';
+
+/** The first worker with a hook may start after items have finished. Older items get no notice. */
+const lookBackMs = 86_400_000;
+/** No worker could take a notice while the cluster was down. */
+const afterDowntimeMs = 3_600_000;
+const itemsAtOnce = 200;
+const nothing = { count: 0, ageMs: 0, bytes: 0 };
+
+/** Starts to record notices. Returns false if it must be called again for the rest of the backlog. */
+export const subscribeHook = rule({
+  name: 'queue-hook',
+  since: 'queue-controls',
+  args: is.object({
+    queue: (name): name is string =>
+      is.name(name) && ownerOf(name) === name && is.name(noticeQueueOf(name, 'failed')),
+    state: is.oneOf(hookStates),
+  }),
+  run(view, { queue, state }): boolean {
+    const layout = openNativeQueue(view, 'write', queue, 'onFailed and onCancelled');
+    const notices = RecordLayout.of(layout.view, noticeQueueOf(queue, state));
+    const { records, nowMs } = layout.view;
+    const key = subscriptionKey(notices.name);
+    if (records.get(key) === undefined) {
+      const [until = ''] = layout.entries(state, 1, undefined, true);
+      const after = sortable(Math.max(0, nowMs - lookBackMs));
+      records.set<Subscription>(key, { backlog: { after, until } });
+      notices.configure({ keepCompleted: nothing, keepFailed: nothing });
+    }
+    const subscription = records.edit<Subscription>(key);
+    const { backlog } = subscription;
+    if (backlog === undefined) return true;
+    const entries = layout.entries(state, itemsAtOnce, backlog.after);
+    const due = entries.filter((entry) => entry <= backlog.until);
+    for (const entry of due) {
+      const item = layout.get(state, idOfEntry(entry));
+      if (item?.state === state && entryOf(item) === entry)
+        addNotice(notices, item, layout.bodyOf(item));
+      backlog.after = entry;
+      if (layout.view.isOverBudget) return false;
+    }
+    if (due.length === itemsAtOnce) return false;
+    subscription.backlog = undefined;
+    return true;
+  },
+});
+
+/** Drops the notices that no worker has taken in time. */
+export function onNoticesTimer(view: NativeView, name: ByteString): void {
+  const notices = RecordLayout.of(view, name);
+  const subscription = view.records.edit<Subscription>(subscriptionKey(name));
+  subscription.timerMs = undefined;
+  const arm = (atMs: number): void => view.timers.arm(subscription, atMs, timerKinds.notices, name);
+  for (const entry of notices.entries('waiting', itemsAtOnce)) {
+    const endsMs = Math.max(
+      leadingNumber(entry) + noticeKeptMs,
+      (view.downtime?.[1] ?? 0) + afterDowntimeMs,
+    );
+    if (endsMs > view.nowMs) return arm(Math.max(endsMs, view.nowMs + 60_000));
+    if (view.isOverBudget) break;
+    notices.remove(notices.get('waiting', idOfEntry(entry))!);
+  }
+  const { waiting, delayed, running } = notices.state.counts;
+  if (waiting + delayed + running > 0) arm(view.nowMs + (waiting > 0 ? 1 : noticeKeptMs));
+}

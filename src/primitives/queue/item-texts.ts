@@ -1,0 +1,34 @@
+/**
+ * Limits for the texts that an item stores. They are copied into steps, packs and receipts, which must
+ * stay small enough to encode. The library never sends longer ones.
+ */
+import { clipText } from '../../base/clip-text.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { View } from '../view.ts';
+
+/** In characters of JSON. */
+export const resultLengthMax = 256 * 1024;
+export const progressLengthMax = 16 * 1024;
+export const diagnosticLengthMax = 16 * 1024;
+const instanceLengthMax = 1_024;
+
+/** JSON cannot be shortened. @throws QuorateError `request-too-large` */
+export function checkLength(view: View, json: string | undefined, lengthMax: number): void {
+  if (json === undefined || json.length <= lengthMax || !view.has('store-guards')) return;
+  const text = `the value has ${json.length} characters of JSON, and the limit is ${lengthMax}: store large data under a key`;
+  throw new QuorateError('request-too-large', text);
+}
+
+// These three need no feature: no rule depends on the texts, and a log with longer ones must still open.
+
+export function storedError(text: string | undefined): string | undefined {
+  return text && clipText(text, diagnosticLengthMax);
+}
+
+export function storedInstance(name: string): string {
+  return clipText(name, instanceLengthMax);
+}
+
+export function storedTrace(context: string | undefined): string | undefined {
+  return context !== undefined && context.length <= diagnosticLengthMax ? context : undefined;
+}

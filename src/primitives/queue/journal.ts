@@ -1,0 +1,290 @@
+/**
+ * An item's journal: its steps, sleeps and waits, and events that arrived early. This is a data format.
+ *
+ * The head holds what is pending or recent. Ended steps move to pages, so that recording a step costs
+ * the same however many came before it.
+ */
+import { clipText } from '../../base/clip-text.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { stringifyJson } from '../../base/json.ts';
+import { type ByteString, toText } from '../byte-string.ts';
+import * as is from '../shape.ts';
+import type { NativeView } from '../view.ts';
+import { resultLengthMax } from './item-texts.ts';
+import type { ItemState } from './lifecycle.ts';
+import { journalKey, type RecordItem } from './queue-state.ts';
+
+export const stepsMax = 1_000;
+/** Measured in characters of JSON. */
+export const stepResultSizeMax = resultLengthMax;
+export const journalSizeMax = 2 * 2 ** 20;
+export const failureSizeMax = 16 * 1024;
+const pageSteps = 32;
+const pageSize = 32 * 1024;
+/** What searching one step of the head costs, in bytes of the entry's budget. */
+const scannedStepBytes = 200;
+
+export const stepRefShape = is.object({
+  kind: is.oneOf(['step', 'sleep', 'wait']),
+  name: is.text,
+  /** Counts uses of the same kind and name, from 0. */
+  occurrence: is.count,
+});
+export type StepRef = is.Infer<typeof stepRefShape>;
+
+export interface Step extends StepRef {
+  readonly startedMs: number;
+  by?: string | undefined;
+  /** When a sleep ends or a wait times out. */
+  readonly wakeMs?: number | undefined;
+  endedMs?: number | undefined;
+  /** The order in which steps ended, so that a replayed race has the same winner. */
+  order?: number | undefined;
+  /** JSON. */
+  result?: string | undefined;
+  /** JSON. The failure is final if the step has ended. */
+  failure?: string | undefined;
+  /** Attempts that failed or crashed. */
+  failures?: number | undefined;
+  /** The order of the latest failure that the handler had caught when it made this call. */
+  caught?: number | undefined;
+  /** When the backoff ends. */
+  retryAtMs?: number | undefined;
+  /** The claim under which an attempt was announced and has not ended. */
+  token?: number | undefined;
+  /**
+   * The item whose outcome ends this step. `isDetached`: it failed, and `retry()` requested a
+   * rerun.
+   */
+  child?: { readonly queue: ByteString; readonly id: ByteString; isDetached?: boolean } | undefined;
+  /** A later wait has taken this one's place, so it never returns. */
+  superseded?: boolean | undefined;
+  /** Its place in the listing. The latest steps have none yet. */
+  position?: number | undefined;
+}
+
+export interface Journal {
+  steps: Step[];
+  readonly events: { readonly name: string; readonly value: string }[];
+  ended: number;
+  size: number;
+  /** How long an idle handler waits before it suspends. */
+  lingerMs?: number;
+  /** For each page: the hashes of its steps' keys, their highest order, and their size. */
+  pages?: { readonly hashes: number[]; readonly order: number; readonly size: number }[];
+  /** The event names and idempotency keys of `send()`. */
+  sent?: [name: string, key: string][];
+  /** The handler continued after the failures up to this order. */
+  caught?: number;
+  /** The latest run that ended with its session, and whether the item has advanced since. */
+  lost?: { readonly token: number; isSettled: boolean };
+  /** The item's timer while it is suspended for a step's backoff. */
+  backoffMs?: number | undefined;
+}
+
+/** The part of `RecordLayout` that journals need. It depends on them, so they cannot import it. */
+export interface Items {
+  readonly view: NativeView;
+  readonly name: ByteString;
+  get(state: ItemState, id: ByteString): RecordItem | undefined;
+  touch(item: RecordItem): void;
+  wake(item: RecordItem): void;
+  move(item: RecordItem, state: ItemState): void;
+  sibling(name: ByteString): Items;
+}
+
+export const stepsChannel = (queue: ByteString, id: ByteString): string => `steps/${queue}/${id}`;
+export const keyOf = ({ kind, name, occurrence }: StepRef): string =>
+  `${kind}/${occurrence}/${name}`;
+
+const pageKey = ({ name }: Items, { id }: RecordItem, page: number): ByteString =>
+  `#step-page/${page}/${name}/${id}`;
+
+export function journalOf({ view, name }: Items, item: RecordItem): Journal | undefined {
+  return item.hasSteps ? view.records.get(journalKey(name, item.id)) : undefined;
+}
+
+/** The steps in the order in which they were recorded. With `after`, some that ended by then are left out. */
+export function stepsOf(items: Items, item: RecordItem, after = -1): readonly Step[] {
+  const { steps = [], pages = [] } = journalOf(items, item) ?? {};
+  if (pages.length === 0) return steps;
+  return pages
+    .flatMap(({ order }, page) => (order > after ? readPage(items, item, page) : []))
+    .concat(steps)
+    .sort((a, b) => (a.position ?? stepsMax) - (b.position ?? stepsMax));
+}
+
+/** @param edits the caller may change the step, and has called {@link editJournal} */
+export function findStep(
+  items: Items,
+  item: RecordItem,
+  ref: StepRef,
+  edits = false,
+): Step | undefined {
+  const { steps = [], pages = [] } = journalOf(items, item) ?? {};
+  const matches = (step: Step): boolean =>
+    step.occurrence === ref.occurrence && step.name === ref.name && step.kind === ref.kind;
+  const recent = steps.find(matches);
+  if (recent !== undefined || pages.length === 0) return recent;
+  const hash = hashOf(ref);
+  for (let page = 0; page < pages.length; page++) {
+    const step = pages[page]!.hashes.includes(hash) && readPage(items, item, page).find(matches);
+    if (!step) continue;
+    if (edits) items.view.records.edit(pageKey(items, item, page));
+    return step;
+  }
+  return undefined;
+}
+
+export function hasRoom(items: Items, item: RecordItem, size: number): boolean {
+  return (journalOf(items, item)?.size ?? 0) + size <= journalSizeMax;
+}
+
+/**
+ * @param list the list that gets another entry, if any
+ * @throws QuorateError `step-limit`
+ */
+export function checkRoom(
+  items: Items,
+  item: RecordItem,
+  list: 'steps' | 'events' | undefined,
+  size: number,
+): void {
+  const journal = journalOf(items, item);
+  const id = toText(item.id);
+  const paged = list === 'steps' ? pagedCount(journal) : 0;
+  if (list !== undefined && paged + (journal?.[list].length ?? 0) >= stepsMax) {
+    const text = `item "${id}" already has the maximum of ${stepsMax} ${list}: continue in a new item`;
+    throw new QuorateError('step-limit', text);
+  }
+  if (!hasRoom(items, item, size)) {
+    const text = `the step results and events of item "${id}" would exceed ${journalSizeMax} characters of JSON: store large data under a key and pass the key`;
+    throw new QuorateError('step-limit', text);
+  }
+}
+
+/** Opens the journal for a change, after ending the sleeps and waits whose time is up. */
+export function editJournal(items: Items, item: RecordItem, addedSize = 0): Journal {
+  const { records, nowMs } = items.view;
+  const key = journalKey(items.name, item.id);
+  // Release 0.3 could store two items with one id, and deleted their journal with the first.
+  const isLost = item.hasSteps && records.get(key) === undefined && items.view.has('store-guards');
+  if (!item.hasSteps || isLost)
+    records.set<Journal>(key, { steps: [], events: [], ended: 0, size: 0 });
+  item.hasSteps = true;
+  // A failed item's size is part of the retained total, and must stay what was added to it.
+  if (item.state !== 'failed') item.bytes = Math.max(0, item.bytes + addedSize);
+  items.touch(item);
+  const journal = records.edit<Journal>(key, addedSize);
+  journal.size += addedSize;
+  // Pending calls stay in the head, which a wide `Promise.all` makes long.
+  if (journal.steps.length > pageSteps && items.view.has('workflows'))
+    items.view.charge(journal.steps.length * scannedStepBytes);
+  const due = journal.steps.filter(
+    ({ endedMs, wakeMs }) => endedMs === undefined && wakeMs !== undefined && wakeMs <= nowMs,
+  );
+  for (const step of due.sort((a, b) => a.wakeMs! - b.wakeMs!))
+    endStep(journal, step, step.wakeMs!, undefined);
+  return journal;
+}
+
+export function endStep(
+  journal: Journal,
+  step: Step,
+  atMs: number,
+  result: string | undefined,
+): void {
+  step.endedMs = atMs;
+  step.order = ++journal.ended;
+  step.result = result;
+}
+
+/** Lets the handler see a step that something other than its worker has ended. */
+export function wakeHandler(items: Items, item: RecordItem, { backoffMs }: Journal): void {
+  const backsOff =
+    item.state === 'delayed' && backoffMs !== undefined && backoffMs === item.timerMs;
+  if (item.state === 'sleeping' || backsOff) items.wake(item);
+  else if (item.state === 'running') items.view.notify(stepsChannel(items.name, item.id));
+}
+
+/** Moves ended steps from the head to pages, once they fill one. The journal must be open for a change. */
+export function pageOut(items: Items, item: RecordItem, journal: Journal): void {
+  const { view } = items;
+  if (!view.has('workflows')) return;
+  let page: Step[] = [];
+  let size = 0;
+  const paged = new Set<Step>();
+  let position = pagedCount(journal);
+  for (const step of journal.steps) {
+    if (step.endedMs === undefined) continue;
+    size += sizeOfStep(step);
+    if (page.push(step) < pageSteps && size < pageSize) continue;
+    if (paged.size === 0) {
+      for (const each of journal.steps) {
+        each.position ??= position;
+        position++;
+      }
+    }
+    journal.pages ??= [];
+    const key = pageKey(items, item, journal.pages.length);
+    view.records.set(key, page);
+    view.records.edit(key, size);
+    const order = Math.max(...page.map((each) => each.order ?? 0));
+    journal.pages.push({ hashes: page.map(hashOf), order, size });
+    item.pagedBytes = (item.pagedBytes ?? 0) + size;
+    for (const each of page) paged.add(each);
+    page = [];
+    size = 0;
+  }
+  if (paged.size > 0) journal.steps = journal.steps.filter((step) => !paged.has(step));
+}
+
+/** Replaces all steps. */
+export function rewriteSteps(items: Items, item: RecordItem, steps: Step[], freed: number): void {
+  deletePages(items, item);
+  const journal = editJournal(items, item, -freed);
+  for (const step of steps) step.position = undefined;
+  journal.steps = steps;
+  journal.pages = [];
+  item.pagedBytes = undefined;
+  pageOut(items, item, journal);
+}
+
+export function deleteJournal(items: Items, item: RecordItem): void {
+  deletePages(items, item);
+  if (item.hasSteps) items.view.records.delete(journalKey(items.name, item.id));
+}
+
+export function sizeOfStep({ name, result, failure }: Step): number {
+  return name.length + (result?.length ?? 0) + (failure?.length ?? 0);
+}
+
+/** A failure that the store itself reports, in the form in which workers record theirs. */
+export function failureText(message: string, code?: string): string {
+  const name = code === undefined ? 'Error' : 'QuorateError';
+  return stringifyJson({ name, message: clipText(message, 2_000), fields: { code } });
+}
+
+function deletePages(items: Items, item: RecordItem): void {
+  if (item.pagedBytes === undefined) return;
+  const { pages = [] } = journalOf(items, item) ?? {};
+  for (let page = 0; page < pages.length; page++)
+    items.view.records.delete(pageKey(items, item, page));
+}
+
+function readPage(items: Items, item: RecordItem, page: number): Step[] {
+  items.view.charge(journalOf(items, item)!.pages![page]!.size);
+  return items.view.records.get<Step[]>(pageKey(items, item, page))!;
+}
+
+function pagedCount(journal: Journal | undefined): number {
+  return journal?.pages?.reduce((sum, { hashes }) => sum + hashes.length, 0) ?? 0;
+}
+
+/** FNV-1a, cut to a small integer. A collision only costs reading a page. */
+function hashOf(ref: StepRef): number {
+  const key = keyOf(ref);
+  let hash = 0x811c9dc5;
+  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193);
+  return hash >>> 8;
+}

@@ -1,0 +1,74 @@
+/**
+ * A notice is a copy of a failed or cancelled item, for the hooks of `work()`. It is an item of a hidden
+ * queue, so it is claimed and retried like any other, and outlives the original. This is a data format.
+ */
+import type { ByteString } from '../byte-string.ts';
+import { encodeRecord } from '../records/record-codec.ts';
+import { timerKinds } from '../records/timers.ts';
+import { storedError, storedInstance } from './item-texts.ts';
+import { type Items, stepsOf } from './journal.ts';
+import type { NewItem, RecordItem } from './queue-state.ts';
+
+export const hookStates = ['failed', 'cancelled'] as const;
+export type HookState = (typeof hookStates)[number];
+
+/** Exists once a worker has had the hook. */
+export interface Subscription {
+  /** The entries of the items that had finished by then and have no notice yet. */
+  backlog?: { after: string; readonly until: string } | undefined;
+  timerMs?: number | undefined;
+}
+
+/** A hook may have been removed from the program, so a notice that no worker takes expires. */
+export const noticeKeptMs = 7 * 86_400_000;
+
+/** No escaped name ends like this. */
+const suffixes: Readonly<Record<HookState, string>> = { failed: '%!f', cancelled: '%!c' };
+
+export const noticeQueueOf = (queue: ByteString, state: HookState): ByteString =>
+  queue + suffixes[state];
+
+/** The queue that a notice queue belongs to. Any other queue belongs to itself. */
+export function ownerOf(queue: ByteString): ByteString {
+  const isHidden = queue.endsWith(suffixes.failed) || queue.endsWith(suffixes.cancelled);
+  return isHidden ? queue.slice(0, -suffixes.failed.length) : queue;
+}
+
+export const subscriptionKey = (noticeQueue: ByteString): ByteString => `#hook/${noticeQueue}`;
+
+interface NoticeQueue extends Items {
+  insert(item: NewItem, body: Uint8Array, delayMs: number): unknown;
+}
+
+/** The queue must have a subscription. */
+export function addNotice(
+  notices: NoticeQueue,
+  item: RecordItem,
+  body: Uint8Array | undefined,
+): void {
+  const { view, name } = notices;
+  const { records, timers, nowMs } = view;
+  const steps = item.hasSteps ? stepsOf(notices.sibling(ownerOf(name)), item) : undefined;
+  const copy = {
+    ...item,
+    error: storedError(item.error),
+    stack: storedError(item.stack),
+    by: item.by && storedInstance(item.by),
+    trace: undefined,
+    failure: undefined,
+    parents: undefined,
+    steps: steps?.map((step) => sorted({ ...step, by: step.by && storedInstance(step.by) })),
+  };
+  const notice = encodeRecord(sorted(copy), body);
+  view.charge(notice.length);
+  // The id appears in logs.
+  const id = `${records.increment('#tokens')}:${item.id.length > 1_000 ? '' : item.id}`;
+  notices.insert({ id, trace: item.trace }, notice, 0);
+  const subscription = records.edit<Subscription>(subscriptionKey(name));
+  timers.arm(subscription, nowMs + noticeKeptMs, timerKinds.notices, name);
+}
+
+/** The order of a record's fields depends on whether this replica has read it back from disk. */
+function sorted(fields: object): object {
+  return Object.fromEntries(Object.entries(fields).sort(([a], [b]) => (a < b ? -1 : 1)));
+}

@@ -1,0 +1,64 @@
+/** How `retry()` resets the steps of a failed item. */
+import { QuorateError } from '../../base/errors.ts';
+import { toText } from '../byte-string.ts';
+import { cancelChildren } from './child-links.ts';
+import { type Items, journalOf, rewriteSteps, type Step, sizeOfStep, stepsOf } from './journal.ts';
+import { type Item, setFailure } from './lifecycle.ts';
+import type { RecordItem } from './queue-state.ts';
+
+/** @throws QuorateError `invalid-name` */
+export function checkRewind(items: Items, item: RecordItem, from: string | undefined): void {
+  if (from === undefined || from === item.failedStep) return;
+  if (stepsOf(items, item).some(({ name }) => name === from)) return;
+  throw new QuorateError(
+    'invalid-name',
+    `item "${toText(item.id)}" has no step "${from}" to retry from: get() lists its steps`,
+  );
+}
+
+/**
+ * Removes the failures that the handler did not continue after, and everything from the latest step
+ * named `from` on. Call it once the item has left the failed state.
+ */
+export function rewind(items: Items, item: RecordItem, from: string | undefined): void {
+  const { failedStep } = item;
+  item.failedStep = undefined;
+  const journal = journalOf(items, item);
+  if (journal === undefined) return;
+  const steps = stepsOf(items, item);
+  const { caught = 0 } = journal;
+  // On a plain queue the failed step is not recorded, and is the latest of its name.
+  const isUnrecorded = from === failedStep && !steps.some(({ failure }) => failure !== undefined);
+  const cut = isUnrecorded ? -1 : steps.findLastIndex(({ name }) => name === from);
+  const kept: Step[] = [];
+  let freed = 0;
+  let isChanged = false;
+  for (const [at, step] of steps.entries()) {
+    const { kind, name, occurrence, startedMs, failure, child, order } = step;
+    const isCut = cut >= 0 && at >= cut;
+    // It ran concurrently with a step whose failure was caught, as in `Promise.all`, so the handler
+    // has moved past it too.
+    const isLeft = (step.caught ?? 0) < caught && name !== failedStep;
+    const isUncaught = order === undefined || (order > caught && !isLeft);
+    const isRerun = failure !== undefined && (isCut || isUncaught);
+    if (!isCut && !isRerun) {
+      kept.push(step);
+      continue;
+    }
+    isChanged = true;
+    freed += sizeOfStep(step);
+    if (!isRerun || child === undefined) continue;
+    // The same child is retried, so that its own steps do not repeat.
+    kept.push({ kind, name, occurrence, startedMs, child: { ...child, isDetached: true } });
+    freed -= name.length;
+  }
+  if (!isChanged) return;
+  rewriteSteps(items, item, kept, freed);
+  if (cut >= 0) cancelChildren(items, item, steps.slice(cut), true);
+}
+
+/** Gives a failed item all its attempts again, in either layout. */
+export function resetAttempts(item: Item): void {
+  item.attempts = 0;
+  setFailure(item);
+}

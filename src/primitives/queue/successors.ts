@@ -1,0 +1,51 @@
+/** The one item that may be queued after a running item with the same id. This is a data format. */
+import type { ByteString } from '../byte-string.ts';
+import type { NativeView } from '../view.ts';
+import { storedTrace } from './item-texts.ts';
+import type { NewItem, RecordItem } from './queue-state.ts';
+
+export interface Successor extends NewItem, Pick<RecordItem, 'tickets'> {
+  readonly dueMs: number;
+}
+
+const keyOf = (queue: ByteString, id: ByteString): ByteString => `#successor/${queue}/${id}`;
+
+/** Replaces an earlier successor, and inherits its waiters. The caller marks the item as modified. */
+export function setSuccessor(
+  view: NativeView,
+  queue: ByteString,
+  item: RecordItem,
+  { id, priority, group, trace, attemptsMax }: NewItem,
+  body: Uint8Array,
+  delayMs: number,
+): void {
+  const tickets = editSuccessor(view, queue, item)?.tickets;
+  const dueMs = view.nowMs + delayMs;
+  const successor = { id, priority, group, trace: storedTrace(trace), attemptsMax, dueMs, tickets };
+  view.records.set<Successor>(keyOf(queue, id), successor, body.slice());
+  item.hasSuccessor = true;
+}
+
+export function editSuccessor(
+  { records }: NativeView,
+  queue: ByteString,
+  item: RecordItem,
+): Successor | undefined {
+  return item.hasSuccessor ? records.edit<Successor>(keyOf(queue, item.id)) : undefined;
+}
+
+/** Removes and returns the item's successor, if it has one. */
+export function takeSuccessor(
+  view: NativeView,
+  queue: ByteString,
+  item: RecordItem,
+): (Successor & { readonly body: Uint8Array }) | undefined {
+  const successor = editSuccessor(view, queue, item);
+  if (successor === undefined) return undefined;
+  const key = keyOf(queue, item.id);
+  const body = view.records.body(key)!;
+  view.charge(body.length);
+  view.records.delete(key);
+  item.hasSuccessor = undefined;
+  return { ...successor, body };
+}

@@ -1,0 +1,112 @@
+/**
+ * Shares a queue's workers between regular items and suspects: items that were running during a crash,
+ * and retry alone. At most half of the workers, and at least one, serve suspects or drain to do so. After
+ * a turn, a worker prefers regular items for as long as the turn took.
+ */
+import type { ByteString } from '../byte-string.ts';
+import type { NativeView } from '../view.ts';
+import type { QueueState } from './queue-state.ts';
+
+interface Participant {
+  readonly lease: string;
+  seenMs: number;
+  drainingSinceMs?: number | undefined;
+  /** It has drained, and waits only for the queue's concurrency or rate limit. */
+  isReady?: boolean | undefined;
+  isolatedSinceMs?: number | undefined;
+  restsUntilMs?: number | undefined;
+}
+
+/** Exists while suspects are waiting. This is a data format. */
+interface Turns {
+  participants: Participant[];
+  /**
+   * How long a worker drains before it stops trying. It doubles each time, so a drain eventually
+   * succeeds.
+   */
+  drainMs: number;
+}
+
+export interface TurnRequest {
+  readonly lease: string;
+  /** The worker can provide the isolation that the first suspect needs. */
+  readonly isIdle: boolean;
+  /** The limits of the queue and of its group let the first suspect start. */
+  readonly mayStart: boolean;
+  readonly hasRegular: boolean;
+}
+
+const firstDrainMs = 30_000;
+const drainMsMax = 86_400_000;
+/** A draining worker claims several times a second, and an idle one every two seconds. */
+const reservationMs = 3_000;
+const presenceMs = 10_000;
+
+export const turnsKey = (queue: ByteString): ByteString => `#turns/${queue}`;
+
+/** Decides what a claim gets: the first suspect, regular items, or nothing for now. */
+export function takeTurn(
+  view: NativeView,
+  name: ByteString,
+  { workers }: Readonly<QueueState>,
+  { lease, isIdle, mayStart, hasRegular }: TurnRequest,
+): 'suspect' | 'regular' | 'wait' {
+  const { nowMs } = view;
+  const busy = new Set(workers.map((worker) => worker.lease));
+  const turns = editTurns(view, name, busy);
+  const self = checkIn(turns, lease, nowMs);
+  const others = turns.participants.filter((each) => each !== self);
+  const isolated = others.filter(
+    (each) => each.isolatedSinceMs !== undefined && busy.has(each.lease),
+  );
+  const draining = others.filter(
+    (each) => each.drainingSinceMs !== undefined && nowMs - each.seenMs < reservationMs,
+  );
+  const total = new Set([...busy, ...turns.participants.map((each) => each.lease)]).size;
+  const free = Math.max(1, Math.floor(total / 2)) - isolated.length;
+  const rests = nowMs < (self.restsUntilMs ?? 0);
+  if (isIdle && mayStart && free > 0 && !(rests && hasRegular)) {
+    self.drainingSinceMs = undefined;
+    self.isolatedSinceMs = nowMs;
+    return 'suspect';
+  }
+  if (!rests && free > draining.length) {
+    self.drainingSinceMs ??= nowMs;
+    self.isReady = isIdle;
+    return 'wait';
+  }
+  self.drainingSinceMs = undefined;
+  // Busy workers claim as they complete, and would take every start that the limits allow.
+  return mayStart && free > 0 && draining.some((each) => each.isReady) ? 'wait' : 'regular';
+}
+
+function editTurns(view: NativeView, name: ByteString, busy: ReadonlySet<string>): Turns {
+  const { records, nowMs } = view;
+  const turns =
+    records.edit<Turns | undefined>(turnsKey(name)) ??
+    records.set<Turns>(turnsKey(name), { participants: [], drainMs: firstDrainMs });
+  view.charge(100 * (turns.participants.length + busy.size));
+  turns.participants = turns.participants.filter(
+    ({ lease, seenMs }) => busy.has(lease) || nowMs - seenMs < presenceMs,
+  );
+  return turns;
+}
+
+/** A worker does not claim while it runs a suspect, so a claim ends its turn. */
+function checkIn(turns: Turns, lease: string, nowMs: number): Participant {
+  let self = turns.participants.find((each) => each.lease === lease);
+  if (self === undefined) {
+    self = { lease, seenMs: nowMs };
+    turns.participants.push(self);
+  }
+  self.seenMs = nowMs;
+  if (self.isolatedSinceMs !== undefined) {
+    self.restsUntilMs = 2 * nowMs - self.isolatedSinceMs;
+    self.isolatedSinceMs = undefined;
+  } else if (nowMs - (self.drainingSinceMs ?? nowMs) >= turns.drainMs) {
+    self.restsUntilMs = nowMs + turns.drainMs;
+    self.drainingSinceMs = undefined;
+    turns.drainMs = Math.min(2 * turns.drainMs, drainMsMax);
+  }
+  return self;
+}

@@ -1,0 +1,207 @@
+/** The rules that only workflows use: a step's own attempts, and child runs. */
+import { QuorateError } from '../../base/errors.ts';
+import { toText } from '../byte-string.ts';
+import * as is from '../shape.ts';
+import { native, requireBlobs, rule } from '../view.ts';
+import { takeOutcome, waiterOf } from './child-links.ts';
+import { checkLength, storedInstance } from './item-texts.ts';
+import {
+  checkRoom,
+  editJournal,
+  endStep,
+  failureSizeMax,
+  failureText,
+  findStep,
+  type Journal,
+  pageOut,
+  type Step,
+  type StepRef,
+  stepRefShape,
+} from './journal.ts';
+import { backoffMsOf, claimRefShape, crashMessage } from './lifecycle.ts';
+import { authorizeQueue, openNativeQueue } from './open-queue.ts';
+import { checkPush, push, pushShape } from './push.ts';
+import { isFinished, type RecordItem } from './queue-state.ts';
+import type { RecordLayout } from './record-layout.ts';
+import { resetAttempts, rewind } from './rewind.ts';
+import { copyOf, noteProgress } from './steps.ts';
+import { requireClaim } from './work.ts';
+
+const feature = 'workflows';
+/** Each parent gets a copy of the child's result in one command. */
+const parentsMax = 16;
+
+const stepFields = {
+  queue: is.name,
+  claim: claimRefShape,
+  step: (ref: unknown): ref is StepRef => stepRefShape(ref) && ref.kind === 'step',
+  caught: is.optional(is.count),
+};
+
+/** Fails where workflows are not available. */
+export const checkWorkflows = rule({
+  name: 'workflows',
+  since: feature,
+  query: true,
+  args: is.name,
+  run(view): null {
+    native(view, feature);
+    return null;
+  },
+});
+
+/**
+ * Announces an attempt, so that a crash can be counted against it. Most first attempts skip this, which
+ * keeps a step at one write. The attempt may run if the step comes back with the claim's token.
+ */
+export const startStep = rule({
+  name: 'step-start',
+  since: feature,
+  args: is.object({
+    ...stepFields,
+    attempts: is.count,
+    /** It is among the first steps after a crash, so an unannounced attempt was probably running. */
+    isSuspect: is.optional(is.flag),
+  }),
+  run(view, { queue, claim, step: ref, caught, attempts, isSuspect }): Step {
+    const layout = openNativeQueue(view, 'write', queue, feature);
+    const item = requireClaim(layout, claim);
+    const known = findStep(layout, item, ref);
+    if (known?.endedMs !== undefined) return copyOf(known);
+    const step = known ?? { ...ref, startedMs: view.nowMs };
+    if (known === undefined) checkRoom(layout, item, 'steps', ref.name.length);
+    view.requireSpace(true);
+    const journal = open(layout, item, step, known, caught);
+    // A last attempt is always announced, so a guess never fails a step that has not run.
+    const hasCrashed =
+      known === undefined
+        ? isSuspect === true && attempts > 1
+        : step.token !== undefined && step.token === journal.lost?.token;
+    if (hasCrashed) countFailure(layout, item, step, failureText(crashMessage));
+    if (step.failure !== undefined && step.failures! >= attempts) {
+      step.retryAtMs = undefined;
+      endStep(journal, step, view.nowMs, undefined);
+    } else if ((step.retryAtMs ?? 0) <= view.nowMs) {
+      step.retryAtMs = undefined;
+      step.token = claim.token;
+    }
+    pageOut(layout, item, journal);
+    return copyOf(step);
+  },
+});
+
+/** Records a failed attempt, and either starts the backoff or ends the step. Repeating it changes nothing. */
+export const failStep = rule({
+  name: 'step-fail',
+  since: feature,
+  args: is.object({
+    ...stepFields,
+    attempt: is.count,
+    failure: is.text,
+    durationMs: is.duration,
+    /** Absent if the failure is final. */
+    retryMs: is.optional(is.duration),
+    jitter: is.optional(is.finite),
+  }),
+  run(view, args): Step {
+    const { queue, claim, step: ref, attempt, failure, retryMs } = args;
+    const layout = openNativeQueue(view, 'write', queue, feature);
+    const item = requireClaim(layout, claim);
+    const known = findStep(layout, item, ref);
+    if (known !== undefined && (known.endedMs !== undefined || (known.failures ?? 0) >= attempt))
+      return copyOf(known);
+    checkLength(view, failure, failureSizeMax);
+    const size = failure.length + (known ? -(known.failure?.length ?? 0) : ref.name.length);
+    checkRoom(layout, item, known ? undefined : 'steps', size);
+    view.requireSpace(true);
+    const step = known ?? { ...ref, startedMs: view.nowMs - args.durationMs };
+    const journal = open(layout, item, step, known, args.caught);
+    countFailure(layout, item, step, failure);
+    if (retryMs === undefined) endStep(journal, step, view.nowMs, undefined);
+    else step.retryAtMs = view.nowMs + backoffMsOf(retryMs, step.failures!, args.jitter);
+    pageOut(layout, item, journal);
+    return copyOf(step);
+  },
+});
+
+/** Pushes a child together with the step that waits for it. Repeating it changes nothing. */
+export const invokeChild = rule({
+  name: 'invoke',
+  since: feature,
+  args: is.object({ ...stepFields, child: pushShape }),
+  run(view, { queue, claim, step: ref, caught, child: given }, blobs): Step {
+    const layout = openNativeQueue(view, 'write', queue, feature);
+    authorizeQueue(view, 'write', given.queue);
+    const item = requireClaim(layout, claim);
+    const known = findStep(layout, item, ref);
+    const earlier = known?.child;
+    if (known !== undefined && (known.endedMs !== undefined || (earlier && !earlier.isDetached)))
+      return copyOf(known);
+    requireBlobs(blobs, 1);
+    checkPush(view, given);
+    if (known === undefined) checkRoom(layout, item, 'steps', ref.name.length);
+    view.requireSpace(true);
+    const isRerun = earlier?.queue === given.queue;
+    const id = isRerun ? earlier.id : given.id;
+    const children = layout.sibling(given.queue);
+    let child = children.find(id);
+    const others = child?.parents?.filter((link) => waiterOf(children, child!, link)) ?? [];
+    if (child === item || others.length >= parentsMax) {
+      const why = child === item ? 'is the caller itself' : `already has ${parentsMax} parents`;
+      const text = `step "${ref.name}" cannot wait for item "${toText(id)}", which ${why}: give the child another id`;
+      throw new QuorateError('step-limit', text);
+    }
+
+    const step: Step = known ?? { ...ref, startedMs: view.nowMs };
+    const journal = open(layout, item, step, known, caught);
+    editJournal(layout, item, -(step.failure?.length ?? 0));
+    step.failure = undefined;
+    step.retryAtMs = undefined;
+    step.child = { queue: given.queue, id };
+    item.hasChildren = true;
+    if (isRerun && child?.state === 'cancelled') {
+      children.remove(child);
+      child = undefined;
+    }
+    const isOwner = child === undefined || (isRerun && child.state === 'failed');
+    if (child === undefined) {
+      push(view, { ...given, id }, blobs[0]!);
+      child = children.find(id)!;
+    } else if (isOwner) {
+      resetAttempts(child);
+      children.requeue(child, 0);
+      rewind(children, child, undefined);
+    }
+    if (isFinished(child.state)) takeOutcome(layout, item, step, child);
+    else {
+      children.touch(child, ref.name.length + item.id.length);
+      const { name, occurrence } = ref;
+      child.parents = [...others, { queue, id: item.id, step: { name, occurrence }, isOwner }];
+    }
+    pageOut(layout, item, journal);
+    return copyOf(step);
+  },
+});
+
+function open(
+  layout: RecordLayout,
+  item: RecordItem,
+  step: Step,
+  known: Step | undefined,
+  caught: number | undefined,
+): Journal {
+  const journal = editJournal(layout, item, known ? 0 : step.name.length);
+  if (known === undefined) journal.steps.push(step);
+  step.by = item.by && storedInstance(item.by);
+  if (caught !== undefined) step.caught = caught;
+  noteProgress(journal, caught);
+  layout.renew(item);
+  return journal;
+}
+
+function countFailure(layout: RecordLayout, item: RecordItem, step: Step, failure: string): void {
+  editJournal(layout, item, failure.length - (step.failure?.length ?? 0));
+  step.failure = failure;
+  step.failures = (step.failures ?? 0) + 1;
+  step.token = undefined;
+}

@@ -1,0 +1,76 @@
+/** `quorate/rate-limiter-flexible`: a limiter whose points all instances of a service share. */
+import { wrongValue } from './base/known-options.ts';
+import { NodeCrypto } from './platform/crypto/node-crypto.ts';
+import type { HitCount } from './primitives/hit-count.ts';
+import { HitCounts } from './store/adapters/hit-counts.ts';
+import { durationMsMax } from './store/check-number.ts';
+import type { Store } from './store/store.ts';
+
+/** The exports of `rate-limiter-flexible` that {@link rateLimiter} needs. */
+export interface FlexibleLibrary {
+  readonly RateLimiterRedis: new (options: never) => object;
+  readonly RateLimiterRes: new (
+    remainingPoints: number,
+    msBeforeNext: number,
+    consumedPoints: number,
+    isFirstInDuration: boolean,
+  ) => object;
+}
+
+/** The library's options for a limiter with a store, without `storeClient`. */
+export type FlexibleOptions<Library extends FlexibleLibrary> = Omit<
+  ConstructorParameters<Library['RateLimiterRedis']>[0],
+  'storeClient'
+> & {
+  /** How long each store call may take, for example without a quorum. Default: the store's `timeoutMs`. */
+  readonly timeoutMs?: number;
+};
+
+/**
+ * Creates a limiter with the methods and options of `RateLimiterRedis`, such as `blockDuration` and
+ * `insuranceLimiter`. Pass in the library, because limiters must extend its classes. Give each limiter
+ * its own `keyPrefix`.
+ *
+ * @param library the result of `import * as flexible from 'rate-limiter-flexible'`
+ * @param store the backing store, which the caller must close
+ */
+export function rateLimiter<Library extends FlexibleLibrary>(
+  library: Library,
+  store: Store,
+  options: FlexibleOptions<Library>,
+): InstanceType<Library['RateLimiterRedis']> {
+  if (typeof library?.RateLimiterRedis !== 'function')
+    throw wrongValue('library', library, 'the exports of rate-limiter-flexible');
+  // The library exports no base class for stores, but its own stores extend one.
+  const StoreLimiter: new (options: object) => { readonly points: number } = Object.getPrototypeOf(
+    library.RateLimiterRedis,
+  );
+  const counts = new HitCounts(store, 'flexible/', options, new NodeCrypto());
+
+  class RateLimiterQuorate extends StoreLimiter {
+    /** A duration of 0 means that the points never expire. */
+    _upsert(key: string, points: number | string, durationMs: number, replaces = false) {
+      const change = {
+        hits: Number(points),
+        windowMs: durationMs > 0 ? durationMs : durationMsMax,
+      };
+      return counts.run(replaces ? 'set' : 'add', key, change);
+    }
+
+    _get(key: string): Promise<HitCount | null> {
+      return counts.run('read', key);
+    }
+
+    async _delete(key: string): Promise<boolean> {
+      return (await counts.run('delete', key)) !== null;
+    }
+
+    _getRateLimiterRes(_key: string, changedPoints: number, [consumed, leftMs]: HitCount): object {
+      const remaining = Math.max(this.points - consumed, 0);
+      const msBeforeNext = leftMs > durationMsMax / 2 ? -1 : leftMs;
+      const isFirst = consumed === Number(changedPoints);
+      return new library.RateLimiterRes(remaining, msBeforeNext, consumed, isFirst);
+    }
+  }
+  return new RateLimiterQuorate(options) as InstanceType<Library['RateLimiterRedis']>;
+}

@@ -1,0 +1,159 @@
+/** The watches of a store that connects to embedded members. They share one long poll. */
+import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
+import { CancelController, type CancelSignal } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { stringifyJson } from '../../base/json.ts';
+import { latin1 } from '../../base/latin1.ts';
+import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
+import type { KeyEvent } from '../../mvcc/request.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Random } from '../../ports/random.ts';
+import { hasCode } from '../runtime/failures.ts';
+import { WaitMultiplexer } from '../runtime/wait-multiplexer.ts';
+import type { AttemptLimits, BackendWatch, WatchedRange, WatchReceiver } from './backend.ts';
+import { eventAnswer } from './etcd-messages.ts';
+import { quietMsMax, type WatchPosition } from './served-watches.ts';
+
+export interface RemoteWatchesInit {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly closed: CancelSignal;
+  send(
+    kind: 'changes' | 'watches',
+    request: Uint8Array,
+    limits: AttemptLimits,
+  ): Promise<Uint8Array>;
+}
+
+interface Changes {
+  readonly events: readonly KeyEvent[];
+  readonly revision: number;
+  readonly clusterId: bigint;
+  /** Changes whenever the member's history may have changed. Undefined if it may have already. */
+  readonly source: string | undefined;
+  readonly isBehind: boolean;
+}
+
+/** The outcome of a wait. */
+interface Polled {
+  readonly changes?: Changes | undefined;
+  readonly isLost?: boolean | undefined;
+  readonly error?: unknown;
+}
+
+/** The timeout of a poll for changes. Members normally respond within about a second. */
+const changesMsMax = 10_000;
+const changesLateMs = 1_250;
+/** How long each watch has its own poll after a member of release 0.3 or earlier was found. */
+const singlePollsForMs = 60_000;
+
+export class RemoteWatches {
+  readonly #init: RemoteWatchesInit;
+  readonly #waits: WaitMultiplexer<WatchPosition>;
+  #singlePollsUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(init: RemoteWatchesInit) {
+    this.#init = init;
+    this.#waits = new WaitMultiplexer({
+      ...init,
+      waitMs: quietMsMax,
+      reportsProgress: true,
+      send: (request, limits) => init.send('watches', request, limits),
+    });
+  }
+
+  watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
+    const stopped = new CancelController();
+    let wake = (): void => {};
+    const run = async (): Promise<void> => {
+      let { startRevision } = range;
+      let previous: Pick<Changes, 'clusterId' | 'source'> | undefined;
+      const deliver = (changes: Changes): boolean => {
+        // The client reconnects transparently, so these fields are the only evidence of a restart.
+        const { source, clusterId, isBehind, events, revision } = changes;
+        const hasMoved = previous !== undefined && (!source || source !== previous.source);
+        previous = { clusterId, source: source ?? previous?.source };
+        receiver.servedBy?.(clusterId, isBehind || hasMoved);
+        startRevision = Math.max(startRevision, revision + 1);
+        return receiver.told(events, startRevision - 1);
+      };
+      while (!stopped.aborted) {
+        const next = { ...range, startRevision };
+        const { changes, isLost, error } = await this.#poll(next, stopped, deliver);
+        const hasRoom = changes === undefined || stopped.aborted || deliver(changes);
+        if (error !== undefined) throw error;
+        if (stopped.aborted) return;
+        if (isLost && previous !== undefined) receiver.servedBy?.(previous.clusterId, true);
+        if (hasRoom) continue;
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+        });
+      }
+    };
+    run().catch((error: unknown) => {
+      if (stopped.aborted) return;
+      receiver.ended(
+        error instanceof QuorateError ? error : new QuorateError('watch-canceled', String(error)),
+      );
+    });
+    return {
+      resume: () => wake(),
+      close: () => {
+        stopped.fire(undefined);
+        wake();
+      },
+    };
+  }
+
+  async #poll(
+    range: WatchedRange,
+    signal: CancelSignal,
+    onQuiet: (changes: Changes) => void,
+  ): Promise<Polled> {
+    const { clock } = this.#init;
+    if (clock.monotonicMs() < this.#singlePollsUntilMs) return this.#pollSingly(range, signal);
+    const { key, rangeEnd, startRevision } = range;
+    const subject = stringifyJson([latin1(key), latin1(rangeEnd), startRevision]);
+    const onProgress = ({ revision, clusterId }: WatchPosition, source: string): void =>
+      onQuiet({
+        events: [],
+        revision,
+        clusterId: BigInt(clusterId),
+        source,
+        isBehind: false,
+      });
+    const { session, result, isLost, error } = await this.#waits.wait(subject, signal, onProgress);
+    if (result !== undefined) return { changes: changesOf(result, () => session) };
+    const isUnsupported = isLost && hasCode(error, 'malformed-message');
+    if (isUnsupported) this.#singlePollsUntilMs = clock.monotonicMs() + singlePollsForMs;
+    return { isLost, error: isUnsupported ? undefined : error };
+  }
+
+  async #pollSingly(range: WatchedRange, signal: CancelSignal): Promise<Polled> {
+    const { clock, send } = this.#init;
+    const fields = { ...range, startRevision: BigInt(range.startRevision) };
+    const schema = pb.WatchCreateRequestSchema;
+    const request = toBinary(schema, create(schema, fields));
+    const sentMs = clock.monotonicMs();
+    const response = await send('changes', request, { signal, timeoutMs: changesMsMax });
+    const isLate = clock.monotonicMs() - sentMs > changesLateMs;
+    const changes = changesOf(response, (header) =>
+      isLate ? undefined : `${header?.memberId}/${header?.raftTerm}`,
+    );
+    return { changes };
+  }
+}
+
+function changesOf(
+  response: Uint8Array,
+  sourceOf: (header: pb.ResponseHeader | undefined) => string | undefined,
+): Changes {
+  const { header, events, canceled } = fromBinary(pb.WatchResponseSchema, response);
+  return {
+    events: events.map(eventAnswer),
+    revision: Number(header?.revision),
+    clusterId: header?.clusterId ?? 0n,
+    source: sourceOf(header),
+    isBehind: canceled,
+  };
+}

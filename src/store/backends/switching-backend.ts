@@ -1,0 +1,328 @@
+/**
+ * A backend that forwards to another one, which its owner can replace at any time. All of them must
+ * have the same history, but their cluster ids may differ. Whatever a switch interrupts fails with
+ * `connection-lost`, which the store retries. The owner closes the backends and listens to their ends.
+ */
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
+import { type ErrorCode, QuorateError } from '../../base/errors.ts';
+import type { ManagedStatus } from '../../member/cluster/manager.ts';
+import { onlyReads } from '../../mvcc/check-request.ts';
+import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { Logger } from '../../ports/logger.ts';
+import type { Random } from '../../ports/random.ts';
+import { isLongPoll, messageKinds } from '../../primitives/native/protocol.ts';
+import { nativeRequired } from '../../primitives/view.ts';
+import { Deadline, storeClosed } from '../runtime/deadline.ts';
+import { isQuorateError } from '../runtime/failures.ts';
+import type {
+  AttemptLimits,
+  Backend,
+  BackendCloseOptions,
+  BackendWatch,
+  BackgroundRenewal,
+  ConsoleHost,
+  Lease,
+  MemberFault,
+  Served,
+  StoreMember,
+  WatchedRange,
+  WatchReceiver,
+} from './backend.ts';
+import { LiveRegistry, snapshotOf } from './live-registry.ts';
+
+/** The codes with which a backend fails calls while shutting down, before its owner has noticed. */
+const endings: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'closing',
+  'member-failed',
+  'removed',
+  'removed-member',
+  'not-a-member',
+  'wrong-cluster',
+]);
+
+/** Lets the last requests of a closing store outlast a switch. */
+export const switchingFarewellMs = 3_000;
+
+export class SwitchingBackend implements Backend {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** Short enough for every backend, because a switch may redirect a poll to a different one. */
+  readonly pollMs = 1_000;
+  /** Has the metrics of the current backend. The owner may register its own. */
+  readonly metricsRegistry = new LiveRegistry(() => snapshotOf(this.#current?.metricsRegistry));
+  readonly #onClose: (options: BackendCloseOptions) => Promise<void>;
+  readonly #ended = new CancelController();
+  #current: Backend | undefined;
+  /** Fires when `#current` changes, or when no further backend will follow. */
+  #switched = new CancelController();
+  #obstacle = '';
+  /** Why no other backend will follow. */
+  #over: QuorateError | undefined;
+  #closing: Promise<void> | undefined;
+
+  constructor(
+    { clock, random, logger }: Pick<Backend, 'clock' | 'random' | 'logger'>,
+    onClose: (options: BackendCloseOptions) => Promise<void>,
+  ) {
+    this.clock = clock;
+    this.random = random;
+    this.logger = logger;
+    this.#onClose = onClose;
+  }
+
+  /** @param obstacle why calls cannot succeed, for the messages of timeouts */
+  use(next: Backend | undefined, obstacle = ''): void {
+    this.#obstacle = /^\w/.test(obstacle) ? `: ${obstacle}` : obstacle;
+    if (next === this.#current) return;
+    this.#current = next;
+    const previous = this.#switched;
+    this.#switched = new CancelController();
+    const { metricsRegistry } = this;
+    const unfollow = LiveRegistry.follow(next?.metricsRegistry, (all) =>
+      metricsRegistry.include(all),
+    );
+    this.#switched.subscribe(unfollow);
+    previous.fire(undefined);
+  }
+
+  /** Tells the store that no backend will follow. Its last calls still go to the current one, if any. */
+  end(error: QuorateError): void {
+    if (this.#over !== undefined) return;
+    this.#finish(error);
+    this.#ended.fire(error);
+  }
+
+  get served(): Served | undefined {
+    return this.#current?.served;
+  }
+
+  get consoleHost(): ConsoleHost | undefined {
+    return this.#current?.consoleHost;
+  }
+
+  get currentRevision(): number | undefined {
+    return this.#current?.currentRevision;
+  }
+
+  get farewellMs(): number | undefined {
+    return this.#current === undefined ? switchingFarewellMs : this.#current.farewellMs;
+  }
+
+  get obstacle(): string {
+    return this.#obstacle || (this.#current?.obstacle ?? '');
+  }
+
+  native(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
+    const writes = request[0] !== messageKinds.queries && !isLongPoll(request);
+    return this.#call(limits, writes, (backend, left) => backend.native(request, left));
+  }
+
+  expectRequest(): void {
+    this.#current?.expectRequest?.();
+  }
+
+  transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse> {
+    const writes = !onlyReads(request);
+    return this.#call(limits, writes, (backend, left) => backend.transact(request, left));
+  }
+
+  range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse> {
+    return this.#call(limits, false, (backend, left) => backend.range(request, left));
+  }
+
+  async grantLease(seconds: number, limits: AttemptLimits): Promise<Lease> {
+    const lease = await this.#call(limits, true, (to, left) => to.grantLease(seconds, left));
+    return { id: lease.id, ttlSeconds: lease.ttlSeconds };
+  }
+
+  keepLease(id: bigint, limits: AttemptLimits): Promise<number> {
+    return this.#call(limits, true, (backend, left) => backend.keepLease(id, left));
+  }
+
+  revokeLease(id: bigint, limits: AttemptLimits): Promise<void> {
+    return this.#call(limits, true, (backend, left) => backend.revokeLease(id, left));
+  }
+
+  members(limits: AttemptLimits): Promise<readonly StoreMember[]> {
+    return this.#call(limits, false, (backend, left) => backend.members(left));
+  }
+
+  clusterStatus(limits: AttemptLimits): Promise<ManagedStatus | undefined> {
+    return this.#call(limits, false, async (backend, left) => backend.clusterStatus?.(left));
+  }
+
+  alarm(limits: AttemptLimits): Promise<'no-space' | 'corrupt' | undefined> {
+    return this.#call(limits, false, async (backend, left) => backend.alarm?.(left));
+  }
+
+  fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
+    return this.#call(limits, false, async (backend, left) => backend.fault?.(left));
+  }
+
+  watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {
+    const stopped = new CancelController();
+    let inner: BackendWatch | undefined;
+    let lastClusterId: bigint | undefined;
+    const close = (): void => {
+      stopped.fire(undefined);
+      inner?.close();
+      inner = undefined;
+    };
+    const end = (error: QuorateError): void => {
+      if (stopped.aborted) return;
+      close();
+      receiver.ended(error);
+    };
+    const start = (): void => {
+      const backend = this.#current;
+      if (stopped.aborted) return;
+      if (backend === undefined && this.#over !== undefined) return end(this.#over);
+      whenFired([this.#switched, stopped], backend ? () => end(replaced(false)) : start);
+      if (backend === undefined) return;
+      const ended = (error: unknown) => end(this.#translate(error, backend) as QuorateError);
+      try {
+        inner = backend.watch(range, {
+          told: (events, revision) => stopped.aborted || receiver.told(events, revision),
+          quiet: (revision) => receiver.quiet?.(revision),
+          servedBy: (clusterId, mayHaveRestarted) => {
+            const hasChanged = clusterId !== (lastClusterId ?? clusterId);
+            lastClusterId = clusterId;
+            receiver.servedBy?.(0n, mayHaveRestarted || hasChanged);
+          },
+          ended,
+        });
+        if (stopped.aborted) close();
+      } catch (error) {
+        ended(error);
+      }
+    };
+    start();
+    return { resume: () => inner?.resume(), close };
+  }
+
+  renewInBackground(id: bigint, intervalMs: number): BackgroundRenewal {
+    const { clock } = this;
+    let inner: BackgroundRenewal | undefined;
+    let renewedMs = Number.NEGATIVE_INFINITY;
+    let unlisten: () => void;
+    const ageMs = (): number =>
+      Math.min(clock.monotonicMs() - renewedMs, inner?.ageMs() ?? Number.POSITIVE_INFINITY);
+    const move = (): void => {
+      renewedMs = clock.monotonicMs() - ageMs();
+      inner?.stop();
+      inner = this.#current?.renewInBackground?.(id, intervalMs);
+      unlisten = whenFired([this.#switched], move);
+    };
+    move();
+    const stop = (): void => {
+      unlisten();
+      inner?.stop();
+    };
+    return { ageMs, stop };
+  }
+
+  /** A switch after the first chunk fails the backup, because another member's would differ. */
+  async *backup(): AsyncGenerator<Uint8Array, void> {
+    const limits = { signal: new CancelController(), timeoutMs: Number.POSITIVE_INFINITY };
+    for (let hasBegun = false; ; ) {
+      const backend = await this.#call(limits, false, async (current) => current);
+      if (backend.backup === undefined) throw nativeRequired('backups');
+      try {
+        for await (const chunk of backend.backup()) {
+          hasBegun = true;
+          yield chunk;
+        }
+        return;
+      } catch (error) {
+        if (hasBegun || backend === this.#current) throw this.#translate(error, backend);
+      }
+    }
+  }
+
+  onEnd(listener: (error: QuorateError) => void): () => void {
+    let isWanted = true;
+    // Never synchronously: a store subscribes in its constructor.
+    const tell = (error: unknown): void =>
+      void Promise.resolve().then(() => isWanted && listener(error as QuorateError));
+    const unlisten = whenFired([this.#ended], tell);
+    return () => {
+      isWanted = false;
+      unlisten();
+    };
+  }
+
+  close(options: BackendCloseOptions = {}): Promise<void> {
+    if (this.#over === undefined) this.#finish(storeClosed());
+    this.#closing ??= this.#onClose(options);
+    return this.#closing;
+  }
+
+  #finish(error: QuorateError): void {
+    this.#over = error;
+    if (this.#current !== undefined) return;
+    const waiting = this.#switched;
+    this.#switched = new CancelController();
+    waiting.fire(undefined);
+  }
+
+  #call<Result>(
+    limits: AttemptLimits,
+    writes: boolean,
+    send: (backend: Backend, limits: AttemptLimits) => Promise<Result>,
+  ): Promise<Result> {
+    const backend = this.#current;
+    if (backend === undefined) {
+      return this.#waitForSwitch(limits).then((left) => this.#call(left, writes, send));
+    }
+    return new Promise((resolve, reject) => {
+      const signal = new CancelController();
+      const switched = this.#switched.subscribe(() => {
+        const error = replaced(writes);
+        reject(error);
+        signal.fire(error);
+      });
+      // The backend answers a cancelled call itself, because it knows whether it may have been applied.
+      const unlisten = whenFired([limits.signal], (reason) => signal.fire(reason));
+      const attempt = async (): Promise<void> => {
+        try {
+          resolve(await send(backend, { signal, timeoutMs: limits.timeoutMs }));
+        } catch (error) {
+          reject(this.#translate(error, backend));
+        }
+        switched.cancel();
+        unlisten();
+      };
+      void attempt();
+    });
+  }
+
+  /** @returns the limits with the remaining timeout */
+  async #waitForSwitch(limits: AttemptLimits): Promise<AttemptLimits> {
+    if (this.#over !== undefined) throw this.#over;
+    const deadline = new Deadline({ clock: this.clock, closed: new CancelController() }, limits);
+    const switched = this.#switched;
+    await deadline
+      .for(new Promise((resolve) => whenFired([switched, deadline.signal], resolve)))
+      .finally(() => deadline.end());
+    if (deadline.over !== undefined) await deadline.fail();
+    return { signal: limits.signal, timeoutMs: deadline.leftMs };
+  }
+
+  #translate(error: unknown, backend: Backend): unknown {
+    if (this.#over !== undefined || !isQuorateError(error)) return error;
+    const hasEnded = endings.has(error.code) || backend.served?.member.isClosing === true;
+    if (!hasEnded && backend === this.#current) return error;
+    return new QuorateError('connection-lost', `the member in use has stopped: ${error.message}`, {
+      maybeApplied: error.maybeApplied,
+      cause: error,
+    });
+  }
+}
+
+function replaced(maybeApplied: boolean): QuorateError {
+  return new QuorateError('connection-lost', 'the store switched to another member', {
+    maybeApplied,
+  });
+}

@@ -1,0 +1,51 @@
+/** The steps of closing a store, on request or because its member was removed. */
+import { wrongValue } from '../base/known-options.ts';
+import { warnOnce } from '../base/warnings.ts';
+import type { Core } from './runtime/core.ts';
+
+export const graceMsDefault = 5_000;
+/** Long enough for a removed member's store to fail over from an unresponsive member. */
+const removedFarewellMs = 3_000;
+
+/** Release 0.3 ignored the option, so an invalid value only warns. @throws QuorateError with `strict` */
+export function drainMsOf(core: Core, options: { readonly drainMs?: unknown }): number | undefined {
+  const { drainMs } = options;
+  if (drainMs === undefined || drainMs === null) return undefined;
+  if (Number(drainMs) >= 0) return Number(drainMs);
+  const error = wrongValue('drainMs', drainMs, 'a number from 0, or Infinity');
+  if (core.isStrict) throw error;
+  warnOnce(`close() does not drain, because ${error.message}`);
+  return undefined;
+}
+
+export async function closeStore(core: Core, drainMs: number, graceMs: number): Promise<void> {
+  const { client, tasks } = core;
+  const { farewellMs = 1_000 } = client.backend;
+  if (drainMs > 0) await tasks.drain(drainMs);
+  await tasks.end(graceMs, farewellMs);
+  await disconnect(core, farewellMs);
+}
+
+/** The application didn't ask for this, so nothing is released early under a running handler. */
+export async function closeRemoved(core: Core): Promise<void> {
+  const { tasks, sessions, logger } = core;
+  if (!(await tasks.stop(graceMsDefault))) {
+    logger.warn(
+      { graceMs: graceMsDefault },
+      'handlers did not finish after the removal; their locks and claims stay held until the session expires',
+    );
+    sessions.live?.end('the member was removed');
+  }
+  await disconnect(core, removedFarewellMs);
+}
+
+async function disconnect({ client, sessions }: Core, farewellMs: number): Promise<void> {
+  await sessions.end({ timeoutMs: farewellMs }).catch((error: unknown) => {
+    client.backend.logger.debug(
+      { err: error },
+      'could not revoke the session; it will expire after its TTL',
+    );
+  });
+  client.closed.fire(undefined);
+  await client.backend.close();
+}

@@ -1,0 +1,145 @@
+/**
+ * The backend of a store with `cluster`. It follows the replica's role: calls go to the local member
+ * while there is one that has caught up, and otherwise to the other replicas.
+ */
+import { CancelController, whenFired } from '../base/cancel-signal.ts';
+import { QuorateError } from '../base/errors.ts';
+import type { Guest } from '../cluster/guest.ts';
+import { type ClusterPorts, openReplica } from '../cluster/open-replica.ts';
+import type { ClusterMemberOptions } from '../cluster/options.ts';
+import type { ClusterReplica, Seat } from '../cluster/replica.ts';
+import type { Member } from '../member/member.ts';
+import type { Tuning } from '../member/startup-options.ts';
+import type { Backend, BackendCloseOptions } from './backends/backend.ts';
+import { RemoteBackend } from './backends/remote-backend.ts';
+import { SwitchingBackend } from './backends/switching-backend.ts';
+import { storeClosed } from './runtime/deadline.ts';
+
+export interface ClusteredInit {
+  readonly ports: ClusterPorts;
+  readonly options: ClusterMemberOptions;
+  readonly tuning: Tuning;
+  /** Opens the store on a member, and serves other replicas from it. */
+  serve(member: Member): Promise<Backend>;
+}
+
+/** Resolves when the replica is ready. @throws QuorateError as documented for `openStore` */
+export async function openClusteredBackend(init: ClusteredInit): Promise<Backend> {
+  const clustered = new Clustered(init);
+  await clustered.open();
+  return clustered.backend;
+}
+
+class Clustered {
+  readonly backend: SwitchingBackend;
+  readonly #init: ClusteredInit;
+  readonly #stop = new CancelController();
+  /** Fires once, when the replica is ready or has failed. */
+  readonly #opened = new CancelController();
+  #replica: ClusterReplica | undefined;
+  #member: Member | undefined;
+  #remote: { readonly guest: Guest; readonly backend: RemoteBackend } | undefined;
+  #running: Promise<void> = Promise.resolve();
+
+  constructor(init: ClusteredInit) {
+    this.#init = init;
+    const { clock, random, logger } = init.ports;
+    const ports = { clock, random, logger: init.options.logger ?? logger };
+    this.backend = new SwitchingBackend(ports, (options) => this.#close(options));
+  }
+
+  async open(): Promise<void> {
+    const { signal } = this.#init.options;
+    signal?.throwIfAborted();
+    const unlisten = whenFired([signal], () => {
+      this.backend.end(storeClosed());
+      void this.backend.close();
+    });
+    this.#running = this.#run().finally(unlisten);
+    const failure = await new Promise((resolve) => whenFired([this.#opened], resolve));
+    if (failure === undefined) return;
+    await this.backend.close();
+    throw failure;
+  }
+
+  async #run(): Promise<void> {
+    const { ports, options, tuning } = this.#init;
+    try {
+      const onGuest = (guest: Guest | undefined, isReady: boolean) =>
+        this.#useGuest(guest, isReady);
+      this.#replica = await openReplica(ports, options, { tuning, stop: this.#stop, onGuest });
+      while (!this.#stop.aborted) await this.#serveOn(await this.#replica.nextSeat());
+    } catch (error) {
+      if (this.#opened.aborted && !this.#stop.aborted) {
+        this.backend.logger.error({ err: error }, 'the store has stopped');
+        this.backend.use(undefined);
+        this.backend.end(asCoded(error));
+      }
+      this.#opened.fire(this.#stop.aborted ? storeClosed() : error);
+    }
+    this.#opened.fire(storeClosed());
+  }
+
+  /** Resolves when the member has been removed, or has closed with the store. */
+  async #serveOn({ member, manager }: Seat): Promise<void> {
+    this.#member = member;
+    try {
+      if (this.#stop.aborted) return await member.close();
+      const local = await this.#init.serve(member);
+      await manager.caughtUp();
+      this.backend.use(local);
+      await this.#dropRemote();
+      if (!this.#opened.aborted) await manager.ready();
+      this.#becomeReady();
+    } catch (error) {
+      // If the member stopped by itself, its own error is more specific.
+      if (!member.isClosing) {
+        await member.close();
+        throw error;
+      }
+    }
+    const error = await member.closed;
+    this.#member = undefined;
+    this.backend.use(this.#remote?.backend, 'this replica is looking for the cluster');
+    if (error !== null && !member.wasRemoved) throw error;
+    if (error !== null) member.logger.info({ reason: error.message }, 'no longer a member');
+  }
+
+  #useGuest(guest: Guest | undefined, isReady: boolean): void {
+    if (guest !== this.#remote?.guest) {
+      // This backend holds only a client, which the replica closes itself.
+      void this.#remote?.backend.close();
+      const { clock, random, logger } = this.backend;
+      const backend = guest && new RemoteBackend({ clock, random, logger, client: guest.client });
+      this.#remote = guest && { guest, backend: backend! };
+    }
+    this.backend.use(this.#remote?.backend, guest ? '' : 'the cluster is not running');
+    if (isReady) this.#becomeReady();
+  }
+
+  async #dropRemote(): Promise<void> {
+    const remote = this.#remote;
+    this.#remote = undefined;
+    await remote?.backend.close();
+    await this.#replica!.dismissGuest();
+  }
+
+  #becomeReady(): void {
+    if (this.#opened.aborted || this.#stop.aborted) return;
+    this.#replica!.serve();
+    this.#opened.fire(undefined);
+  }
+
+  async #close({ keepsPlace = false }: BackendCloseOptions): Promise<void> {
+    this.#stop.fire(storeClosed());
+    await (keepsPlace ? this.#member?.closeInPlace() : this.#member?.close());
+    await this.#running;
+    await this.#replica?.close();
+    await this.#remote?.backend.close();
+  }
+}
+
+function asCoded(error: unknown): QuorateError {
+  if (error instanceof QuorateError) return error;
+  return new QuorateError('member-failed', String(error), { cause: error });
+}

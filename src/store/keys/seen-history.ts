@@ -1,0 +1,68 @@
+/**
+ * Detects that a watch's cluster was restored or recreated, so its revisions refer to other
+ * changes.
+ */
+import type { CancelSignal } from '../../base/cancel-signal.ts';
+import { compareBytes } from '../../base/compare-bytes.ts';
+import { QuorateError } from '../../base/errors.ts';
+import { rangeRequest } from '../../mvcc/make-request.ts';
+import type { KeyEvent, KeyValue } from '../../mvcc/request.ts';
+import { hasCode } from '../runtime/failures.ts';
+import type { RetryingClient } from '../runtime/retrying-client.ts';
+
+export class SeenHistory {
+  readonly #client: RetryingClient;
+  readonly #key: Uint8Array;
+  #clusterId: bigint | undefined;
+  #isOtherCluster = false;
+  #revision = 0;
+  /** A recreated cluster can have the same id and a higher revision, but it lacks this write. */
+  #lastPut: KeyValue | undefined;
+
+  /** @param key one that the watcher may read */
+  constructor(client: RetryingClient, key: Uint8Array) {
+    this.#client = client;
+    this.#key = key;
+  }
+
+  /** Records a revision that the cluster is known to have had, and the latest event up to it. */
+  reached(revision: number, event?: KeyEvent): void {
+    this.#revision = Math.max(this.#revision, revision);
+    if (event?.type === 'put') this.#lastPut = event.kv;
+  }
+
+  /** Whether all responses so far came from this cluster. */
+  isFrom(clusterId: bigint): boolean {
+    this.#clusterId ??= clusterId;
+    this.#isOtherCluster ||= clusterId !== this.#clusterId;
+    return !this.#isOtherCluster;
+  }
+
+  /** @throws QuorateError `compacted` if the cluster no longer has the history that was seen */
+  async verify(signal: CancelSignal): Promise<void> {
+    if (this.#revision === 0 && !this.#isOtherCluster) return;
+    // One attempt, because the watch retries and reports an outage itself.
+    const request = rangeRequest(this.#key, { countOnly: true });
+    const { backend, timeoutMs } = this.#client;
+    const { revision } = await backend.range(request, { signal, timeoutMs });
+    if (!this.#isOtherCluster && revision >= this.#revision && (await this.#hasLastPut(signal)))
+      return;
+    throw new QuorateError(
+      'compacted',
+      `the cluster was restored or recreated after this watch saw revision ${this.#revision}: read the current state, and resume from its revision`,
+      { details: { compactRevision: revision, restored: true } },
+    );
+  }
+
+  async #hasLastPut(signal: CancelSignal): Promise<boolean> {
+    if (this.#lastPut === undefined) return true;
+    const { key, value, modRevision: revision } = this.#lastPut;
+    try {
+      const [found] = (await this.#client.range(rangeRequest(key, { revision }), { signal })).kvs;
+      return found?.modRevision === revision && compareBytes(found.value, value) === 0;
+    } catch (error) {
+      if (hasCode(error, 'compacted')) return true;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,26 @@
+/** Validates an event for a queue item, and converts it to its wire form. */
+import { QuorateError } from '../../base/errors.ts';
+import type { ItemEvent } from '../../primitives/queue/events.ts';
+import { stepResultSizeMax } from '../../primitives/queue/journal.ts';
+import { escaped, wireName } from '../key-layout.ts';
+import { jsonText } from '../keys/formats.ts';
+import type { EventOptions } from '../keys/write-buffer.ts';
+import { idText, nameOf, strictly } from './options.ts';
+
+/** @throws QuorateError `invalid-name`, `unsupported-value`, `step-limit` */
+export function describeEvent(
+  queue: string,
+  [id, name, event]: readonly [id: string, name: string, event: unknown],
+  options: EventOptions,
+): ItemEvent {
+  escaped(name);
+  const value = jsonText(event);
+  if (value.length > stepResultSizeMax) {
+    throw new QuorateError(
+      'step-limit',
+      `event "${name}" has ${value.length} characters of JSON, and the limit is ${stepResultSizeMax}: store it under a key and send the key`,
+    );
+  }
+  const idempotencyKey = strictly('idempotencyKey', options.idempotencyKey, nameOf);
+  return { queue, id: wireName(idText(id)), name, value, idempotencyKey };
+}

@@ -1,0 +1,63 @@
+/**
+ * What is stored about a failed attempt. Network errors often give their reason only in `code`,
+ * `cause` or `errors`.
+ */
+import { clipText } from '../../base/clip-text.ts';
+import { has } from '../../base/prototypes.ts';
+import { describeError } from '../runtime/failures.ts';
+
+const linesMax = 20;
+const lineLengthMax = 300;
+
+/** The details follow the stack. They also stand in for an empty message, as `AggregateError` has. */
+export function describeFailure(thrown: unknown): { error: string; stack: string | undefined } {
+  const { error, stack } = describeError(thrown);
+  const lines: string[] = [];
+  const code = codeOf(thrown);
+  if (code !== undefined) lines.push(clipText(`Code: ${code}`, lineLengthMax));
+  addInnerErrors(thrown, lines, new Set([thrown]));
+  if (lines.length === 0) return { error, stack };
+  return {
+    error: error || lines.slice(0, 3).join('; '),
+    stack: [stack ?? error, ...lines].join('\n'),
+  };
+}
+
+function addInnerErrors(outer: unknown, lines: string[], seen: Set<unknown>): void {
+  const cause = fieldOf(outer, 'cause');
+  const inner = [
+    ...(cause === undefined ? [] : [['Caused by', cause] as const]),
+    ...listOf(fieldOf(outer, 'errors')).map((each) => ['Includes', each] as const),
+  ];
+  for (const [label, error] of inner) {
+    if (lines.length >= linesMax || seen.has(error)) continue;
+    seen.add(error);
+    const code = codeOf(error);
+    const text = `${label}: ${code === undefined ? '' : `[${code}] `}${describeError(error).error}`;
+    lines.push(clipText(text, lineLengthMax));
+    addInnerErrors(error, lines, seen);
+  }
+}
+
+export function listOf(errors: unknown): unknown[] {
+  try {
+    return Array.isArray(errors) ? errors.slice(0, linesMax) : [];
+  } catch {
+    return ['(reading errors threw)'];
+  }
+}
+
+export function codeOf(error: unknown): string | number | undefined {
+  const code = fieldOf(error, 'code');
+  return typeof code === 'string' || typeof code === 'number' ? code : undefined;
+}
+
+export function fieldOf(error: unknown, name: string): unknown {
+  if (typeof error !== 'object' || error === null) return undefined;
+  try {
+    return has(error, name) ? Reflect.get(error, name) : undefined;
+  } catch {
+    // The failure must be recorded whatever a getter does.
+    return `(reading ${name} threw)`;
+  }
+}

@@ -1,0 +1,28 @@
+/** Reads how long a sleep or wait lasts. Each function throws `invalid-config`. */
+import { checkOptions, wrongValue } from '../../base/known-options.ts';
+import { checkNumber, wireDuration } from '../check-number.ts';
+
+export function sleepMsOf(durationMs: number): number {
+  if (typeof durationMs !== 'number' || Number.isNaN(durationMs))
+    throw wrongValue('durationMs', durationMs, 'a number');
+  // "Until a date" is negative when the handler runs again after that date.
+  return wireDuration(Math.max(0, durationMs));
+}
+
+/** A step returns a date as a string. */
+export function timeMsOf(date: Date | string | number): number {
+  const isDate = /^\[object (Date|String|Number)]$/.test(Object.prototype.toString.call(date));
+  const timeMs = isDate ? new Date(date).getTime() : Number.NaN;
+  if (Number.isNaN(timeMs)) throw wrongValue('date', date, 'a valid Date, ISO string or timestamp');
+  return timeMs;
+}
+
+export function waitMsOf(
+  options: { readonly timeoutMs?: number },
+  isStrict: boolean,
+): number | undefined {
+  checkOptions(options, { timeoutMs: true }, isStrict);
+  const { timeoutMs } = options;
+  checkNumber('timeoutMs', timeoutMs, { min: Number.NEGATIVE_INFINITY });
+  return timeoutMs === undefined ? undefined : sleepMsOf(timeoutMs);
+}

@@ -1,0 +1,89 @@
+/**
+ * One push, from the call to its result. It is an object instead of an async function, which would
+ * double the memory of a burst and keep the caller's value alive.
+ */
+import { pushItem, write } from '../../primitives/keys.ts';
+import type { PreparedPush } from '../keys/write-buffer.ts';
+import type { Receiver } from '../runtime/calls.ts';
+import { fenceOf } from '../runtime/options.ts';
+import { isConverted, lenientReader, type PushOptions, warnNotNative } from './options.ts';
+import { describePush } from './push-args.ts';
+import { mayIgnore, type QueueContext } from './queue-context.ts';
+import type { Dependent, StoredSettings } from './stored-settings.ts';
+
+export class PendingPush implements Receiver<unknown>, Dependent {
+  readonly #context: QueueContext;
+  #id: string;
+  #push: PreparedPush['push'];
+  #options: PushOptions;
+  #blobs: readonly Uint8Array[] | undefined;
+  #wasSent = false;
+  #resolve!: (id: string) => void;
+  #reject!: (error: unknown) => void;
+
+  constructor(context: QueueContext, { id, push }: PreparedPush, options: PushOptions) {
+    this.#context = context;
+    this.#id = id;
+    this.#push = push;
+    this.#options = options;
+  }
+
+  /** Resolves to the item's id. */
+  start(body: PreparedPush['body'], settings: StoredSettings): Promise<string> {
+    if (!ArrayBuffer.isView(body))
+      return Promise.resolve(body).then((encoded) => this.#start(encoded, settings));
+    return this.#start(body, settings);
+  }
+
+  proceed(): void {
+    this.#wasSent = true;
+    const { executor } = this.#context.core;
+    const [push, options, blobs] = [this.#push, this.#options, this.#blobs!];
+    const holding = fenceOf(options.holding);
+    if (holding === undefined) executor.send(pushItem, push, options, blobs, this);
+    else executor.send(write, { changes: { pushes: [push] }, holding }, options, blobs, this);
+  }
+
+  resolve(): void {
+    this.#resolve(this.#id);
+  }
+
+  reject(error: unknown): void {
+    try {
+      if (this.#wasSent && this.#dropUnsupported(error)) this.proceed();
+      else this.#reject(error);
+    } catch (thrown) {
+      this.#reject(thrown);
+    }
+  }
+
+  #start(body: Uint8Array, settings: StoredSettings): Promise<string> {
+    const blobs = [body];
+    this.#blobs = blobs;
+    return new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+      settings.before(this, this.#options, { rule: pushItem, args: this.#push, blobs });
+    });
+  }
+
+  /** Returns whether the push can be repeated without options that the backend lacks. */
+  #dropUnsupported(error: unknown): boolean {
+    const { core, name } = this.#context;
+    if (!mayIgnore(core, error)) return false;
+    const converted = ['id', 'group', 'priority'].filter((at) => isConverted(at, this.#options));
+    if (converted.length === 0) return false;
+    warnNotNative(name, converted);
+    const { signal, timeoutMs, holding } = this.#options;
+    const without = Object.fromEntries(converted.map((at) => [at, undefined]));
+    const plain = describePush(
+      this.#context,
+      { ...this.#options, ...without },
+      lenientReader(name),
+    );
+    this.#id = plain.id;
+    this.#push = plain.push;
+    this.#options = { signal, timeoutMs, holding };
+    return true;
+  }
+}

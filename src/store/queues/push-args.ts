@@ -1,0 +1,75 @@
+/** Turns the options of one item into its id and the arguments of its push. */
+import { checkNumber, durationMsMax, wireDuration } from '../check-number.ts';
+import type { PreparedPush } from '../keys/write-buffer.ts';
+import { hasFeature } from '../runtime/active-features.ts';
+import type { Core } from '../runtime/core.ts';
+import { activeTrace } from '../tracing.ts';
+import {
+  type ItemOptions,
+  idText,
+  ifExistsOf,
+  lenientReader,
+  limitOf,
+  nameOf,
+  type OptionReader,
+  priorityOf,
+  timeOf,
+  warnUnsupported,
+} from './options.ts';
+import type { QueueContext } from './queue-context.ts';
+
+/** Do not copy `push` before it is sent: `runAt` and `attempts` make some of its fields getters. */
+export function describePush(
+  { core, name, queue }: QueueContext,
+  options: ItemOptions,
+  read: OptionReader,
+): Omit<PreparedPush, 'body'> {
+  const { clock, itemIds } = core;
+  checkNumber('delayMs', options.delayMs, { max: durationMsMax });
+  const { delayMs: leastMs = 0 } = options;
+  // Release 0.3 ignored `runAt`, `ifExists` and `attempts` in every kind of push.
+  const readNew = core.isStrict ? read : lenientReader(name);
+  const runAtMs = readNew('runAt', options.runAt, (each, at) => timeOf(each, at, clock.wallMs()));
+  const ifExists = readNew('ifExists', options.ifExists, ifExistsOf);
+  const attemptsMax = readNew('attempts', options.attempts, limitOf);
+  const delayNow = (): number =>
+    runAtMs === undefined ? leastMs : Math.max(leastMs, runAtMs - clock.wallMs());
+  const delayMs = delayNow();
+  const chosenId = read('id', options.id, nameOf);
+  const priority = read('priority', options.priority, priorityOf);
+  const group = read('group', options.group, nameOf);
+  const inOrder = !delayMs && !priority && group === undefined;
+  const id = chosenId === undefined ? itemIds.next(delayMs, inOrder) : idText(options.id!);
+  const push = {
+    queue,
+    id: chosenId ?? id,
+    chosen: chosenId !== undefined || undefined,
+    delayMs: wireDuration(delayMs) || undefined,
+    priority,
+    group,
+    trace: activeTrace(),
+    ifExists: chosenId === undefined ? undefined : ifExists,
+    attemptsMax,
+  };
+  // A handler's writes are sent when it returns, and any push may have to wait for the cluster.
+  if (runAtMs !== undefined)
+    defineGetter(push, 'delayMs', () => wireDuration(delayNow()) || undefined);
+  if (attemptsMax !== undefined && !core.isStrict)
+    defineGetter(push, 'attemptsMax', () => (takesAttempts(core, name) ? attemptsMax : undefined));
+  return { id, push };
+}
+
+function defineGetter(target: object, name: string, get: () => unknown): void {
+  Object.defineProperty(target, name, { enumerable: true, get });
+}
+
+/**
+ * Whether the cluster supports per-item attempts; warns if not. A new store does not know yet, and
+ * checks again when it sends the push.
+ */
+function takesAttempts(core: Core, queue: string): boolean {
+  const { mode } = core.executor.cluster;
+  if (mode === undefined || (mode === 'native' && hasFeature(core, 'queue-controls'))) return true;
+  warnUnsupported(queue, 'attempts');
+  return false;
+}

@@ -1,0 +1,243 @@
+/**
+ * Finds the losers of races, the waits that a later round of a loop has superseded, and the failures that
+ * the handler has caught.
+ *
+ * `Promise.race` does not tell its losers, and the order of calls alone cannot tell a loser from a wait
+ * that the handler still needs. So the promises of calls note how they are used: a race passes the same
+ * `resolve` to each contender's `then`, and `await` reads a promise's `constructor`. Both hooks are on a
+ * prototype of our own, because on a promise itself they would turn off V8's fast paths for all promises.
+ */
+import { isPlainObject } from '../../base/type-checks.ts';
+import type { StepRef } from '../../primitives/queue/journal.ts';
+
+/** The calls that began with no call returning in between. */
+interface Round {
+  readonly calls: Contender[];
+  /** Those that have returned, in order. */
+  readonly ended: Contender[];
+}
+
+interface Race {
+  size: number;
+  winner?: Contender;
+  /** The `reject` of its first contender. */
+  readonly reject: unknown;
+  /** Its contenders share that too, as in `Promise.race` and unlike in `Promise.any`. */
+  endsOnFailure?: boolean;
+}
+
+export interface Contender {
+  readonly ref: StepRef;
+  readonly tracker: RaceTracker;
+  readonly round: Round;
+  /** The call whose `await` had just resumed when this one began, so that no race lies between them. */
+  readonly follows: Contender | undefined;
+  race?: Race | undefined;
+  /** The `reject` that it shares with the other members of a `Promise.all`. */
+  group?: unknown;
+  /** Counted in calls that had returned by then. */
+  awaitedAt?: number;
+  returnedAt?: number;
+  /** It has a `then` callback. */
+  hasCallback?: boolean;
+  /** Such a callback took its value, and did more than wrap it in an object. */
+  hasReader?: boolean;
+  /** Something receives its failure. */
+  isHandled?: boolean;
+}
+
+const contenders = new WeakMap<object, Contender>();
+const races = new WeakMap<object, Race>();
+let isDeriving = false;
+
+const tracked: object = Object.create(Promise.prototype, {
+  constructor: {
+    get(this: object) {
+      const call = contenders.get(this);
+      if (call !== undefined && !isDeriving) {
+        call.awaitedAt = call.tracker.returned;
+        call.race = undefined;
+        call.isHandled = true;
+      }
+      return Promise;
+    },
+  },
+  // biome-ignore lint/suspicious/noThenProperty: this is the prototype of promises
+  then: { value: trackedThen, writable: true, configurable: true },
+});
+
+function trackedThen(
+  this: Promise<unknown>,
+  onValue?: (value: unknown) => unknown,
+  onError?: (error: unknown) => unknown,
+): Promise<unknown> {
+  const call = contenders.get(this)!;
+  let observe = onValue;
+  let observeError = onError;
+  if (typeof onError === 'function') call.isHandled = true;
+  if (typeof onValue === 'function' && isResolver(onValue)) {
+    const race = races.get(onValue) ?? { size: 0, reject: onError };
+    races.set(onValue, race);
+    race.size++;
+    race.endsOnFailure = race.reject === onError;
+    call.race = race;
+    call.group = onError;
+    call.awaitedAt = call.tracker.returned;
+    observe = (value) => {
+      race.winner ??= call;
+      return onValue(value);
+    };
+    if (typeof onError === 'function') {
+      observeError = (error) => {
+        if (race.endsOnFailure) race.winner ??= call;
+        return onError(error);
+      };
+    }
+  } else if (typeof onValue === 'function') {
+    call.hasCallback = true;
+    observe = (value) => {
+      const mapped = onValue(value);
+      if (onValue.length > 0 && (mapped === value || !isWrapper(mapped))) call.hasReader = true;
+      return mapped;
+    };
+  }
+  isDeriving = true;
+  const derived = Promise.prototype.then.call(this, observe, observeError);
+  isDeriving = false;
+  return track(derived, call);
+}
+
+function isWrapper(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return Array.isArray(value) || isPlainObject(value);
+}
+
+function isResolver(callback: (value: unknown) => unknown): boolean {
+  return callback.name === '' && /\[native code\]\s*}\s*$/.test(String(callback));
+}
+
+/** Lets the call note how the promise, and those derived from it, are used. */
+export function track<Value>(promise: Promise<Value>, call: Contender): Promise<Value> {
+  // The application may have replaced the global class since this module was loaded.
+  if (Object.getPrototypeOf(promise) !== Object.getPrototypeOf(tracked)) {
+    call.isHandled = true;
+    return promise;
+  }
+  contenders.set(promise, call);
+  return Object.setPrototypeOf(promise, tracked);
+}
+
+export class RaceTracker {
+  /** How many calls have returned. */
+  returned = 0;
+  #round: Round = { calls: [], ended: [] };
+  /** The call that has just returned, while the code that awaits it directly runs. */
+  #resumed: Contender | undefined;
+  /** The orders of recorded failures that nothing had received at the last check. */
+  readonly #failures = new Map<Contender, number>();
+  #caught: number | undefined;
+  /** By name: the waits that a later one may supersede. */
+  readonly #waits = new Map<string, Contender[]>();
+
+  begin(ref: StepRef): Contender {
+    const call = { ref, tracker: this, round: this.#round, follows: this.#resumed };
+    this.#round.calls.push(call);
+    return call;
+  }
+
+  /**
+   * Call it right after settling the call's promise.
+   * @param failedAt the order of its recorded failure
+   */
+  end(call: Contender, failedAt?: number): void {
+    call.returnedAt = ++this.returned;
+    call.round.ended.push(call);
+    this.#round = { calls: [], ended: [] };
+    if (failedAt !== undefined) this.#failures.set(call, failedAt);
+    if (this.#waits.size === 0) return;
+    this.#resumed = call;
+    void Promise.resolve().then(() => {
+      if (this.#resumed === call) this.#resumed = undefined;
+    });
+  }
+
+  /** The order of the latest recorded failure that has reached the handler's code. */
+  get caught(): number | undefined {
+    for (const [call, order] of this.#failures) {
+      if (!call.isHandled) continue;
+      this.#caught = Math.max(this.#caught ?? 0, order);
+      this.#failures.delete(call);
+    }
+    return this.#caught;
+  }
+
+  /** Like {@link hasLost}, but only for a call that was itself passed to a race. */
+  hasLostRace(call: Contender): boolean {
+    return isRacing(call) && this.hasLost(call);
+  }
+
+  /** Whether a rival returned while the handler awaited this call, and it has not been awaited since. */
+  hasLost(call: Contender): boolean {
+    return winnerOver(call) !== undefined;
+  }
+
+  /**
+   * The earlier waits whose place this one takes. Call it once per wait, after the rest of its round has
+   * begun.
+   * @param repeatsEvents a loser whose event a `then` callback has seen may still pass it on
+   */
+  supersededBy(wait: Contender, repeatsEvents: boolean): Contender[] {
+    const superseded: Contender[] = [];
+    const kept: Contender[] = [];
+    for (const earlier of this.#waits.get(wait.ref.name) ?? []) {
+      if (earlier.round !== wait.round && supersedes(wait, earlier, repeatsEvents))
+        superseded.push(earlier);
+      else if (earlier.returnedAt === undefined) kept.push(earlier);
+    }
+    kept.push(wait);
+    this.#waits.set(wait.ref.name, kept);
+    return superseded;
+  }
+}
+
+function supersedes(wait: Contender, earlier: Contender, repeatsEvents: boolean): boolean {
+  const winner = winnerOver(earlier);
+  if (winner === undefined || isAlike(winner.ref, earlier.ref, false)) return false;
+  const isRace = isRacing(earlier);
+  // Skipping a wait that is still needed stalls the run permanently, so without a race the evidence
+  // must be clear.
+  if (!isRace && (winner.ref.kind === 'step' || followsDirectly(wait, winner))) return false;
+  const isNextRound = wait.round.calls.some(
+    (call) => call !== wait && isAlike(call.ref, winner.ref, true),
+  );
+  if (earlier.returnedAt === undefined) return isRace || isNextRound;
+  // Its event arrived between two rounds.
+  if (!earlier.hasCallback) return isRace;
+  return isRace && isNextRound && (repeatsEvents || !earlier.hasReader);
+}
+
+function isRacing({ race }: Contender): boolean {
+  return race !== undefined && race.size > 1;
+}
+
+function followsDirectly(call: Contender, earlier: Contender): boolean {
+  for (let each = call.follows; each !== undefined; each = each.follows)
+    if (each === earlier) return true;
+  return false;
+}
+
+/** A call that an async function wraps shows no race. Its rivals are then the calls of its round. */
+function winnerOver(call: Contender): Contender | undefined {
+  const { race, round, group, awaitedAt } = call;
+  const isRival = (other: Contender): boolean =>
+    other === call || group === undefined || other.group !== group;
+  const winner = isRacing(call) ? race!.winner : round.ended.find(isRival);
+  if (winner === undefined || winner === call || awaitedAt === undefined) return undefined;
+  return awaitedAt < winner.returnedAt! || winner === race?.winner ? winner : undefined;
+}
+
+/** Loops often number their calls. */
+function isAlike(a: StepRef, b: StepRef, ignoresNumbers: boolean): boolean {
+  const stem = ({ name }: StepRef): string => (ignoresNumbers ? name.replace(/\d+/g, '') : name);
+  return a.kind === b.kind && stem(a) === stem(b);
+}

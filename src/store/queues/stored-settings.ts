@@ -1,0 +1,91 @@
+/** Stores a queue's settings before its first push or worker, and holds pushes back in order until then. */
+import { configureQueue } from '../../primitives/queue/manage.ts';
+import { checkWorkflows } from '../../primitives/queue/workflow-steps.ts';
+import type { Limits } from '../runtime/deadline.ts';
+import { withOutcome } from '../runtime/failures.ts';
+import type { Sized } from '../runtime/pending-bytes.ts';
+import { warnNotNative } from './options.ts';
+import { mayIgnore, type QueueContext } from './queue-context.ts';
+
+/** A call that needs the settings. */
+export interface Dependent {
+  /** If this throws, the call is rejected. */
+  proceed(): void;
+  reject(error: unknown): void;
+}
+
+const nothing: Sized = { rule: configureQueue, args: undefined, blobs: [] };
+
+export class StoredSettings {
+  areStored: boolean;
+  readonly #context: QueueContext;
+  /** Oldest first, each with what it counts towards `pendingBytesMax`. */
+  readonly #waiting = new Map<Dependent, number>();
+  /** The calls of the current burst that have the default limits. They share one attempt. */
+  #sharing: Dependent[] | undefined;
+
+  constructor(context: QueueContext) {
+    this.#context = context;
+    this.areStored = context.settings === undefined && !context.isWorkflow;
+  }
+
+  store(limits: Limits): Promise<void> {
+    return new Promise((proceed, reject) => this.before({ proceed, reject }, limits, nothing));
+  }
+
+  /** The first success releases all waiting calls, so that later ones cannot overtake them. */
+  before(dependent: Dependent, limits: Limits, call: Sized): void {
+    if (this.areStored) return proceed(dependent);
+    const { pendingBytes, clock } = this.#context.core;
+    const bytes = pendingBytes.admit(call);
+    if (typeof bytes !== 'number') return void clock.endOfTurn(() => dependent.reject(bytes));
+    this.#waiting.set(dependent, bytes);
+    if (limits.signal !== undefined || limits.timeoutMs !== undefined)
+      return void this.#attempt([dependent], limits);
+    if (this.#sharing !== undefined) return void this.#sharing.push(dependent);
+    this.#sharing = [dependent];
+    void this.#attempt(this.#sharing, limits);
+    void Promise.resolve().then(() => {
+      this.#sharing = undefined;
+    });
+  }
+
+  async #attempt(dependents: Dependent[], limits: Limits): Promise<void> {
+    try {
+      await this.#send(limits);
+    } catch (error) {
+      // The calls that wait for this have not been sent.
+      const failure = withOutcome(error, false);
+      for (const each of dependents) if (this.#release(each)) each.reject(failure);
+      return;
+    }
+    this.areStored = true;
+    for (const each of this.#waiting.keys()) if (this.#release(each)) proceed(each);
+  }
+
+  /** Returns whether the call was still waiting. */
+  #release(dependent: Dependent): boolean {
+    this.#context.core.pendingBytes.release(this.#waiting.get(dependent) ?? 0);
+    return this.#waiting.delete(dependent);
+  }
+
+  async #send(limits: Limits): Promise<void> {
+    const { core, name, queue, settings, areSettingsConverted, isWorkflow } = this.#context;
+    if (isWorkflow) await core.executor.run(checkWorkflows, queue, limits);
+    if (settings === undefined) return;
+    try {
+      await core.executor.run(configureQueue, { queue, settings }, limits);
+    } catch (error) {
+      if (!areSettingsConverted || !mayIgnore(core, error)) throw error;
+      warnNotNative(name, Object.keys(settings));
+    }
+  }
+}
+
+function proceed(dependent: Dependent): void {
+  try {
+    dependent.proceed();
+  } catch (error) {
+    dependent.reject(error);
+  }
+}

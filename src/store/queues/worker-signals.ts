@@ -1,0 +1,43 @@
+/** The two steps of stopping a worker. Without a drain, both happen at once. */
+import { CancelController, whenFired } from '../../base/cancel-signal.ts';
+import type { Core } from '../runtime/core.ts';
+import { aborted, after } from '../runtime/deadline.ts';
+
+export interface WorkerSignals {
+  /** The worker claims nothing new. */
+  readonly quit: CancelController;
+  /** The signals of its handlers fire. */
+  readonly stop: CancelController;
+}
+
+/** Call `dispose` when the worker has ended. */
+export function workerSignals(
+  { tasks, clock }: Core,
+  signal: AbortSignal | undefined,
+  drainMs: number,
+): WorkerSignals & { dispose(): void } {
+  const quit = new CancelController();
+  const stop = new CancelController();
+  const stopNow = (reason: unknown): void => {
+    stop.fire(reason);
+    quit.fire(reason);
+  };
+  let cancelTimer = (): void => {};
+  const listeners = [
+    whenFired([tasks.ending], stopNow),
+    whenFired([tasks.draining], (reason) => quit.fire(reason)),
+    whenFired([signal], (cause) => {
+      const reason = aborted(cause);
+      if (drainMs === 0) return stopNow(reason);
+      cancelTimer = after(clock, drainMs, () => stop.fire(reason));
+      quit.fire(reason);
+    }),
+  ];
+  const dispose = (): void => {
+    for (const unlisten of listeners) unlisten();
+    cancelTimer();
+    // Ends the polls that a drained worker still has open.
+    if (quit.aborted) stop.fire(quit.reason);
+  };
+  return { quit, stop, dispose };
+}

@@ -1,0 +1,135 @@
+/** Bounds the memory of a store's pending calls, so that a burst cannot exhaust the host's heap. */
+import { QuorateError } from '../../base/errors.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { openSession, releaseLock } from '../../primitives/lock.ts';
+import { sizeOf } from '../../primitives/native/entry-budget.ts';
+import { claimStatus } from '../../primitives/queue/inspect.ts';
+import { configureQueue } from '../../primitives/queue/manage.ts';
+import { readSteps, recordStep, resumeItem, suspendItem } from '../../primitives/queue/steps.ts';
+import { claimItems, completeItem, failItem, releaseItem } from '../../primitives/queue/work.ts';
+import {
+  checkWorkflows,
+  failStep,
+  invokeChild,
+  startStep,
+} from '../../primitives/queue/workflow-steps.ts';
+
+/**
+ * The size charged per call in addition to its data. A call uses about two thirds of that on the
+ * heap, which leaves space for the application when the limit is close to the heap's.
+ */
+export const callOverheadBytes = 1_024;
+/** The same for a call that has a value to encode. */
+export const valueCallOverheadBytes = 1_408;
+
+/** Fewer entering calls are not worth a callback to reset their count. */
+const enteringSoonReset = 4;
+/** A call has encoded its value after this many microtasks, unless its schema does I/O. */
+const enteringMicrotasks = 12;
+
+/** Set by the entry point, because this layer cannot import Node's modules. */
+export const pendingBytesDefault = { max: 2 ** 30 };
+
+/** These finish or release work, so rejecting them would add load. Workers and locks bound their number. */
+const essentialRules: ReadonlySet<unknown> = new Set<unknown>([
+  ...[openSession, releaseLock],
+  ...[claimItems, claimStatus, completeItem, failItem, releaseItem],
+  ...[readSteps, recordStep, suspendItem, resumeItem, startStep, failStep, invokeChild],
+  // Pushes that have been admitted wait for these.
+  ...[configureQueue, checkWorkflows],
+]);
+
+export interface Sized {
+  readonly rule: { readonly name: string };
+  readonly args: unknown;
+  readonly blobs: readonly Uint8Array[];
+}
+
+export class PendingBytes {
+  readonly #clock: Clock;
+  readonly #max: number;
+  #bytes = 0;
+  /** Calls that have passed {@link PendingBytes.guard}, and are still encoding their values. */
+  #entering = 0;
+  /** The size assumed for each of them: the largest that any of them declared. */
+  #enteringBytes = 0;
+  /** The rejections of one turn share these. An error for each, with its stack, would fill the heap too. */
+  #overload: { readonly error: QuorateError; rejection?: Promise<never> } | undefined;
+
+  constructor(clock: Clock, max: number) {
+    this.#clock = clock;
+    this.#max = max;
+  }
+
+  /**
+   * Starts a frequent call, unless the store is overloaded. A synchronous loop would otherwise fill the
+   * heap with suspended calls before the first of them is rejected. An exception becomes a rejection.
+   * @param start should not be an async function, whose frame would double the memory of the call
+   */
+  guard<Result>(overheadBytes: number, start: () => Promise<Result>): Promise<Result> {
+    try {
+      return this.#enter(overheadBytes) ?? start();
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /** Counts a call and returns its size, or returns the error to reject it with. */
+  admit({ rule, args, blobs }: Sized): number | QuorateError {
+    if (this.#entering > 0) this.#entering--;
+    let bytes = (blobs.length > 0 ? valueCallOverheadBytes : callOverheadBytes) + sizeOf(args);
+    for (const blob of blobs) bytes += blob.length;
+    // A single call may exceed the limit, or it could never be made.
+    if (this.#bytes + bytes > this.#max && this.#bytes > 0 && !isEssential(rule, args))
+      return this.#overloaded(this.#bytes).error;
+    this.#bytes += bytes;
+    return bytes;
+  }
+
+  release(bytes: number): void {
+    this.#bytes -= bytes;
+  }
+
+  #enter(overheadBytes: number): Promise<never> | undefined {
+    const bytes = this.#bytes + this.#entering * this.#enteringBytes;
+    if (bytes === 0 || bytes + overheadBytes <= this.#max) {
+      if (this.#entering === 0 || overheadBytes > this.#enteringBytes)
+        this.#enteringBytes = overheadBytes;
+      if (++this.#entering === enteringSoonReset) void this.#resetSoon();
+      return undefined;
+    }
+    const overload = this.#overloaded(bytes);
+    // A caller that retries at once must not starve the event loop.
+    overload.rejection ??= new Promise((_, reject) =>
+      this.#clock.endOfTurn(() => reject(overload.error)),
+    );
+    return overload.rejection;
+  }
+
+  /** Invalid calls never arrive, and a loop that awaits them does not end the turn. */
+  async #resetSoon(): Promise<void> {
+    for (let left = enteringMicrotasks; left > 0; left--) await undefined;
+    this.#entering = 0;
+  }
+
+  #overloaded(bytes: number): { readonly error: QuorateError; rejection?: Promise<never> } {
+    if (this.#overload !== undefined) return this.#overload;
+    this.#overload = { error: overloaded(bytes, this.#max) };
+    this.#clock.endOfTurn(() => {
+      this.#overload = undefined;
+      this.#entering = 0;
+    });
+    return this.#overload;
+  }
+}
+
+function isEssential(rule: Sized['rule'], args: unknown): boolean {
+  if (essentialRules.has(rule)) return true;
+  // Records the end of a `once` or a scheduled run.
+  return rule.name === 'write' && (args as { completion?: boolean }).completion === true;
+}
+
+function overloaded(pendingBytes: number, pendingBytesMax: number): QuorateError {
+  const text = `the store's pending calls hold ${pendingBytes} bytes, and pendingBytesMax is ${pendingBytesMax}: await earlier calls before you make more, or raise the limit`;
+  return new QuorateError('store-overloaded', text, { details: { pendingBytes, pendingBytesMax } });
+}

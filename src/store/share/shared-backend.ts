@@ -1,0 +1,230 @@
+/**
+ * The backend of a store with `share: true`. It either owns the data directory and runs the real
+ * backend, or connects to the store that does and competes for the directory when that one is gone.
+ *
+ * The last store must shut the backend down permanently. So a closing store is finished only when
+ * an owner that is not closing has let it leave, or when it has been the owner itself.
+ */
+import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { QuorateError } from '../../base/errors.ts';
+import type { LocalLink, Ownership, SharedDirectory } from '../../ports/shared-directory.ts';
+import type { Backend } from '../backends/backend.ts';
+import { SwitchingBackend, switchingFarewellMs } from '../backends/switching-backend.ts';
+import { aborted, after } from '../runtime/deadline.ts';
+import { hasCode, isQuorateError } from '../runtime/failures.ts';
+import { proxyBackend } from '../thread/backend-calls.ts';
+import { Channel } from '../thread/channel.ts';
+import type { MainChannel } from '../thread/protocol.ts';
+import { disconnect, Owner, type ServeConsoles } from './owner.ts';
+
+export interface SharedBackendInit {
+  readonly ports: Pick<Backend, 'clock' | 'random' | 'logger'>;
+  readonly directory: SharedDirectory;
+  readonly name?: string | undefined;
+  readonly signal?: CancelSignal | undefined;
+  /** How long to wait for a process that cannot share the directory. */
+  readonly directoryWaitMs?: number | undefined;
+  /** Whether the backend honors `keepsPlace`. If not, it is not reopened just to be closed. */
+  readonly needsLastClose: boolean;
+  readonly serveConsoles: ServeConsoles;
+  open(options: { name: string; signal: AbortSignal; directoryWaitMs: number }): Promise<Backend>;
+}
+
+const pollMs = 25;
+/** A dying owner's two locks are not released at the same instant. */
+const directoryWaitMsMin = 1_000;
+const warnAfterMs = 10_000;
+/** How long `close()` waits for an owner to respond, or for the backend to open. */
+const lastCloseMsMax = 30_000;
+const mayStay = 'could not hand over or close the member, so it may stay in the cluster';
+const noOwner = 'waiting for the process that holds the data directory to open the store';
+
+/** @throws QuorateError `aborted`, `directory-locked`, `version-mismatch`, and the errors of `open` */
+export async function openSharedBackend(init: SharedBackendInit): Promise<Backend> {
+  if (init.signal?.aborted) throw aborted(init.signal.reason);
+  const participant = new Participant(init);
+  const { front } = participant;
+  try {
+    await participant.opened;
+    return front;
+  } catch (error) {
+    await front.close().catch((err) => front.logger.warn({ err }, 'could not close the store'));
+    throw error;
+  }
+}
+
+class Participant {
+  readonly front: SwitchingBackend;
+  readonly opened: Promise<void>;
+  readonly #init: SharedBackendInit;
+  readonly #entered: Promise<void>;
+  readonly #running: Promise<void>;
+  /** Fires when the store is closing, and no longer counts as alive. */
+  readonly #left = new CancelController();
+  /** Fires when a closing store stops waiting for anything. */
+  readonly #givenUp = new CancelController();
+  readonly #unlisten: () => void;
+  #settle!: { resolve(): void; reject(error: unknown): void };
+  /** The outcome of closing the real backend, which `close()` reports. */
+  #released: Promise<void> | undefined;
+  #hasOpened = false;
+  #failure: unknown;
+  #lastObstacle: unknown;
+
+  constructor(init: SharedBackendInit) {
+    this.#init = init;
+    const { ports, signal } = init;
+    this.front = new SwitchingBackend(ports, () => this.#close());
+    this.front.use(undefined, noOwner);
+    const cancelWarning = ports.clock.after(warnAfterMs, () => {
+      if (this.#lastObstacle !== undefined) ports.logger.warn({ err: this.#lastObstacle }, noOwner);
+    });
+    this.opened = new Promise<void>((resolve, reject) => {
+      this.#settle = { resolve, reject };
+    }).finally(cancelWarning);
+    this.#entered = init.directory.enter();
+    this.#running = this.#run();
+    this.#unlisten = whenFired([signal], (reason) => this.#fail(aborted(reason)));
+  }
+
+  async #run(): Promise<void> {
+    const { directory, ports, directoryWaitMs = 0 } = this.#init;
+    const patientUntilMs = ports.clock.monotonicMs() + directoryWaitMs;
+    try {
+      await this.#entered;
+      while (!this.#givenUp.aborted) {
+        const ownership = await directory.tryOwn();
+        if (ownership !== undefined) return await this.#own(ownership);
+        const link = await directory.connect().catch((error: unknown) => {
+          const isPatient = !this.#hasOpened && ports.clock.monotonicMs() < patientUntilMs;
+          const mayPass = isPatient && hasCode(error, 'version-mismatch');
+          this.#lastObstacle = error;
+          if (!mayPass && !hasCode(error, 'unreachable')) throw error;
+        });
+        if (link !== undefined && (await this.#visit(link)) === 'left') return;
+        await new Promise<void>((resolve) => void ports.clock.after(pollMs, resolve));
+      }
+    } catch (error) {
+      if (this.#left.aborted) ports.logger.warn({ err: error }, mayStay);
+      else this.#fail(error);
+    }
+  }
+
+  /** Uses the owner's backend until the link closes or this store has left. */
+  async #visit(link: LocalLink): Promise<'left' | 'lost'> {
+    const channel: MainChannel = new Channel(link);
+    const proxy = proxyBackend(channel, this.#init.ports, channel.ended);
+    const lost = new CancelController();
+    void link.closed.then((err) => {
+      this.front.logger.debug({ err }, "disconnected from the data directory's owner");
+      lost.fire(undefined);
+    });
+    channel.serve({ ended: (error) => this.#fail(error) });
+    this.#lastObstacle = new QuorateError('timeout', 'its log says what it is waiting for');
+    const attached = (): void => {
+      if (channel.ended.aborted) return;
+      const lifetime = { onEnd: () => () => {}, close: async () => {} };
+      this.#use(Object.assign(proxy, lifetime, { farewellMs: switchingFarewellMs }));
+    };
+    channel.call('attach', undefined).then(attached, () => link.close());
+    await fired(lost, this.#left);
+    const allowed = new CancelController();
+    channel.call('leave', undefined, { signal: lost }).then(
+      () => allowed.fire(undefined),
+      () => link.close(),
+    );
+    await fired(allowed, lost, this.#givenUp);
+    this.front.use(undefined, noOwner);
+    disconnect(link, channel);
+    return allowed.aborted ? 'left' : 'lost';
+  }
+
+  /** Runs the backend until this store has left. */
+  async #own(ownership: Ownership): Promise<void> {
+    const owner = new Owner(ownership, this.#init.serveConsoles, this.front.logger);
+    this.#lastObstacle = undefined;
+    let keepsPlace = true;
+    try {
+      if (this.#left.aborted) {
+        if (!ownership.needsLastClose || (await owner.dismiss())) return;
+      } else await owner.listen();
+      const backend = await this.#open(ownership);
+      if (backend === undefined) return;
+      const unlisten = backend.onEnd((error) => {
+        if (error.code === 'removed-member') owner.announceRemoval(error);
+        this.#fail(error);
+      });
+      await owner.serve(backend);
+      this.#use(backend);
+      await fired(this.#left);
+      unlisten();
+      keepsPlace = await owner.dismiss();
+    } finally {
+      this.front.use(undefined);
+      this.#released = owner.close(keepsPlace);
+      await Promise.allSettled([this.#released]);
+    }
+  }
+
+  /** Undefined if the closing store has stopped waiting. */
+  async #open(ownership: Ownership): Promise<Backend | undefined> {
+    const { name, open, directoryWaitMs = 0 } = this.#init;
+    const stop = new AbortController();
+    // Only while it opens: afterwards, the signal would close the member.
+    const signals = [this.#givenUp, this.#left.aborted ? undefined : this.#init.signal];
+    const unlisten = whenFired(signals, () => stop.abort());
+    try {
+      return await open({
+        name: ownership.memberName(name),
+        signal: stop.signal,
+        directoryWaitMs: Math.max(directoryWaitMs, directoryWaitMsMin),
+      });
+    } catch (cause) {
+      if (stop.signal.aborted) return undefined;
+      if (!hasCode(cause, 'directory-locked')) throw cause;
+      const text = `${cause.message}, which does not share it: set \`share: true\` in every process`;
+      throw new QuorateError('directory-locked', text, { cause, details: cause.details });
+    } finally {
+      unlisten();
+    }
+  }
+
+  #use(backend: Backend): void {
+    this.front.use(backend);
+    this.#hasOpened = true;
+    this.#settle.resolve();
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= error;
+    this.#settle.reject(error);
+    const text = `could not take over the data directory: ${String(error)}`;
+    this.front.end(
+      isQuorateError(error) ? error : new QuorateError('member-failed', text, { cause: error }),
+    );
+  }
+
+  async #close(): Promise<void> {
+    const { directory, ports, needsLastClose } = this.#init;
+    this.#unlisten();
+    // A removed store leaves the locks of running handlers held.
+    const isRemoved = hasCode(this.#failure, 'removed-member');
+    const cancel = after(ports.clock, lastCloseMsMax, () => {
+      if (this.#released === undefined) ports.logger.warn({ waitedMs: lastCloseMsMax }, mayStay);
+      this.#givenUp.fire(undefined);
+    });
+    try {
+      await Promise.allSettled([this.#entered]);
+      await directory.leave({ keepsSession: isRemoved });
+    } finally {
+      this.#left.fire(undefined);
+      if (isRemoved || !needsLastClose) this.#givenUp.fire(undefined);
+      await this.#running.finally(cancel);
+    }
+    await this.#released;
+  }
+}
+
+function fired(...signals: CancelSignal[]): Promise<unknown> {
+  return new Promise((resolve) => whenFired(signals, resolve));
+}

@@ -1,0 +1,133 @@
+/** A subscriber's position in a topic, and the long polls that advance it. */
+import { CancelController, type CancelSignal, whenFired } from '../../base/cancel-signal.ts';
+import { followTopic, lastOffset, readTopic, type TopicPage } from '../../primitives/topic.ts';
+import { hasFeature } from '../runtime/active-features.ts';
+import type { Reply } from '../runtime/calls.ts';
+import type { Core } from '../runtime/core.ts';
+import { hasCode } from '../runtime/failures.ts';
+
+type Page = Reply<TopicPage | null>;
+
+interface Poll {
+  readonly seenMs: number | undefined;
+  readonly page: Promise<Page>;
+  /** Fires when the last of its readers has stopped. */
+  readonly unused: CancelController;
+  readers: number;
+}
+
+const polls = new WeakMap<Core, Map<string, Poll>>();
+/** Keeps a subscriber from spinning on a deposed leader. */
+const staleRetryMs = 100;
+
+/** Whether every member has the newer topic rules. Until then, it checks again in the background. */
+export function hasTopicRemoval(core: Core): boolean {
+  return hasFeature(core, 'topic-removal');
+}
+
+export class TopicReader {
+  /** Messages up to here have been read. */
+  offset: number;
+  readonly #core: Core;
+  readonly #topic: string;
+  readonly #stop: CancelSignal;
+  #mark: string | undefined;
+  /** A cluster time at which no message followed `offset`. */
+  #seenMs: number | undefined;
+
+  constructor(core: Core, topic: string, stop: CancelSignal, offset: number, seenMs?: number) {
+    this.offset = offset;
+    this.#core = core;
+    this.#topic = topic;
+    this.#stop = stop;
+    this.#seenMs = seenMs;
+  }
+
+  /**
+   * Records which message the offset refers to.
+   * @throws QuorateError `out-of-range`, `subscriber-behind`
+   */
+  async anchor(): Promise<void> {
+    const args = { ...this.#args(), peek: true };
+    this.#advance(await this.#core.executor.run(followTopic, args, { signal: this.#stop }));
+  }
+
+  skipTo(offset: number): void {
+    this.offset = offset;
+    this.#mark = undefined;
+  }
+
+  /** Waits for messages, and returns those that end at the new `offset`. There may be none. */
+  async read(): Promise<readonly Uint8Array[]> {
+    const page = await this.#poll().catch((error: unknown) => this.#confirm(error));
+    if (page === undefined) return [];
+    this.#advance(page);
+    return page.blobs;
+  }
+
+  #args() {
+    return { topic: this.#topic, after: this.offset, mark: this.#mark, seenMs: this.#seenMs };
+  }
+
+  #advance({ value, blobs, nowMs }: Page): void {
+    if (value === null || value.isEnd) this.#seenMs = nowMs;
+    if (value === null) return;
+    this.offset = value.from + blobs.length;
+    this.#mark = value.mark;
+  }
+
+  /** A long poll may be served from stale state, so only a linearizable read can end a subscription. */
+  async #confirm(error: unknown): Promise<Page | undefined> {
+    const { executor, client } = this.#core;
+    const limits = { signal: this.#stop };
+    // A recreated cluster becomes native with its first command.
+    if (hasCode(error, 'native-store-required'))
+      await executor.run(lastOffset, this.#topic, limits);
+    else if (!hasCode(error, 'out-of-range') && !hasCode(error, 'subscriber-behind')) throw error;
+    if (!hasTopicRemoval(this.#core)) throw error;
+    const page = await executor.run(followTopic, this.#args(), limits);
+    if (page.value === null) await client.rest(staleRetryMs, this.#stop);
+    return page;
+  }
+
+  /** Subscribers of one store that are at the same position share one long poll. */
+  #poll(): Promise<Page | undefined> {
+    const running = polls.get(this.#core) ?? new Map<string, Poll>();
+    polls.set(this.#core, running);
+    const seenMs = this.#seenMs;
+    let key = `${this.#topic}/${this.offset}/${this.#mark}`;
+    // Without a mark, a poll that started from a later time could hide a removal from this reader.
+    if (this.#mark === undefined && (running.get(key)?.seenMs ?? -1) > (seenMs ?? -1))
+      key += `/${seenMs}`;
+    const unused = running.get(key)?.unused ?? new CancelController();
+    const forget = (): void => {
+      if (running.get(key) === poll) running.delete(key);
+    };
+    const poll: Poll = running.get(key) ?? {
+      seenMs,
+      page: this.#send(unused).finally(forget),
+      unused,
+      readers: 0,
+    };
+    running.set(key, poll);
+    poll.readers++;
+    return new Promise((resolve, reject) => {
+      const leave = (): void => {
+        resolve(undefined);
+        if (--poll.readers > 0) return;
+        forget();
+        unused.fire(undefined);
+      };
+      void poll.page.then(resolve, reject).finally(whenFired([this.#stop], leave));
+    });
+  }
+
+  async #send(signal: CancelSignal): Promise<Page> {
+    const { executor } = this.#core;
+    const { topic, after } = this.#args();
+    if (hasTopicRemoval(this.#core)) return executor.poll(followTopic, this.#args(), signal);
+    const reply = await executor.poll(readTopic, { topic, after }, signal);
+    const value = reply.value === null ? null : { from: after, mark: undefined, isEnd: false };
+    return { ...reply, value };
+  }
+}

@@ -1,0 +1,126 @@
+/** A queue whose steps have their own attempts, and whose failures are recorded. */
+import { checkOptions } from '../../base/known-options.ts';
+import { checkNumber } from '../check-number.ts';
+import type { FormatLike, Json } from '../keys/formats.ts';
+import type { PushTarget } from '../keys/write-buffer.ts';
+import type { ItemRun, Jsonified, StepRun } from '../queues/item-run.ts';
+import {
+  type ItemOptions,
+  type QueueOptions,
+  queueOptionNames,
+  type SendOptions,
+} from '../queues/options.ts';
+import { Queue } from '../queues/queue.ts';
+import type { QueueWorkOptions } from '../queues/work-options.ts';
+import type { Core } from '../runtime/core.ts';
+import type { CallOptions } from '../runtime/options.ts';
+import type { StepOptions } from './step-policy.ts';
+
+/** Options of a workflow. Its `attempts`, `retryMs` and `timeoutMs` are the defaults of each step. */
+export interface WorkflowOptions extends QueueOptions {
+  /** How long one attempt of a step may take. Default: `visibilityMs`, restarted by `run.progress()`. */
+  readonly timeoutMs?: number;
+}
+
+/** The events of a workflow that declares none: any name, with any JSON. */
+export type AnyEvents = Record<string, unknown>;
+
+type EventOf<Events, Name extends keyof Events> = unknown extends Events[Name]
+  ? Json
+  : Events[Name];
+
+/** What a workflow's handler receives besides the payload. */
+export interface WorkflowRun<Events = AnyEvents> extends Omit<ItemRun, 'step' | 'waitFor'> {
+  /**
+   * Runs `work` unless this step is already recorded, and returns its result as JSON keeps it. If `work`
+   * throws, it is retried. Its final failure is recorded, and thrown on this and every later run.
+   */
+  step<Result>(
+    name: string,
+    work: (step: StepRun) => Result | Promise<Result>,
+    options?: StepOptions,
+  ): Promise<Jsonified<Result>>;
+  /** Suspends the run until a date, which may be given as an ISO string or in milliseconds. */
+  sleepUntil(name: string, date: Date | string | number): Promise<void>;
+  /** Suspends the run until `send()` delivers the event. Returns undefined after `timeoutMs`. */
+  waitFor<Event = never, Name extends keyof Events & string = keyof Events & string>(
+    name: Name,
+    options?: { readonly timeoutMs?: number },
+  ): Promise<Jsonified<[Event] extends [never] ? EventOf<Events, Name> : Event> | undefined>;
+  /**
+   * Pushes a child to a queue or workflow exactly once, and suspends the run until it has finished.
+   * @returns the child's result
+   * @throws the child's failure, or QuorateError `item-cancelled`, `answer-not-kept`
+   */
+  invoke<Given, Result = Json | undefined>(
+    name: string,
+    queue: PushTarget<Given> & { readonly resultType?: [Result] },
+    value: NoInfer<Given>,
+    options?: Omit<ItemOptions, 'ifExists'>,
+  ): Promise<Jsonified<unknown extends Result ? Json | undefined : Result>>;
+}
+
+/** A durable workflow. It has the methods and the storage of a queue. */
+export class Workflow<Value, Result = unknown, Events = AnyEvents, Given = Value> extends Queue<
+  Value,
+  Given
+> {
+  /** Only a type, from which `run.invoke()` infers its result. @hidden */
+  declare readonly resultType?: [Result];
+
+  /** Use `Store.workflow`. */
+  constructor(
+    core: Core,
+    name: string,
+    format: FormatLike<Value, Given>,
+    options: WorkflowOptions,
+  ) {
+    checkOptions(options, { ...queueOptionNames, timeoutMs: true }, core.isStrict);
+    const { timeoutMs, ...queueOptions } = options;
+    checkNumber('timeoutMs', timeoutMs, { min: 1 });
+    super(core, name, format, queueOptions, { stepTimeoutMs: timeoutMs });
+  }
+
+  /**
+   * Runs `work` for each item until `signal` fires or the store closes. Returning completes the item, and
+   * a step's failure that is not caught fails it.
+   *
+   * @throws QuorateError `invalid-config`, `native-store-required`
+   */
+  override work(
+    work: (value: Value, run: WorkflowRun<Events>) => Result | Promise<Result>,
+    options?: QueueWorkOptions<Value>,
+  ): Promise<void>;
+  /** A handler that was written for a queue. @hidden */
+  override work(
+    work: (value: Value, run: ItemRun) => Result | Promise<Result>,
+    options?: QueueWorkOptions<Value>,
+  ): Promise<void>;
+  override work(work: (value: Value, run: never) => unknown, options?: QueueWorkOptions<Value>) {
+    return super.work(work as never, options);
+  }
+
+  /**
+   * Waits until the item has finished, without a limit unless `timeoutMs` is given.
+   * @throws QuorateError `item-failed`, `item-cancelled`, `item-not-found`, `answer-not-kept`
+   */
+  override result<Returned = unknown extends Result ? Json | undefined : Result>(
+    id: string,
+    options?: CallOptions,
+  ): Promise<Jsonified<Returned>> {
+    return super.result<Returned>(id, options);
+  }
+
+  /**
+   * Sends an event to an item's `run.waitFor(name)`. An early event is stored until the item waits for it.
+   * @returns false if the item is unknown, completed or cancelled
+   */
+  override send<Name extends keyof Events & string>(
+    id: string,
+    name: Name,
+    event?: Events[Name],
+    options?: SendOptions,
+  ): Promise<boolean> {
+    return super.send(id, name, event, options);
+  }
+}

@@ -1,0 +1,102 @@
+/** What every `Bucket` must do. */
+import { describe, expect, it } from 'vitest';
+import type { Bucket } from '../../src/ports/bucket.ts';
+
+export const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
+
+export async function textAt(bucket: Bucket, key: string): Promise<string | undefined> {
+  const object = await bucket.get(key);
+  return object && new TextDecoder().decode(object.bytes);
+}
+
+/** Eight writers swap from the same version. Exactly one must win. Resolves to its version. */
+export async function race(bucket: Bucket, key: string, expected: string | undefined) {
+  const texts = Array.from({ length: 8 }, (_, writer) => `${writer} after ${expected}`);
+  const versions = await Promise.all(
+    texts.map((text) => bucket.swap(key, bytesOf(text), expected)),
+  );
+  const winners = versions.filter((version) => version !== undefined);
+  expect(winners).toHaveLength(1);
+  const bytes = bytesOf(texts[versions.indexOf(winners[0])]!);
+  expect(await bucket.get(key)).toEqual({ bytes, version: winners[0] });
+  return winners[0]!;
+}
+
+/** @param open resolves to an empty bucket */
+export function bucketSuite(name: string, open: () => Promise<Bucket>): void {
+  describe(name, () => {
+    plainObjects(open);
+    conditionalWrites(open);
+  });
+}
+
+function plainObjects(open: () => Promise<Bucket>): void {
+  it('starts empty', async () => {
+    const bucket = await open();
+    expect(await bucket.get('a/b')).toBeUndefined();
+    expect(await bucket.list('')).toEqual([]);
+    await bucket.delete('a/b');
+  });
+
+  it('overwrites and deletes an object', async () => {
+    const bucket = await open();
+    await bucket.put('a/b.c', bytesOf('one'));
+    const first = await bucket.get('a/b.c');
+    await bucket.put('a/b.c', bytesOf('two'));
+    expect(await textAt(bucket, 'a/b.c')).toBe('two');
+    expect((await bucket.get('a/b.c'))?.version).not.toBe(first?.version);
+    expect(await bucket.get('a/b.c/d')).toBeUndefined();
+    await bucket.delete('a/b.c');
+    expect(await bucket.get('a/b.c')).toBeUndefined();
+    expect(await bucket.list('')).toEqual([]);
+  });
+
+  it.each([0, 1, 16 << 20])('stores %i bytes from part of a buffer', async (length) => {
+    const bucket = await open();
+    const bytes = Buffer.alloc(length + 2, 'abcdefg').subarray(1, length + 1);
+    await bucket.put('object', bytes);
+    const found = (await bucket.get('object'))!.bytes;
+    expect(bytes.length).toBe(length);
+    expect(bytes.equals(found)).toBe(true);
+    expect(Buffer.isBuffer(found)).toBe(false);
+  });
+
+  it('lists by prefix, in ascending order', async () => {
+    const bucket = await open();
+    const keys = ['B', 'a-b', 'a.b', 'a/b/c', 'a/bc', 'a/c', 'a0', 'a_b', 'ab/c'];
+    for (const [at, key] of [...keys].reverse().entries())
+      await (at % 2 ? bucket.put(key, bytesOf(key)) : bucket.swap(key, bytesOf(key), undefined));
+    for (const prefix of ['', 'a', 'a/', 'a/b', 'a/b/', 'a/b/c', 'a/c', 'a/c/', 'x/'])
+      expect(await bucket.list(prefix)).toEqual(keys.filter((key) => key.startsWith(prefix)));
+  });
+}
+
+function conditionalWrites(open: () => Promise<Bucket>): void {
+  it('swaps only from the expected version', async () => {
+    const bucket = await open();
+    const first = await bucket.swap('k', bytesOf('1'), undefined);
+    expect(await bucket.swap('k', bytesOf('x'), undefined)).toBeUndefined();
+    const second = await bucket.swap('k', bytesOf('2'), first);
+    expect(await bucket.swap('k', bytesOf('x'), first)).toBeUndefined();
+    expect(await bucket.swap('k', bytesOf('x'), '')).toBeUndefined();
+    expect(await bucket.swap('other', bytesOf('x'), second)).toBeUndefined();
+    expect(await bucket.get('k')).toEqual({ bytes: bytesOf('2'), version: second });
+    expect(await bucket.list('')).toEqual(['k']);
+  });
+
+  it('does not accept a version from before a delete', async () => {
+    const bucket = await open();
+    const old = await bucket.swap('d/k', bytesOf('old'), undefined);
+    await bucket.delete('d/k');
+    expect(await bucket.swap('d/k', bytesOf('x'), old)).toBeUndefined();
+    expect(await bucket.list('')).toEqual([]);
+    expect(await bucket.swap('d/k', bytesOf('new'), undefined)).toBeDefined();
+    expect(await bucket.swap('d/k', bytesOf('x'), old)).toBeUndefined();
+    expect(await textAt(bucket, 'd/k')).toBe('new');
+  });
+
+  it('lets one of eight writers create an object, and one replace it', async () => {
+    const bucket = await open();
+    await race(bucket, 'd/k', await race(bucket, 'd/k', undefined));
+  });
+}

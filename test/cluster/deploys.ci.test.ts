@@ -1,0 +1,78 @@
+/** Scaling and deploys of identical replicas with a bucket, under load. */
+import { expect, test } from 'vitest';
+import { Audit } from './audit.ts';
+import { ClusterWorld, type Replica } from './cluster-world.ts';
+
+async function stopAll(cluster: ClusterWorld, replicas: readonly Replica[]): Promise<void> {
+  await cluster.run(Promise.all(replicas.map((replica) => cluster.stop(replica))));
+}
+
+async function expectExact(cluster: ClusterWorld, audit: Audit): Promise<void> {
+  audit.isOver = true;
+  await cluster.pass(1_000);
+  expect([...audit.violations, ...audit.failures]).toEqual([]);
+  const count = await cluster.run(cluster.running[0]!.store!.counter('n').get());
+  expect(count).toBeGreaterThanOrEqual(audit.acknowledged);
+  expect(count).toBeLessThanOrEqual(audit.attempts);
+  expect(audit.acknowledged).toBeGreaterThan(10);
+  expect(cluster.lines.filter((line) => line.startsWith('error'))).toEqual([]);
+}
+
+test('scales through 1, 3, 8, 2, 0 and 3 replicas without a failed call', async () => {
+  const cluster = new ClusterWorld();
+  const audit = new Audit(cluster);
+  await cluster.scaleUp(1);
+  expect(await cluster.roles()).toBe('1+0+0');
+  await cluster.scaleUp(2);
+  expect(await cluster.roles()).toBe('3+0+0');
+  await cluster.scaleUp(5);
+  expect(await cluster.roles()).toBe('3+2+3');
+  // The two that stay are clients.
+  const clients = cluster.running.filter(({ member }) => member === undefined).slice(0, 2);
+  await stopAll(
+    cluster,
+    cluster.running.filter((replica) => !clients.includes(replica)),
+  );
+  await cluster.pass(2_000);
+  expect(await cluster.roles()).toBe('2+0+0');
+  expect(cluster.record).toMatchObject({ epoch: 1, state: 'running' });
+  await stopAll(cluster, cluster.running);
+  expect(cluster.record).toMatchObject({ epoch: 1, state: 'sealed' });
+  await cluster.scaleUp(3);
+  await cluster.pass(2_000);
+  expect(await cluster.roles()).toBe('3+0+0');
+  expect(cluster.record).toMatchObject({ epoch: 2, state: 'running' });
+  await expectExact(cluster, audit);
+  expect(cluster.lines.filter((line) => line.startsWith('warn'))).toEqual([]);
+});
+
+test.each([1, 2, 3])('replaces %i replicas one by one, and then all at once', async (count) => {
+  const cluster = new ClusterWorld(count);
+  const audit = new Audit(cluster);
+  for (const old of await cluster.scaleUp(count)) {
+    await cluster.scaleUp(1);
+    await stopAll(cluster, [old]);
+  }
+  const { running } = cluster;
+  await cluster.scaleUp(count);
+  await stopAll(cluster, running);
+  await cluster.pass(2_000);
+  expect(await cluster.roles()).toBe(`${count}+0+0`);
+  expect(cluster.voters[0]!.member!.members()).toHaveLength(count);
+  expect(cluster.record!.epoch).toBe(1);
+  expect(cluster.record!.members).toHaveLength(count);
+  expect(audit.longestCallMs).toBeLessThan(250);
+  await expectExact(cluster, audit);
+});
+
+test.each([1, 2, 3, 7])('replaces %i replicas that are killed without grace', async (count) => {
+  const cluster = new ClusterWorld(count);
+  const audit = new Audit(cluster);
+  for (const old of await cluster.scaleUp(count)) {
+    await cluster.scaleUp(1);
+    cluster.kill(old, count === 3 ? 'lost' : 'kept');
+  }
+  await cluster.pass(8_000);
+  expect(await cluster.roles()).toBe(count === 7 ? '3+2+2' : `${count}+0+0`);
+  await expectExact(cluster, audit);
+});

@@ -1,0 +1,51 @@
+/** Replicas in real processes on SeaweedFS's S3 gateway. */
+import { expect, onTestFailed, onTestFinished, type TestContext, test } from 'vitest';
+import { soakDurationMs } from '../soak/duration.ts';
+import { seaweedMissing, startSeaweed } from './seaweed.ts';
+import { playLifecycle, Service } from './service.ts';
+
+const deploysMax = 100;
+const storedBytes = 200 * 2 ** 20;
+const electionTimeoutMs = 1_000;
+
+async function serviceOnS3(context: TestContext): Promise<Service> {
+  const missing = seaweedMissing();
+  context.skip(missing !== undefined, missing);
+  const { endpoint, credentials, close } = await startSeaweed();
+  const service = new Service();
+  onTestFailed(() => console.error(service.describe()));
+  onTestFinished(() => service.close().then(close));
+  const bucket = { url: 's3://test/shop', endpoint, credentials };
+  service.options = { secret: 'shared', listen: '127.0.0.1:0', cluster: { bucket } };
+  return service;
+}
+
+test('scaling, deploys and crashes fail no call and lose nothing', async (context) => {
+  await playLifecycle(await serviceOnS3(context));
+});
+
+test('deploys in a row keep every call short, with 200 MiB stored', async (context) => {
+  const service = await serviceOnS3(context);
+  await service.add(1, { fillBytes: storedBytes });
+  await service.add(2);
+  const from = service.all.map(({ log }) => log.length);
+  const endMs = Date.now() + soakDurationMs;
+  let deploys = 0;
+  for (; deploys < deploysMax && Date.now() < endMs; deploys++) {
+    for (const old of service.running) {
+      await service.add(1);
+      await service.stop([old]);
+    }
+  }
+  const logs = service.all.map(({ log }, at) => log.slice(from[at])).join('');
+  const callsMs = [...logs.matchAll(/^added \d+ in (\d+) ms/gm)].map(([, ms]) => Number(ms));
+  const longestMs = callsMs.reduce((a, b) => Math.max(a, b));
+  process.stderr.write(
+    `${deploys} deploys, ${callsMs.length} calls, the longest ${longestMs} ms\n`,
+  );
+  await service.stop(service.running);
+  await service.add(1);
+  await service.stop(service.running);
+  service.audit();
+  expect(longestMs).toBeLessThanOrEqual(electionTimeoutMs / 4);
+});

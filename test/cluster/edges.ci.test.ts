@@ -1,0 +1,190 @@
+/** Rare orders of events in which a self-managing cluster could lose data, split or get stuck. */
+import { expect, test } from 'vitest';
+import { claimState } from '../../src/cluster/claim.ts';
+import { requestBootstrap } from '../../src/cluster/directory.ts';
+import { openManagedMember } from '../../src/cluster/open-replica.ts';
+import { firstRecord, recordKey } from '../../src/cluster/record.ts';
+import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
+import { machine } from '../../src/machine/definition.ts';
+import { ClusterWorld, type Replica, secret, tuning } from './cluster-world.ts';
+import { SimulatedBucket } from './simulated-bucket.ts';
+
+const add = (cluster: ClusterWorld, { store }: Replica) =>
+  cluster.run(store!.counter('n').add(1, { timeoutMs: 10_000 }));
+
+async function one(cluster: ClusterWorld): Promise<Replica> {
+  return (await cluster.scaleUp(1))[0]!;
+}
+
+test('an old sealed directory cannot claim a record that was deleted and created again', async () => {
+  const cluster = new ClusterWorld();
+  const first = await one(cluster);
+  await cluster.run(cluster.stop(first));
+  const crashed = await one(cluster);
+  await add(cluster, crashed);
+  cluster.kill(crashed);
+  cluster.bucket.memory.objects.delete(recordKey);
+  const second = cluster.start({}, crashed);
+  await cluster.run(second.opened);
+  await cluster.until(() => cluster.record !== undefined);
+  await cluster.run(cluster.stop(second));
+  const again = cluster.start({}, first);
+  await expect(cluster.run(again.opened)).rejects.toMatchObject({ code: 'wrong-cluster' });
+  expect(await add(cluster, await one(cluster))).toBe(2);
+});
+
+test('a claim on a sealed record holds only for the backup that it was prepared from', () => {
+  const record = { ...firstRecord('store', 1, 'new'), state: 'sealed' } as const;
+  const claim = { storeId: 'store', clusterId: 2, claimsAfter: 1 };
+  const states = ['old', 'new'].map((archive) => claimState(record, { ...claim, archive }));
+  expect(states).toEqual(['lost', 'open']);
+});
+
+test('two voters with different buckets cannot both take over', async () => {
+  const cluster = new ClusterWorld();
+  await cluster.scaleUp(2);
+  const [first, second] = cluster.voters.sort((a, b) => a.member!.id - b.member!.id) as [
+    Replica,
+    Replica,
+  ];
+  const listen = `0.0.0.0:${second.member!.address.port}`;
+  const bucket = new SimulatedBucket(cluster.world).of(second.name, first.ports!.clock);
+  cluster.kill(second);
+  const moved = cluster.start({ listen, cluster: { bucket } }, second);
+  await cluster.run(moved.opened);
+  const leader = first.member!;
+  leader.engine
+    .replica(SYSTEM_GROUP)!
+    .step({ type: 'transfer-leadership', target: moved.member!.id });
+  leader.wake();
+  await cluster.until(() => moved.member!.engine.replica(SYSTEM_GROUP)!.role === 'leader');
+  await cluster.pass(2_000);
+  cluster.world.network.partition([first.name], [moved.name]);
+  const writes = [first, moved].map(({ store }) => store!.put('key', 'x', { timeoutMs: 8_000 }));
+  const outcomes = await cluster.run(Promise.allSettled(writes));
+  expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
+});
+
+test('the loser of a bootstrap starts no empty store when the record is missing', async () => {
+  const cluster = new ClusterWorld();
+  const replicas = await cluster.scaleUp(2, { cluster: { voters: 1, standbys: 0 } });
+  const client = replicas.find(({ member }) => member === undefined)!;
+  await add(cluster, client);
+  cluster.kill(cluster.voters[0]!);
+  cluster.bucket.memory.objects.delete(recordKey);
+  await cluster.pass(8_000);
+  expect(cluster.record).toBeUndefined();
+});
+
+test("a start from zero waits out an outage of the application's bucket", async () => {
+  const cluster = new ClusterWorld();
+  const first = await one(cluster);
+  await add(cluster, first);
+  await cluster.run(cluster.stop(first));
+  cluster.bucket.onRequest = (_, __, key) => (key.startsWith('archive/') ? 'lost' : undefined);
+  const next = cluster.start();
+  await cluster.pass(6_000);
+  cluster.bucket.onRequest = undefined;
+  await cluster.run(next.opened);
+  expect(await add(cluster, next)).toBe(2);
+});
+
+test.each(['a new bucket', 'a request'])(
+  '%s starts no empty store beside members that have no quorum',
+  async (reason) => {
+    const cluster = new ClusterWorld(1, { hasBucket: false });
+    await cluster.run(requestBootstrap(cluster.world.node('r1').ports));
+    const [first, second] = (await cluster.scaleUp(2)) as [Replica, Replica];
+    await add(cluster, first);
+    cluster.kill(second);
+    await cluster.pass(3_000);
+    const { ports } = cluster.world.node('r3');
+    if (reason === 'a request') await cluster.run(requestBootstrap(ports));
+    const bucket = cluster.bucket.of('r3', ports.clock);
+    const third = cluster.start(reason === 'a request' ? {} : { cluster: { bucket } });
+    await cluster.pass(10_000);
+    cluster.start({}, second);
+    await cluster.run(third.opened);
+    expect(await add(cluster, third)).toBe(2);
+  },
+);
+
+test('the removal of the only group survives scaling to zero', async () => {
+  const cluster = new ClusterWorld();
+  const counter = machine({ state: { count: 0 }, commands: { add: (state) => ++state.count } });
+  const start = (name: string) => {
+    const { ports } = cluster.world.node(name);
+    const options = { dataDir: '', secret, cluster: cluster.clusterOf(name, ports) };
+    return cluster.run(openManagedMember(ports, options, tuning));
+  };
+  for (const name of ['a', 'b']) {
+    const member = await start(name);
+    const group = await cluster.run(member.group('counter', counter));
+    await cluster.run(member.ready());
+    await cluster.run(group.commands.add());
+    if (name === 'b') await cluster.run(member.deleteGroup('counter'));
+    await cluster.run(member.close());
+  }
+  expect((await start('c')).engine.system.state.groups).toEqual([]);
+});
+
+test('a record that is created again does not look like a restore', async () => {
+  const cluster = new ClusterWorld();
+  cluster.kill(await one(cluster));
+  await cluster.run(cluster.restore());
+  await one(cluster);
+  const [script] = await cluster.scaleUp(1, { cluster: { role: 'client' } });
+  const { epoch } = cluster.record!;
+  cluster.bucket.memory.objects.delete(recordKey);
+  await cluster.pass(12_000);
+  expect([script!.error, cluster.record!.epoch]).toEqual([undefined, epoch]);
+});
+
+test('an aborted start seals again, although the response to its claim was lost', async () => {
+  const cluster = new ClusterWorld();
+  await cluster.run(cluster.stop(await one(cluster)));
+  cluster.bucket.onRequest = (_, method, key) =>
+    method === 'swap' && key === recordKey && cluster.record!.epoch === 1 ? 'lost' : undefined;
+  const replica = cluster.start();
+  await cluster.until(() => cluster.record!.epoch === 2);
+  await cluster.run(cluster.stop(replica));
+  expect(cluster.record!.state).toBe('sealed');
+});
+
+test('a restore without any backup says that fencing tokens may repeat', async () => {
+  const cluster = new ClusterWorld();
+  cluster.kill(await one(cluster));
+  const { objects } = cluster.bucket.memory;
+  for (const key of objects.keys()) if (key !== recordKey) objects.delete(key);
+  expect(await cluster.run(cluster.restore())).toMatchObject({
+    source: 'empty',
+    loss: expect.stringMatching(/fencing tokens may repeat/),
+  });
+});
+
+test('no replica is ready before the first backup, without which tokens could repeat', async () => {
+  const cluster = new ClusterWorld();
+  const { memory } = cluster.bucket;
+  const put = memory.put.bind(memory);
+  memory.put = () => new Promise(() => {});
+  const replicas = [cluster.start(), cluster.start(), cluster.start()];
+  await cluster.pass(5_000);
+  expect(replicas.filter(({ store }) => store !== undefined)).toEqual([]);
+  memory.put = put;
+  await cluster.run(Promise.all(replicas.map(({ opened }) => opened)));
+});
+
+test('a cluster that adopts `cluster` with a dead member gets no fourth voter', async () => {
+  const cluster = new ClusterWorld();
+  const peers = ['r1', 'r2', 'r3'].map((name) => ({ name, address: `${name}:7000` }));
+  const fixed = peers.map(({ name }) => cluster.start({ name, peers, cluster: undefined }));
+  await cluster.run(Promise.all(fixed.map(({ opened }) => opened)));
+  for (const old of fixed.slice(0, 2)) {
+    await cluster.run(cluster.stop(old));
+    await cluster.run(cluster.start({ cluster: {} }, old).opened);
+  }
+  cluster.kill(fixed[2]!);
+  await cluster.pass(3_000);
+  const { member } = await one(cluster);
+  expect(member!.engine.replica(SYSTEM_GROUP)!.configuration.voters).toEqual([1, 2, 4]);
+});

@@ -1,0 +1,293 @@
+/**
+ * Random deploys and faults for the simulator. The seed picks one of four platforms:
+ * - `orderly` keeps the contract: it kills at most one replica after each has become ready. No call may fail.
+ * - `volumes` adds every fault, but always restarts a replica on its disk. No restore may be needed.
+ * - `dns` is the same without a bucket, and with stale DNS.
+ * - `hostile` also loses disks at any time. An operator restores if the cluster stays down after that.
+ * On all of them, the audit finds nothing, and the target roles are reached once the faults stop.
+ */
+
+import type { SeededRandom } from '../../src/base/seeded-random.ts';
+import { requestBootstrap } from '../../src/cluster/directory.ts';
+import { Audit } from './audit.ts';
+import { ClusterWorld, type Replica } from './cluster-world.ts';
+
+const platforms = ['orderly', 'volumes', 'hostile', 'dns'] as const;
+export type Platform = (typeof platforms)[number];
+
+const replicasMax = 6;
+const steps = 10;
+const recoveryMs = 40_000;
+
+export interface RunSummary {
+  readonly platform: Platform;
+  readonly acknowledged: number;
+  readonly epochs: number;
+  readonly restores: number;
+  readonly digest: string;
+}
+
+/** @throws an error that names the seed and what went wrong */
+export async function runRandomDeploys(
+  seed: number,
+  platform: Platform = platforms[seed % platforms.length]!,
+): Promise<RunSummary> {
+  const run = new Run(seed, platform);
+  try {
+    return await run.play();
+  } catch (cause) {
+    const story = [...run.story, ...run.cluster.lines.slice(-12)].join('\n');
+    throw new Error(`seed ${seed} (${platform}): ${(cause as Error).message}\n${story}`, { cause });
+  }
+}
+
+/** For planted bugs: fails only if the audit does, not if the cluster merely stays down. */
+export async function runForViolations(seed: number): Promise<void> {
+  const run = new Run(seed, platforms[seed % platforms.length]!);
+  await Promise.allSettled([run.play()]);
+  const [violation] = run.violations;
+  if (violation !== undefined) throw new Error(violation);
+}
+
+class Run {
+  readonly cluster: ClusterWorld;
+  readonly story: string[] = [];
+  readonly #platform: Platform;
+  readonly #audit: Audit;
+  readonly #random: SeededRandom;
+  /** Stopped replicas whose volumes come back. */
+  #parked: Replica[] = [];
+  #hasLostDisk = false;
+
+  constructor(seed: number, platform: Platform) {
+    this.cluster = new ClusterWorld(seed, { hasBucket: platform !== 'dns' });
+    this.#platform = platform;
+    this.#audit = new Audit(this.cluster, 400);
+    this.#random = this.cluster.world.random;
+  }
+
+  get violations(): readonly string[] {
+    return this.#audit.violations;
+  }
+
+  async play(): Promise<RunSummary> {
+    const { cluster } = this;
+    await this.#begin();
+    for (let step = 0; step < steps; step++) {
+      await (this.#platform === 'orderly' ? this.#orderlyStep() : this.#faultyStep());
+      this.#checkAudit();
+    }
+    await this.#recover();
+    await this.#checkRoles();
+    this.#checkAudit();
+    const { epoch: epochs = 0, restores = 0 } = cluster.record ?? {};
+    const { acknowledged } = this.#audit;
+    return {
+      platform: this.#platform,
+      acknowledged,
+      epochs,
+      restores,
+      digest: cluster.world.digest,
+    };
+  }
+
+  async #begin(): Promise<void> {
+    const { cluster } = this;
+    if (this.#platform !== 'orderly') cluster.bucket.failureRate = this.#pick([0, 0.05, 0.2]);
+    const started = Array.from({ length: 1 + this.#random.below(3) }, () => this.#start());
+    if (this.#platform === 'dns') {
+      await cluster.pass(100);
+      await cluster.run(requestBootstrap(started[0]!.ports!));
+    }
+    if (this.#platform === 'hostile') await cluster.pass(this.#random.below(500));
+    else await cluster.run(Promise.all(started.map(({ opened }) => opened)));
+  }
+
+  async #orderlyStep(): Promise<void> {
+    const { cluster } = this;
+    const old = cluster.running;
+    const action = this.#pick(['roll', 'kill', 'kill', 'surge', 'up', 'down', 'zero']);
+    this.#tell(`${action} with ${old.length}`);
+    const add = (count: number) =>
+      cluster.run(Promise.all(Array.from({ length: count }, () => this.#start().opened)));
+    const stop = (replicas: Replica[]) =>
+      cluster.run(Promise.all(replicas.map((replica) => cluster.stop(replica))));
+    if (action === 'up') await add(Math.min(2, replicasMax - old.length));
+    else if (action === 'down') await stop(this.#shuffled(old).slice(1 + this.#random.below(3)));
+    else if (action === 'zero') {
+      await stop(old);
+      await add(1 + this.#random.below(3));
+    } else {
+      await add(action === 'surge' ? Math.min(3, old.length) : 1);
+      if (action === 'kill') {
+        cluster.kill(this.#pick(old), this.#pick(['kept', 'lost']));
+        // The platform starts the next replica, and waits for it, before it stops another.
+        if (cluster.running.length < replicasMax) await add(1);
+        else await cluster.pass(8_000);
+      } else await stop(action === 'roll' ? [this.#pick(old)] : old);
+    }
+    await cluster.pass(this.#random.below(600));
+  }
+
+  async #faultyStep(): Promise<void> {
+    const { cluster } = this;
+    const { running, world, bucket } = cluster;
+    const victim = running.length > 0 ? this.#pick(running) : undefined;
+    const actions = [
+      'start',
+      'start',
+      'stop',
+      'stop',
+      'crash',
+      'crash',
+      'zero',
+      'cut',
+      'cut',
+      'pause',
+      'heal',
+      'outage',
+    ];
+    const action = victim === undefined ? 'start' : this.#pick(actions);
+    this.#tell(`${action} ${victim?.name ?? ''}`);
+    if (action === 'start') {
+      const count = Math.min(1 + this.#random.below(2), replicasMax - running.length);
+      for (let added = 0; added < count; added++) this.#start(this.#parked.shift());
+    } else if (action === 'stop') this.#stop(victim!);
+    else if (action === 'zero') for (const replica of running) this.#stop(replica);
+    else if (action === 'crash') {
+      cluster.kill(victim!, this.#pick(['kept', 'lost']));
+      this.#park(victim!, true);
+    } else if (action === 'cut') {
+      const others = running.filter((replica) => replica !== victim).map(({ name }) => name);
+      world.network.partition([victim!.name], others, { oneWay: this.#random.below(4) === 0 });
+      if (this.#random.below(3) === 0) bucket.cutOff.add(victim!.name);
+    } else if (action === 'pause') {
+      victim!.node.pause();
+      world.after(500 + this.#random.below(8_000), 'resume', () => victim!.node.resume());
+    } else if (action === 'heal') this.#heal();
+    else if (this.#platform === 'dns') {
+      const stale = cluster.dns().filter(() => this.#random.below(2) === 0);
+      cluster.dns = () => stale;
+    } else bucket.cutOff.add('*');
+    await cluster.pass(this.#pick([20, 200, 1_000, 3_000, 6_000]) * this.#random.fraction() * 2);
+  }
+
+  #start(volumeOf?: Replica): Replica {
+    if (volumeOf !== undefined && this.#random.below(2) === 0) volumeOf.node.readdress();
+    const zone = this.#pick(['a', 'a', 'b', 'c']);
+    const options = { cluster: { zone, standbys: 1, leaveTimeoutMs: 10_000 } };
+    return this.cluster.start(volumeOf ? {} : options, volumeOf);
+  }
+
+  #stop(replica: Replica): void {
+    const { cluster } = this;
+    const linesBefore = cluster.lines.length;
+    const stopping = cluster.stop(replica);
+    const graceMs = this.#pick([30, 300, 20_000, 20_000]) * (0.6 + this.#random.fraction());
+    let isKilled = false;
+    void Promise.race([stopping, cluster.sleep(graceMs)]).then(() => {
+      isKilled = !replica.isGone;
+      cluster.kill(replica);
+      const complaint = new RegExp(`^\\w+ ${replica.name}: (could not seal|closing without)`);
+      const hasComplained = cluster.lines.slice(linesBefore).some((line) => complaint.test(line));
+      this.#park(replica, isKilled || hasComplained);
+    });
+  }
+
+  /** With a bucket, the disk of a replica that has closed without a complaint is never needed. */
+  #park(replica: Replica, mayBeNeeded: boolean): void {
+    const keepsDisk =
+      this.#platform === 'dns' ||
+      (this.#platform === 'volumes' && mayBeNeeded) ||
+      this.#random.below(3) === 0;
+    if (keepsDisk) this.#parked.push(replica);
+    else this.#hasLostDisk ||= mayBeNeeded;
+  }
+
+  #heal(): void {
+    const { cluster } = this;
+    cluster.world.network.heal();
+    cluster.bucket.cutOff.clear();
+    cluster.dns = () => cluster.running.map(({ node }) => node.ip);
+  }
+
+  async #recover(): Promise<void> {
+    const { cluster } = this;
+    this.#tell('the faults stop');
+    this.#heal();
+    cluster.bucket.failureRate = 0;
+    await cluster.until(() =>
+      cluster.replicas.every(({ isGone, isStopping }) => isGone || !isStopping),
+    );
+    await cluster.pass(1);
+    for (const replica of this.#parked.splice(0)) this.#start(replica);
+    if (cluster.running.length === 0) this.#start();
+    if (await this.#becomesAvailable()) return;
+    if (!this.#hasLostDisk)
+      throw new Error('the cluster stayed down, although no needed disk was lost');
+    if (!cluster.lines.some((line) => line.includes('quorate restore --bucket')))
+      throw new Error('nobody printed the command to restore');
+    this.#tell(`restored from: ${(await cluster.run(cluster.restore())).source}`);
+    // Replicas that have served the old history end, and the platform replaces them.
+    await cluster.until(() =>
+      cluster.running.every(
+        ({ store, error }) => !store || error !== undefined || cluster.record!.state === 'running',
+      ),
+    );
+    await cluster.pass(6_000);
+    for (const replica of cluster.running.filter(({ error }) => error !== undefined)) {
+      if (Object(replica.error).code !== 'cluster-restored') continue;
+      cluster.kill(replica);
+      this.#start(this.#random.below(2) === 0 ? replica : undefined);
+    }
+    if (!(await this.#becomesAvailable()))
+      throw new Error('the cluster stayed down after a restore');
+  }
+
+  async #becomesAvailable(): Promise<boolean> {
+    const { cluster } = this;
+    const sinceMs = cluster.world.nowMs;
+    const isUp = () =>
+      this.#audit.acknowledgedAtMs > sinceMs + 100 && cluster.running.every(({ store }) => store);
+    await cluster.until(() => isUp() || cluster.world.nowMs > sinceMs + recoveryMs, 2 * recoveryMs);
+    const failed = cluster.running.find(({ error }) => error !== undefined);
+    if (failed !== undefined) throw new Error(`${failed.name} failed: ${failed.error}`);
+    return isUp();
+  }
+
+  async #checkRoles(): Promise<void> {
+    const { cluster } = this;
+    const count = cluster.running.length;
+    const wanted = `${Math.min(3, count)}+${Math.min(1, Math.max(0, count - 3))}+${Math.max(0, count - 4)}`;
+    const untilMs = cluster.world.nowMs + recoveryMs;
+    for (;;) {
+      const roles = await cluster.roles().catch((error: unknown) => String(error));
+      const isPaired =
+        count !== 2 || this.#platform === 'dns' || cluster.record?.pair !== undefined;
+      if (roles === wanted && isPaired) return;
+      if (cluster.world.nowMs > untilMs) throw new Error(`the roles are ${roles}, not ${wanted}`);
+      await cluster.pass(500);
+    }
+  }
+
+  #checkAudit(): void {
+    const { violations, failures } = this.#audit;
+    const bugs = this.cluster.lines.filter((line) => /invariant|diverged/.test(line));
+    const [problem] = [...violations, ...bugs, ...(this.#platform === 'orderly' ? failures : [])];
+    if (problem !== undefined) throw new Error(problem);
+  }
+
+  #tell(what: string): void {
+    this.story.push(`${Math.round(this.cluster.world.nowMs)} ms: ${what}`);
+    this.cluster.loggerOf('platform').info({}, what);
+  }
+
+  #pick<const Item extends string | number | object>(items: readonly Item[]): Item {
+    return items[this.#random.below(items.length)]!;
+  }
+
+  #shuffled<Item>(items: readonly Item[]): Item[] {
+    const keyed = items.map((item) => ({ item, key: this.#random.fraction() }));
+    return keyed.sort((a, b) => a.key - b.key).map(({ item }) => item);
+  }
+}

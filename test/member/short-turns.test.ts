@@ -1,0 +1,71 @@
+/** How the engine spreads a machine's work over turns of the event loop. */
+import { afterEach, expect, test } from 'vitest';
+import type { Kept, KeptMark } from '../../src/engine/group/machine.ts';
+import { type TestCluster, testCluster } from '../../src/index.ts';
+import { silentLogger } from '../../src/ports/logger.ts';
+import { until } from '../processes/waiting.ts';
+import { bytes, Journal } from './journal.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.close());
+
+/** Counts calls, and records the most that were made without yielding. */
+class Bursts {
+  most = 0;
+  #count = 0;
+
+  #end(): void {
+    this.#count = 0;
+  }
+
+  note(): void {
+    if (this.#count === 0) queueMicrotask(() => this.#end());
+    this.most = Math.max(this.most, ++this.#count);
+  }
+}
+
+test('a backlog of costly commands is applied over many turns', async () => {
+  cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
+  const bursts = new Bursts();
+  class Costly extends Journal {
+    work = 0;
+    override apply(...args: Parameters<Journal['apply']>) {
+      this.work += 100;
+      bursts.note();
+      return super.apply(...args);
+    }
+  }
+  const [group] = await cluster.group('costly', () => new Costly());
+  await Promise.all(Array.from({ length: 300 }, () => group!.propose(bytes('x'))));
+  expect(bursts.most).toBe(10);
+});
+
+test('an idle machine prepares a slice per turn, and is flushed only when it is ready', async () => {
+  cluster = await testCluster({ members: 1, options: { logger: silentLogger } });
+  const bursts = new Bursts();
+  const leftAtFlush: number[] = [];
+  let slicesLeft = 0;
+  let isDue = false;
+  let saved: KeptMark | undefined;
+  const kept: Kept = {
+    mark: () => saved,
+    pressure: () => (isDue ? 'much' : 'little'),
+    prepare() {
+      bursts.note();
+      return slicesLeft > 0 && --slicesLeft > 0;
+    },
+    flush(mark, done) {
+      if (isDue) leftAtFlush.push(slicesLeft);
+      isDue = false;
+      saved = mark;
+      setImmediate(done, null);
+    },
+  };
+  const [group] = await cluster.group('kept', () => Object.assign(new Journal(), { kept }));
+  // Too many to finish at one slice per tick.
+  slicesLeft = 20_000;
+  isDue = true;
+  await group!.propose(bytes('x'));
+  await until('a flush', () => leftAtFlush.length > 0);
+  expect([leftAtFlush, bursts.most]).toEqual([[0], 1]);
+});

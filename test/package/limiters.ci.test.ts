@@ -1,0 +1,77 @@
+/** The rate-limit and session adapters, type-checked against their frameworks and run on three instances. */
+import { copyFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { freePorts } from '../processes/ports.ts';
+import { Program } from '../processes/program.ts';
+import { until } from '../processes/waiting.ts';
+import { NewProject } from './new-project.ts';
+
+const packages = [
+  ...['common', 'core', 'platform-express'].map((name) => `@nestjs/${name}@12.6.3`),
+  ...['@nestjs/throttler@6.8.0', 'reflect-metadata@0.2.2', 'rxjs@7.8.2', 'fastify@5.12.10'],
+  ...['@fastify/cookie@11.1.6', '@fastify/rate-limit@11.3.0', '@fastify/session@11.1.3'],
+  ...['rate-limiter-flexible@11.7.1', 'typescript@5.9.3', '@types/node@20.19.43'],
+];
+const compilerFlags =
+  '--strict --skipLibCheck --experimentalDecorators --module nodenext --target es2022';
+
+const project = new NewProject();
+const programs: Program[] = [];
+const nest: string[] = [];
+const fastify: string[] = [];
+
+beforeAll(async () => {
+  project.installPackage(...packages);
+  const source = join(project.folder, 'instance.mts');
+  copyFileSync(new URL('limiters/instance.mts.txt', import.meta.url), source);
+  const compiler = project.tool('typescript', 'bin', 'tsc');
+  project.run(process.execPath, [compiler, ...compilerFlags.split(' '), source]);
+  const ports = await freePorts(3);
+  const peers = ports.map((port, at) => ({ name: `i${at}`, address: `127.0.0.1:${port}` }));
+  for (const { name } of peers) {
+    const options = { name, peers, dataDir: join(project.folder, name), timeoutMs: 60_000 };
+    const script = join(project.folder, 'instance.mjs');
+    programs.push(new Program(name, script, [JSON.stringify(options)]));
+  }
+  const listening = /listening (http\S+) (http\S+)\n/;
+  for (const program of programs) {
+    await until('an instance to listen', () => {
+      if (!program.running) throw new Error(`it has ended:\n${program.log}`);
+      return listening.test(program.log);
+    });
+    const [, nestUrl, fastifyUrl] = listening.exec(program.log)!;
+    nest.push(nestUrl!);
+    fastify.push(fastifyUrl!);
+  }
+});
+
+afterAll(async () => {
+  await Promise.all(programs.map((program) => program.end('SIGKILL')));
+  project.remove();
+});
+
+test.each([
+  ['@nestjs/throttler', nest, '/'],
+  ['@fastify/rate-limit', fastify, '/fastify'],
+  ['rate-limiter-flexible', fastify, '/flexible'],
+])('%s allows exactly ten requests over all instances', async (_, urls, path) => {
+  const sent = Array.from({ length: 30 }, (_, at) => fetch(urls[at % 3] + path));
+  const statuses = (await Promise.all(sent)).map(({ status }) => status).sort();
+  expect(statuses).toEqual([...Array(10).fill(200), ...Array(20).fill(429)]);
+  const { headers } = await fetch(urls[0] + path);
+  expect(Number(headers.get('retry-after')) / 3_600).toBeCloseTo(5, 0);
+});
+
+test("a flexible limiter gives the same results as the library's own", async () => {
+  const [ours, theirs] = (await (await fetch(`${fastify[0]}/methods`)).json()) as unknown[][];
+  expect(ours).toHaveLength(10);
+  expect(ours).toEqual(theirs);
+});
+
+test('a Fastify session continues on the other instances', async () => {
+  const first = await fetch(`${fastify[0]}/visits`);
+  const headers = { cookie: first.headers.get('set-cookie')!.split(';')[0]! };
+  for (const at of [1, 2])
+    expect(await (await fetch(`${fastify[at]}/visits`, { headers })).json()).toBe(at + 1);
+});

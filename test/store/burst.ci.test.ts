@@ -1,0 +1,32 @@
+/** The default `pendingBytesMax` admits the bursts that release 0.3 completed, and they fit the heap. */
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { expect, it } from 'vitest';
+
+/** On four times this heap, release 0.3 completed 220,000 pushes and died of 250,000. */
+const heapMiB = 100;
+
+/** The rejected calls of a turn share one promise. */
+const program = (call: string): string => `
+  import { json, memoryStore } from 'quorate/store';
+  const store = memoryStore();
+  const [plain, configured] = [store.queue('q'), store.queue('c', json(), { concurrency: 1 })];
+  const calls = Array.from({ length: 150_000 }, (_, at) => ${call});
+  for (let left = 20; left > 0; left--) await undefined;
+  gc();
+  const usedMiB = process.memoryUsage().heapUsed / 2 ** 20;
+  console.log(JSON.stringify({ admitted: calls.indexOf(calls.at(-1)), usedMiB }));
+  process.exit();`;
+
+it.each([
+  ['plain.push({ at })', 61_000],
+  ['configured.push({ at })', 61_000],
+  ["store.get('key' + at)", 87_000],
+])('admits a large burst of %s, and leaves room in the heap', async (call, admittedMin) => {
+  const flags = ['--expose-gc', `--max-old-space-size=${heapMiB}`, '--input-type=module'];
+  const { stdout } = await promisify(execFile)(process.execPath, [...flags, '-e', program(call)]);
+  const { admitted, usedMiB } = JSON.parse(stdout);
+  expect(admitted).toBeGreaterThan(admittedMin);
+  expect(admitted).toBeLessThan(100_000);
+  expect(usedMiB).toBeLessThan(0.8 * heapMiB);
+});

@@ -1,0 +1,55 @@
+/** No native batch stops a member, splits two replicas or costs far more than its size. */
+import path from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { expect, it } from 'vitest';
+import { rulesByName } from '../../../src/primitives/native/rule-table.ts';
+import { releasedCheckout } from '../../compat/released.ts';
+import { type Build, fuzz, releasedFeatures } from './harness.ts';
+
+const seeds = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
+
+async function releasedBuild(context: Parameters<typeof releasedCheckout>[0]): Promise<Build> {
+  const checkout = await releasedCheckout(context, 'e5ad7aa');
+  const files = ['kv/machine.js', 'storage/layered-store.js', 'storage/memory-ordered-store.js'];
+  const load = (file: string) => import(pathToFileURL(path.join(checkout, 'dist/src', file)).href);
+  return Object.assign({}, ...(await Promise.all(files.map(load))));
+}
+
+it('keeps two replicas equal under every command', () => {
+  const succeeded = new Set<string>();
+  for (const seed of seeds(9))
+    for (const name of fuzz(seed, { entries: 400, amplifying: 0 }).keys()) succeeded.add(name);
+  const commands = [...rulesByName.values()].filter(({ query }) => !query);
+  expect([...succeeded].sort()).toEqual(commands.map(({ name }) => name).sort());
+});
+
+it('continues from the state that releases 0.2 and 0.3 left', () => {
+  for (const seed of seeds(2)) fuzz(seed, { entries: 400, amplifying: 0, upgradeAfter: 250 });
+});
+
+it('bounds the cost of batches that repeat long calls', () => {
+  for (const seed of seeds(3)) fuzz(seed, { entries: 80, amplifying: 0.3 });
+});
+
+it('finds the unbounded entries of release 0.3', async (context) => {
+  const options = { build: await releasedBuild(context), features: releasedFeatures };
+  // Each new command changes what a seed generates, so no single seed is certain to find them.
+  // A seed may also end on a long text that release 0.3 stores whole, and this build clips.
+  const failures: string[] = [];
+  const unbounded = /the size of the results|the bytes written/;
+  for (const seed of seeds(20)) {
+    try {
+      fuzz(seed, { ...options, entries: 80, amplifying: 0.3, released: true });
+    } catch (error) {
+      failures.push(String(error));
+      if (unbounded.test(String(error))) break;
+    }
+  }
+  expect(failures.join('\n')).toMatch(unbounded);
+});
+
+it('applies entries exactly as release 0.3 does until a feature is activated', async (context) => {
+  const options = { build: await releasedBuild(context), features: releasedFeatures };
+  for (const seed of seeds(6))
+    fuzz(seed, { ...options, entries: 400, amplifying: 0, released: true });
+});

@@ -1,0 +1,20 @@
+/** Both fuzzers with new seeds, for as long as the soak lasts. A failure names its seed. */
+import { setImmediate } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { soakDurationMs } from '../../soak/duration.ts';
+import { fuzz } from './harness.ts';
+import { fuzzParser, parsers } from './parsers.ts';
+
+it('keeps replicas equal and entries cheap, and rejects corrupt input', async () => {
+  const names = Object.keys(parsers);
+  const firstSeed = Date.now();
+  let seed = firstSeed;
+  for (const endMs = performance.now() + soakDurationMs; performance.now() < endMs; seed++) {
+    const options =
+      seed % 20 === 0 ? { entries: 80, amplifying: 0.3 } : { entries: 600, amplifying: 0 };
+    expect(() => fuzz(seed, options), `seed ${seed}`).not.toThrow();
+    fuzzParser(names[seed % names.length]!, seed, 30_000);
+    await setImmediate();
+  }
+  process.stdout.write(`fuzzers: ${seed - firstSeed} seeds from ${firstSeed} passed\n`);
+});

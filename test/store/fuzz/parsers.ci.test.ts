@@ -1,0 +1,7 @@
+/** Corrupt input from a peer or client is rejected with a coded error. */
+import { expect, it } from 'vitest';
+import { fuzzParser, parsers } from './parsers.ts';
+
+it.each(Object.keys(parsers))('the %s parser accepts or rejects mutated input', (name) => {
+  expect(() => fuzzParser(name, 1, 4_000)).not.toThrow();
+});

@@ -1,0 +1,33 @@
+/** A wait is checked again only when its channel is notified, so a missing notification is forever. */
+import { expect } from 'vitest';
+import type { KvMachine } from '../../../src/kv/machine.ts';
+import { whenReady, whenRegularReady } from '../../../src/primitives/queue/work.ts';
+
+const waits = [whenReady, whenRegularReady].flatMap((rule) =>
+  ['p', 'q'].map((queue) => ({ rule, queue })),
+);
+const root = { user: 'root', revision: 1_000 };
+
+/** Returns a function to call after each entry. It fails if idle workers would sleep through it. */
+export function wakeUpCheck({ store, rules }: KvMachine): (at: string) => void {
+  const idle = new Set<(typeof waits)[number]>();
+  const notified = new Set<string>();
+  store.onApplied = (channels) => {
+    for (const channel of channels) notified.add(channel);
+  };
+  return (at) => {
+    const { format } = store;
+    // Overdue timers notify when they fire.
+    if (format === undefined || format.migrating !== undefined) return;
+    if ((store.nextTimerMs ?? Number.POSITIVE_INFINITY) <= format.nowMs) return;
+    for (const wait of waits) {
+      const { rule, queue } = wait;
+      const identity = rules.enabled ? root : undefined;
+      const [result] = store.query([[rule.name, queue, 0]], identity, format.nowMs).results;
+      if (Array.isArray(result) && result[0] === null) idle.add(wait);
+      else if (idle.delete(wait))
+        expect([...notified], `${rule.name} (${at})`).toContain(rule.channel!(queue));
+    }
+    notified.clear();
+  };
+}
