@@ -13,7 +13,7 @@ import type { ManagedStatus, MemberManager } from '../member/cluster/manager.ts'
 import type { Member } from '../member/member.ts';
 import type { RequestOptions } from '../member/requests.ts';
 import type { Ports } from '../ports/ports.ts';
-import { NOBODY } from '../raft/entry.ts';
+import { type MemberId, NOBODY } from '../raft/entry.ts';
 import { Coordinator } from './coordinator.ts';
 import type { ReplicaDirectory } from './directory.ts';
 import {
@@ -169,18 +169,22 @@ export class Manager implements MemberManager {
     const id = this.#requestId();
     let ledMs = member.nowMs();
     let obstacle = 'no other member is ready to take it';
+    // Only its removal lets a member go: an assignment in flight may still make it a voter.
+    let isReleased = false;
     while (!this.#stop.aborted) {
       if (this.#coordinator?.isLast === true && this.#keeper !== undefined)
         return this.#seal(deadlineMs);
       if (member.nowMs() >= deadlineMs) break;
       try {
         const { status, mayStop, released } = await this.#consult({ type: 'ask', id });
-        if (released?.includes(member.id)) return await this.#awaitRemoval();
+        isReleased = released?.includes(member.id) === true;
         if (mayStop || (status === undefined && !this.#isAlone)) return;
         ledMs = member.nowMs();
       } catch (error) {
         if (this.#stop.aborted) return;
         obstacle = messageOf(error);
+        // The news of the removal never comes if the last member seals right after it.
+        if (isReleased && member.nowMs() - ledMs > calmMs && !this.#reachesVoter) break;
         // With volumes and no quorum, the vote is best left where it is.
         if (this.#keeper === undefined && !this.#reachesQuorum) return;
         if (member.nowMs() - ledMs > 2 * settings.failAfterMs) break;
@@ -188,15 +192,11 @@ export class Manager implements MemberManager {
       await sleep(ports.clock, busyMs, [this.#stop]);
     }
     if (this.#stop.aborted) return;
+    if (isReleased && !this.#assignedVoters.includes(member.id))
+      return member.stop(new QuorateError('removed-member', 'this member has left the cluster'));
     if (this.#isAlone && this.#keeper !== undefined) return reportUnsealed(member, obstacle);
     const text = `closing without having left the cluster: ${obstacle}. Keep ${member.dataDir} until the cluster has a quorum`;
     member.logger.warn({}, text);
-  }
-
-  /** The news of the removal may never come, if the last member seals right after it. */
-  async #awaitRemoval(): Promise<void> {
-    await sleep(this.#init.ports.clock, calmMs, [this.#stop]);
-    this.#member.stop(new QuorateError('removed-member', 'this member has left the cluster'));
   }
 
   async #seal(deadlineMs: number): Promise<void> {
@@ -237,6 +237,15 @@ export class Manager implements MemberManager {
 
   get #isAlone(): boolean {
     return this.#member.engine.replica(SYSTEM_GROUP)!.raft.core.isOnlyVoter;
+  }
+
+  get #assignedVoters(): readonly MemberId[] {
+    return this.#member.engine.system.roles?.voters ?? [];
+  }
+
+  get #reachesVoter(): boolean {
+    const { self, peers } = this.#member.engine;
+    return this.#assignedVoters.some((id) => id === self || peers.isUp(id));
   }
 
   get #reachesQuorum(): boolean {

@@ -74,7 +74,7 @@ export interface Verdict {
   readonly admittedAs?: string | undefined;
   /** Why the cluster could not lose a replica yet. */
   readonly pending?: string | undefined;
-  /** The leaving members that the cluster no longer needs. */
+  /** The leaving members that don't vote, and are about to be removed. */
   readonly released?: readonly MemberId[];
   /** Whether leaving members should stop with their votes, since all have volumes and none stays. */
   readonly mayStop?: boolean;

@@ -188,3 +188,26 @@ test('a cluster that adopts `cluster` with a dead member gets no fourth voter', 
   const { member } = await one(cluster);
   expect(member!.engine.replica(SYSTEM_GROUP)!.configuration.voters).toEqual([1, 2, 4]);
 });
+
+test('a leaving standby stays if an assignment in flight makes it a voter', async () => {
+  const cluster = new ClusterWorld();
+  await cluster.scaleUp(4);
+  await cluster.pass(1_000);
+  const leads = ({ member }: Replica) => member!.engine.replica(SYSTEM_GROUP)!.role === 'leader';
+  const last = cluster.running.find(leads)!;
+  const standby = cluster.running.find((replica) => !cluster.voters.includes(replica))!;
+  const member = last.member!;
+  const propose = member.proposeSystem.bind(member);
+  const stops = cluster.voters.filter((each) => each !== last).map((each) => cluster.stop(each));
+  // As on a busy host, each assignment takes a while. The standby begins to leave during its own.
+  member.proposeSystem = async (command, options) => {
+    const isPair = command.type === 'assign-voters' && command.voters?.length === 2;
+    if (isPair && !standby.isStopping) stops.push(cluster.stop(standby));
+    await cluster.sleep(150);
+    return propose(command, options);
+  };
+  await cluster.until(() => standby.isStopping);
+  await cluster.run(Promise.all(stops));
+  expect(await add(cluster, await one(cluster))).toBe(1);
+  expect(cluster.lines.filter((line) => !line.startsWith('info'))).toEqual([]);
+});

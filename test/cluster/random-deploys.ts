@@ -1,6 +1,7 @@
 /**
- * Random deploys and faults for the simulator. The seed picks one of four platforms:
+ * Random deploys and faults for the simulator. The seed picks one of five platforms:
  * - `orderly` keeps the contract: it kills at most one replica after each has become ready. No call may fail.
+ * - `busy` is the same on overloaded hosts: processes stall often, and signals arrive at different times.
  * - `volumes` adds every fault, but always restarts a replica on its disk. No restore may be needed.
  * - `dns` is the same without a bucket, and with stale DNS.
  * - `hostile` also loses disks at any time. An operator restores if the cluster stays down after that.
@@ -12,12 +13,14 @@ import { requestBootstrap } from '../../src/cluster/directory.ts';
 import { Audit } from './audit.ts';
 import { ClusterWorld, type Replica } from './cluster-world.ts';
 
-const platforms = ['orderly', 'volumes', 'hostile', 'dns'] as const;
+const platforms = ['orderly', 'volumes', 'hostile', 'dns', 'busy'] as const;
 export type Platform = (typeof platforms)[number];
 
 const replicasMax = 6;
 const steps = 10;
 const recoveryMs = 40_000;
+/** Shorter than the silence after which a voter counts as failed. */
+const stallMsMax = 700;
 
 export interface RunSummary {
   readonly platform: Platform;
@@ -43,7 +46,8 @@ export async function runRandomDeploys(
 
 /** For planted bugs: fails only if the audit does, not if the cluster merely stays down. */
 export async function runForViolations(seed: number): Promise<void> {
-  const run = new Run(seed, platforms[seed % platforms.length]!);
+  // A busy platform has no faults that the orderly one lacks, and takes longer.
+  const run = new Run(seed, platforms[seed % platforms.indexOf('busy')]!);
   await Promise.allSettled([run.play()]);
   const [violation] = run.violations;
   if (violation !== undefined) throw new Error(violation);
@@ -58,6 +62,7 @@ class Run {
   /** Stopped replicas whose volumes come back. */
   #parked: Replica[] = [];
   #hasLostDisk = false;
+  #haveFaultsStopped = false;
 
   constructor(seed: number, platform: Platform) {
     this.cluster = new ClusterWorld(seed, { hasBucket: platform !== 'dns' });
@@ -70,11 +75,15 @@ class Run {
     return this.#audit.violations;
   }
 
+  get #keepsContract(): boolean {
+    return this.#platform === 'orderly' || this.#platform === 'busy';
+  }
+
   async play(): Promise<RunSummary> {
     const { cluster } = this;
     await this.#begin();
     for (let step = 0; step < steps; step++) {
-      await (this.#platform === 'orderly' ? this.#orderlyStep() : this.#faultyStep());
+      await (this.#keepsContract ? this.#orderlyStep() : this.#faultyStep());
       this.#checkAudit();
     }
     await this.#recover();
@@ -93,7 +102,8 @@ class Run {
 
   async #begin(): Promise<void> {
     const { cluster } = this;
-    if (this.#platform !== 'orderly') cluster.bucket.failureRate = this.#pick([0, 0.05, 0.2]);
+    if (this.#platform === 'busy') void this.#stallProcesses();
+    if (!this.#keepsContract) cluster.bucket.failureRate = this.#pick([0, 0.05, 0.2]);
     const started = Array.from({ length: 1 + this.#random.below(3) }, () => this.#start());
     if (this.#platform === 'dns') {
       await cluster.pass(100);
@@ -110,8 +120,12 @@ class Run {
     this.#tell(`${action} with ${old.length}`);
     const add = (count: number) =>
       cluster.run(Promise.all(Array.from({ length: count }, () => this.#start().opened)));
-    const stop = (replicas: Replica[]) =>
-      cluster.run(Promise.all(replicas.map((replica) => cluster.stop(replica))));
+    const stopOne = async (replica: Replica) => {
+      if (this.#platform === 'busy')
+        await cluster.sleep(this.#random.below(this.#pick([5, 50, 500])));
+      await cluster.stop(replica);
+    };
+    const stop = (replicas: Replica[]) => cluster.run(Promise.all(replicas.map(stopOne)));
     if (action === 'up') await add(Math.min(2, replicasMax - old.length));
     else if (action === 'down') await stop(this.#shuffled(old).slice(1 + this.#random.below(3)));
     else if (action === 'zero') {
@@ -127,6 +141,25 @@ class Run {
       } else await stop(action === 'roll' ? [this.#pick(old)] : old);
     }
     await cluster.pass(this.#random.below(600));
+  }
+
+  async #stallProcesses(): Promise<void> {
+    const { cluster } = this;
+    const stalled = new Set<Replica>();
+    while (!this.#haveFaultsStopped) {
+      await cluster.sleep(this.#random.below(this.#pick([20, 200])));
+      const candidates = cluster.replicas.filter((each) => !each.isGone && !stalled.has(each));
+      if (candidates.length === 0) continue;
+      const victim = this.#pick(candidates);
+      const stallMs = this.#random.below(this.#pick([30, 30, 200, stallMsMax]));
+      stalled.add(victim);
+      victim.node.pause();
+      void cluster.sleep(stallMs).then(async () => {
+        victim.node.resume();
+        await cluster.sleep(stallMs / 2);
+        stalled.delete(victim);
+      });
+    }
   }
 
   async #faultyStep(): Promise<void> {
@@ -214,6 +247,7 @@ class Run {
   async #recover(): Promise<void> {
     const { cluster } = this;
     this.#tell('the faults stop');
+    this.#haveFaultsStopped = true;
     this.#heal();
     cluster.bucket.failureRate = 0;
     await cluster.until(() =>
@@ -273,7 +307,7 @@ class Run {
   #checkAudit(): void {
     const { violations, failures } = this.#audit;
     const bugs = this.cluster.lines.filter((line) => /invariant|diverged/.test(line));
-    const [problem] = [...violations, ...bugs, ...(this.#platform === 'orderly' ? failures : [])];
+    const [problem] = [...violations, ...bugs, ...(this.#keepsContract ? failures : [])];
     if (problem !== undefined) throw new Error(problem);
   }
 
