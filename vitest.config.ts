@@ -23,7 +23,7 @@ const computing = [
   'src/machine/{json-text,page-tree,value-codec}.test.ts',
   'src/{etcd/convert,server/settings}/**/*.test.ts',
   'test/{engine,member-world,mvcc,raft,raft-properties,raft-suite,sim,transcripts}/**/*.test.ts',
-  'test/{store,gossip,kv}/{*-world,healing}{,.ci}.test.ts',
+  'test/{store,gossip,kv}/**/{*-world,healing}{,.ci}.test.ts',
   'test/machine/world-upgrade.test.ts',
   'src/cluster/*.test.ts',
   'test/cluster/{archive*,starting}.test.ts',

@@ -22,13 +22,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { killClusters } from './etcd/cluster.ts';
+import { measureYoung } from './etcd/cold-start.ts';
 import { etcd, quorate } from './etcd/contenders.ts';
 import { measureKubernetes } from './etcd/kubernetes.ts';
 import { measureLarge } from './etcd/large.ts';
 import { endClients } from './etcd/load.ts';
 import { sizes } from './etcd/rows.ts';
 import { measureTables } from './etcd/running.ts';
-import { measureYoung } from './etcd/young.ts';
 
 const { values } = parseArgs({
   options: {

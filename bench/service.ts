@@ -9,8 +9,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Order } from './service/worker.ts';
 import { flags, only } from './store/flags.ts';
-import { type Processes, profiles, type Run, total, withFleet } from './store/fleet.ts';
 import { installLibraries } from './store/libraries.ts';
+import { type Processes, profiles, type Run, total, withFleet } from './store/processes.ts';
 import type { Contender } from './store/protocol.ts';
 
 const durationMs = Number(flags.ms ?? 15_000);

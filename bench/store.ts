@@ -9,9 +9,9 @@
  * Needs `redis-server`, `etcd` and Postgres. The first run installs the peers' libraries into `.cache/`.
  */
 import { spawnSync } from 'node:child_process';
-import { profiles } from './store/fleet.ts';
 import { installLibraries } from './store/libraries.ts';
 import { printOperations } from './store/operations.ts';
+import { profiles } from './store/processes.ts';
 import { printScenarios } from './store/scenarios.ts';
 import { postgresTool } from './store/servers.ts';
 

@@ -4,10 +4,10 @@ import { mkdirSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import type { Answer, Ask } from './conversation.ts';
+import type { Answer, Ask } from './protocol.ts';
 
 /**
- * A program that takes a member name, a directory and the peers, and implements conversation.ts.
+ * A program that takes a member name, a directory and the peers, and implements protocol.ts.
  */
 export interface Contender {
   readonly name: string;

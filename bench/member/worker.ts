@@ -13,7 +13,7 @@ import {
   type Outcome,
   openMember,
 } from '../../src/index.ts';
-import type { Answer, Ask } from './conversation.ts';
+import type { Answer, Ask } from './protocol.ts';
 
 /** A state machine that only counts commands. */
 class Counter implements Machine {

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { libraries } from './fleet.ts';
+import { libraries } from './processes.ts';
 
 const packages = Object.entries({
   bullmq: '5',

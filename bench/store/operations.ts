@@ -1,7 +1,7 @@
 /** The table of single operations against Redis. */
 
 import { durationMs, only } from './flags.ts';
-import { type Run, rateOf, withFleet } from './fleet.ts';
+import { type Run, rateOf, withFleet } from './processes.ts';
 import type { Contender } from './protocol.ts';
 import type { Order, Row } from './worker.ts';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { releasedCheckout } from '../../test/compat/released.ts';
 import { durationMs, only, scale } from './flags.ts';
-import { type Run, rateOf, type Subject, total, withFleet } from './fleet.ts';
+import { type Run, rateOf, type Subject, total, withFleet } from './processes.ts';
 import type { Order } from './scenario-worker.ts';
 
 const quorate: Subject = { contender: 'quorate' };

@@ -17,28 +17,32 @@ export const mutatedFiles = () =>
   sources().filter((file) => !isTest(file) && !transports.test(file));
 
 const slowest = [
-  'test/store/clustered-world.ci.test.ts',
-  'test/store/time.test.ts',
-  'test/store/memory-world.test.ts',
-  'test/store/downtime-world.test.ts',
-  'test/store/turns.test.ts',
-  'test/store/virtual/limit-windows.test.ts',
+  'test/store/backends/clustered-world.ci.test.ts',
+  'test/store/schedules/timing.test.ts',
+  'test/store/simulation/memory-world.test.ts',
+  'test/store/state-machine/downtime-world.test.ts',
+  'test/store/calls/contention.test.ts',
+  'test/store/rate-limits/windows.test.ts',
 ];
+
+/** Quick tests of the store that need real time, sockets or disks, or that the bundler cannot load. */
+const unsuitable = [
+  'test/store/adapters/libraries.test.ts',
+  'test/store/adapters/options.test.ts',
+  'test/store/adapters/socket-io.test.ts',
+  'test/store/backends/one-member.test.ts',
+  'test/store/errors/causes.test.ts',
+  'test/store/errors/invalid-input.test.ts',
+  'test/store/queues/second-package-copy.test.ts',
+  'test/store/recovery/outages.test.ts',
+];
+const isQuickTest = (/** @type {string} */ file) => isTest(file) && !/\.(ci|soak)\./.test(file);
 
 /** The slowest come last, because a run stops at the first failure. */
 export const testFiles = () => [
   ...[
     ...sources().filter((file) => isTest(file) && !transports.test(file)),
-    ...filesIn('test/store/virtual').filter(isTest),
-    ...[
-      'queue-features',
-      'changes',
-      'misspelt-options',
-      'tracing',
-      'request-costs',
-      'schedules',
-      'guarantees',
-    ].map((name) => `test/store/${name}.test.ts`),
+    ...filesIn('test/store').filter((file) => isQuickTest(file) && !unsuitable.includes(file)),
   ].filter((file) => !slowest.includes(file)),
   ...slowest,
 ];

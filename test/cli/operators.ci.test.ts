@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { type OperatedMember, openStore, type Store } from '../../src/store.ts';
-import { startServer } from '../etcd/own-server.ts';
+import { startServer } from '../etcd/in-process-server.ts';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
 

@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import type { QuorateError, Store } from '../../src/store.ts';
 import { until } from '../processes/waiting.ts';
-import { all } from '../store/virtual-cluster.ts';
+import { all } from '../store/support/virtual-cluster.ts';
 import { Load } from './load.ts';
 
 const window = { points: 1_000_000, perMs: 86_400_000 };

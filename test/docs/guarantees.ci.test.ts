@@ -4,8 +4,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
 import { json, memoryStore, openStore } from '../../src/store.ts';
-import { items, rejects, rig } from '../store/virtual/rig.ts';
-import { all } from '../store/virtual-cluster.ts';
+import { items, rejects, rig } from '../store/support/rig.ts';
+import { all } from '../store/support/virtual-cluster.ts';
 
 it('completes work that returns during a shutdown', async () => {
   const { store, other, queue, remote, pass, within } = rig();

@@ -12,7 +12,7 @@ import { methodOf } from '../../src/etcd/methods.ts';
 import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { Status } from '../../src/grpc/status.ts';
 import { Peer } from './differential/compare.ts';
-import { type OwnServer, startServer } from './own-server.ts';
+import { type OwnServer, startServer } from './in-process-server.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

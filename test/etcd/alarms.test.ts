@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { deleteRequest, type Kv, putRequest, rangeRequest } from '../../src/server.ts';
 import { until } from '../processes/waiting.ts';
-import { type OwnServer, startServer } from './own-server.ts';
+import { type OwnServer, startServer } from './in-process-server.ts';
 
 let own: OwnServer;
 let kv: Kv;

@@ -7,7 +7,7 @@ import { Peer } from './differential/compare.ts';
 import { known } from './differential/known.ts';
 import { compareServers } from './differential/run.ts';
 import { EtcdProcess, hasEtcd } from './etcd-process.ts';
-import { type OwnServer, startServer } from './own-server.ts';
+import { type OwnServer, startServer } from './in-process-server.ts';
 
 describe('requests to etcd and to Quorate', () => {
   let etcd: EtcdProcess;

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe } from 'vitest';
 import { etcd3AccessSuite, etcd3Suite } from './etcd3-suite.ts';
-import { type OwnServer, startServer } from './own-server.ts';
+import { type OwnServer, startServer } from './in-process-server.ts';
 
 const certificate = (name: string): string =>
   join(import.meta.dirname, `../ports/certificates/${name}.pem`);

@@ -6,7 +6,7 @@ import { NodeCompression } from '../../src/platform/node-compression.ts';
 import type { HttpLimits, HttpListener } from '../../src/ports/http.ts';
 import { settled } from '../../src/ports/settled.ts';
 import { EtcdFront, type EtcdFrontOptions } from '../../src/server/etcd-front.ts';
-import { SmallKv } from './small-kv.ts';
+import { SmallKv } from './stub-kv.ts';
 
 export interface FrontServer {
   readonly kv: SmallKv;

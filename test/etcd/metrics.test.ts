@@ -7,7 +7,7 @@ import * as pb from '../../src/etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { deleteRequest, type Kv, putRequest, txnRequest } from '../../src/server.ts';
 import { until } from '../processes/waiting.ts';
 import { Peer } from './differential/compare.ts';
-import { type OwnServer, startServer } from './own-server.ts';
+import { type OwnServer, startServer } from './in-process-server.ts';
 
 let own: OwnServer;
 let kv: Kv;

@@ -12,7 +12,7 @@ import {
 import { freePorts } from '../processes/ports.ts';
 import { expectMode } from '../processes/windows.ts';
 import { newDirectory } from './etcd-process.ts';
-import { type OwnServer, startServer } from './own-server.ts';
+import { type OwnServer, startServer } from './in-process-server.ts';
 
 let own: OwnServer;
 const directory = newDirectory();

@@ -13,7 +13,7 @@ import * as v1alpha from '../../src/etcd/proto/gen/grpc/reflection/v1alpha/refle
 import { openServer, putRequest, readServerSettings } from '../../src/server.ts';
 import { until } from '../processes/waiting.ts';
 import { Peer } from './differential/compare.ts';
-import { type OwnServer, startServer } from './own-server.ts';
+import { type OwnServer, startServer } from './in-process-server.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

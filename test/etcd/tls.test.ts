@@ -17,7 +17,7 @@ import { Listening } from '../../src/server/listening.ts';
 import type { TlsFiles } from '../../src/server/settings/settings.ts';
 import { freePorts } from '../processes/ports.ts';
 import { until } from '../processes/waiting.ts';
-import { SmallKv } from './small-kv.ts';
+import { SmallKv } from './stub-kv.ts';
 
 const certificates = join(import.meta.dirname, '../ports/certificates');
 const pem = (name: string): Buffer => readFileSync(join(certificates, `${name}.pem`));

@@ -7,7 +7,7 @@ import { saveSnapshot } from '../../src/server.ts';
 import { connectOperator, connectStore } from '../../src/store.ts';
 import { skipOnWindows } from '../processes/windows.ts';
 import { newDirectory } from './etcd-process.ts';
-import { type OwnServer, startServer } from './own-server.ts';
+import { type OwnServer, startServer } from './in-process-server.ts';
 
 const certificate = (name: string): string =>
   join(import.meta.dirname, `../ports/certificates/${name}.pem`);

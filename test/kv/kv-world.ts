@@ -1,7 +1,7 @@
 /**
  * The key-value service on complete members in the simulated world. Clients in each process put,
  * delete, read, compare and swap, hold leases, compact and watch while faults are injected. See
- * `truth.ts` for how their results are checked.
+ * `ground-truth.ts` for how their results are checked.
  */
 import { QuorateError } from '../../src/base/errors.ts';
 import type { SeededRandom } from '../../src/base/seeded-random.ts';
@@ -13,8 +13,8 @@ import type { Tuning } from '../../src/member/startup-options.ts';
 import type { TxnRequest } from '../../src/mvcc/request.ts';
 import type { Ports } from '../../src/ports/ports.ts';
 import { SimulatedCluster } from '../member-world/simulated-cluster.ts';
+import { Truth } from './ground-truth.ts';
 import { bytes, del, put, range, txn } from './kv-cluster.ts';
-import { Truth } from './truth.ts';
 import { WatchChecker } from './watch-checker.ts';
 
 const port = 7000;

@@ -4,8 +4,8 @@
  * future and compacted revisions.
  */
 import type { Kv, WatchCreateRequest, WatchResponse, WatchStream } from '../../src/kv/api.ts';
+import type { Truth } from './ground-truth.ts';
 import { text } from './kv-cluster.ts';
-import type { Truth } from './truth.ts';
 
 export class WatchChecker {
   readonly #truth: Truth;

@@ -5,7 +5,7 @@ import { jsonText } from '../../src/machine/json-text.ts';
 import { ValueReader } from '../../src/machine/value-reader.ts';
 import { ValueWriter } from '../../src/machine/value-writer.ts';
 import { MemoryOrderedStore } from '../../src/storage/memory-ordered-store.ts';
-import { Driven } from './driven.ts';
+import { Driven } from './manual-driver.ts';
 
 const define = (on: 'memory' | 'disk' = 'memory') =>
   machine({

@@ -9,7 +9,7 @@ import { compareKeys, type Key } from '../../src/machine/key.ts';
 import { keyBytes, keyFromBytes } from '../../src/machine/key-bytes.ts';
 import { NodeStores } from '../../src/platform/files/node-stores.ts';
 import type { OrderedStore } from '../../src/ports/store.ts';
-import { Driven } from './driven.ts';
+import { Driven } from './manual-driver.ts';
 
 const on = { on: 'disk' } as const;
 const parts = (options: { on?: 'disk' }) => ({

@@ -13,7 +13,7 @@ import {
 import { encodeEntry } from '../../src/machine/command-wire.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { until } from '../processes/waiting.ts';
-import { Driven } from './driven.ts';
+import { Driven } from './manual-driver.ts';
 
 const state = { seats: map<string, number>() };
 type Seats = { readonly seats: StateMap<string, number> };

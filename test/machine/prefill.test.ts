@@ -4,7 +4,7 @@ import { machine, testCluster } from '../../src/index.ts';
 import { encodeEntry } from '../../src/machine/command-wire.ts';
 import { silentLogger } from '../../src/ports/logger.ts';
 import { until } from '../processes/waiting.ts';
-import { Driven } from './driven.ts';
+import { Driven } from './manual-driver.ts';
 
 const state = { total: 0, copied: 0 };
 const commands = {

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Change, machine, map, Refusal } from '../../src/index.ts';
 import { counters, everything } from './counters.ts';
-import { chunksOf, Driven } from './driven.ts';
+import { chunksOf, Driven } from './manual-driver.ts';
 
 describe('commands', () => {
   test('change the state and return a result', () => {

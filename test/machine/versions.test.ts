@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { machine, map } from '../../src/index.ts';
 import { encodeEntry } from '../../src/machine/command-wire.ts';
-import { Driven } from './driven.ts';
+import { Driven } from './manual-driver.ts';
 import { bookOne, bookTwo, bookTwoAlone } from './versions.ts';
 
 const activate = (version: number) => encodeEntry({ type: 'activate', version });

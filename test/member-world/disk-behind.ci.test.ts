@@ -8,8 +8,8 @@ import type { Engine } from '../../src/engine/engine.ts';
 import type { Replica } from '../../src/engine/group/replica.ts';
 import type { GroupLog } from '../../src/engine/log/group-log.ts';
 import { healthyDisk } from '../../src/sim/disk-faults.ts';
-import { KeptRegisters, Shelf } from './kept-registers.ts';
 import { MemberWorld } from './member-world.ts';
+import { KeptRegisters, Shelf } from './on-disk-registers.ts';
 import { seedsOr } from './run.ts';
 
 const victim = 'c';

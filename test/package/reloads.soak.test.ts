@@ -99,7 +99,7 @@ it("keeps one store through Next's hot reloads", async () => {
 
 it('gets its lock back after each save under node --watch', async () => {
   const script = join(project.folder, 'watched.mjs');
-  cpSync(new URL('../store/restarted-instance.mjs', import.meta.url), script);
+  cpSync(new URL('../store/support/programs/restarted-instance.mjs', import.meta.url), script);
   const child = spawn(process.execPath, ['--watch', script, join(project.folder, 'watched')]);
   onTestFinished(async () => void (child.kill() && (await once(child, 'exit'))));
   let output = '';

@@ -12,9 +12,9 @@ import { Raft } from '../../src/raft/raft.ts';
 import type { Ready } from '../../src/raft/ready.ts';
 import { decodeChange } from '../../src/raft/wire/change.ts';
 import { Disk, type Write } from './disk.ts';
+import type { Surroundings } from './host-environment.ts';
 import { applyEntry, decodeState, type MachineState } from './machine.ts';
 import { TICK } from './plan.ts';
-import type { Surroundings } from './surroundings.ts';
 
 /** Thrown at a crash point, and caught where the world called into the host. */
 class Death extends Error {}

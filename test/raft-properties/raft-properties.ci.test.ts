@@ -1,6 +1,6 @@
 /**
  * Property tests of a Raft group under random schedules. See `oracle.ts` for the invariants,
- * `plan.ts` for the generator, and `finish.ts` for the liveness checks.
+ * `plan.ts` for the generator, and `liveness.ts` for the liveness checks.
  *
  *     QUORATE_RUNS=5000 npx vitest run test/raft-properties       more runs of each profile
  *     QUORATE_SEED=7 npx vitest run test/raft-properties          other runs

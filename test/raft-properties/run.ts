@@ -2,7 +2,7 @@
  * Runs a plan: a fault phase that checks safety, and then a phase without faults and with a
  * majority running that checks liveness.
  */
-import { finish } from './finish.ts';
+import { finish } from './liveness.ts';
 import { type Plan, TICK } from './plan.ts';
 import { perform } from './steps.ts';
 import { World } from './world.ts';

@@ -9,10 +9,10 @@ import type { Message } from '../../src/raft/message.ts';
 import { decodeMessage, encodeMessage } from '../../src/raft/wire/message.ts';
 import { EventQueue } from './event-queue.ts';
 import { Host } from './host.ts';
+import type { Dweller, Surroundings } from './host-environment.ts';
 import { encodeState } from './machine.ts';
 import { Oracle } from './oracle.ts';
 import { type Plan, TICK } from './plan.ts';
-import type { Dweller, Surroundings } from './surroundings.ts';
 
 export class World implements Surroundings {
   readonly plan: Plan;

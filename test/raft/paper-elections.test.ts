@@ -1,8 +1,8 @@
 /** The paper on elections: §5.1 (terms), §5.2 (leader election), §5.4.1 (election restriction), §5.6. */
 import { describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
-import { Lone } from './lone.ts';
 import { logOf, type MessageOf, message } from './messages.ts';
+import { Lone } from './single-member.ts';
 
 /** The paper has neither pre-vote nor check-quorum. */
 const plain = { preVote: false, checkQuorum: false };

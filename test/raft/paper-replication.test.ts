@@ -1,8 +1,8 @@
 /** The paper on logs: §5.3 (replication, log matching), §5.5 (crashes of others), §8 (clients). */
 import { describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
-import { Lone } from './lone.ts';
 import { logOf, message } from './messages.ts';
+import { Lone } from './single-member.ts';
 
 const plain = { preVote: false, checkQuorum: false };
 

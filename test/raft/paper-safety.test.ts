@@ -1,8 +1,8 @@
 /** The paper on safety: figure 3, §5.4.2 (figure 8), what must be persistent (figure 2), §6, §7. */
 import { describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
-import { Lone } from './lone.ts';
 import { logOf, message, snapshotAt, votersOf } from './messages.ts';
+import { Lone } from './single-member.ts';
 
 const plain = { preVote: false, checkQuorum: false };
 

@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { emptyBytes } from '../../src/raft/entry.ts';
 import { encodeChange } from '../../src/raft/wire/change.ts';
-import { Lone } from './lone.ts';
 import { message } from './messages.ts';
+import { Lone } from './single-member.ts';
 
 /** The leader of four, with the removal of member 4 at index 2 and a command at index 3. */
 function removing(): Lone {

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import type { ChangeStep } from '../../src/raft/configuration.ts';
 import { Cluster } from './cluster.ts';
-import { Lone } from './lone.ts';
 import { logOf, message, votersOf } from './messages.ts';
+import { Lone } from './single-member.ts';
 
 const add = (member: number): ChangeStep => ({ type: 'add-voter', member });
 const remove = (member: number): ChangeStep => ({ type: 'remove-member', member });

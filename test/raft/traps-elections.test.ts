@@ -1,8 +1,8 @@
 /** Known pitfalls of elections, and leader priority. */
 import { describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
-import { Lone } from './lone.ts';
 import { logOf, message } from './messages.ts';
+import { Lone } from './single-member.ts';
 
 describe('a pre-vote is not a vote', () => {
   test('it neither sets nor persists a vote or a term', () => {

@@ -1,8 +1,8 @@
 /** Quiescence, leadership transfer (thesis §3.10) and forget-leader: what must not go wrong. */
 import { describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
-import { Lone } from './lone.ts';
 import { message } from './messages.ts';
+import { Lone } from './single-member.ts';
 
 describe('quiescence', () => {
   const settings = { quiesceAfterTicks: 5 };

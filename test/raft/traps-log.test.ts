@@ -4,8 +4,8 @@ import { type ConfigurationChange, emptyConfiguration } from '../../src/raft/con
 import { emptyBytes } from '../../src/raft/entry.ts';
 import { encodeChange } from '../../src/raft/wire/change.ts';
 import { Cluster } from './cluster.ts';
-import { Lone } from './lone.ts';
 import { bytes, logOf, message, snapshotAt } from './messages.ts';
+import { Lone } from './single-member.ts';
 
 const inAsync = { settings: { asyncStorageWrites: true } };
 

@@ -4,8 +4,8 @@ import type { ChangeStep } from '../../src/raft/configuration.ts';
 import type { Entry, MemberId } from '../../src/raft/entry.ts';
 import { encodeChange } from '../../src/raft/wire/change.ts';
 import { Cluster } from './cluster.ts';
-import { Lone } from './lone.ts';
 import { logOf, message, votersOf } from './messages.ts';
+import { Lone } from './single-member.ts';
 
 const add = (member: MemberId): ChangeStep => ({ type: 'add-voter', member });
 const remove = (member: MemberId): ChangeStep => ({ type: 'remove-member', member });

@@ -5,8 +5,8 @@ import type { Entry } from '../../src/raft/entry.ts';
 import type { MemoryStorage } from '../../src/raft/memory-storage.ts';
 import { encodeChange } from '../../src/raft/wire/change.ts';
 import { Cluster } from './cluster.ts';
-import { Lone } from './lone.ts';
 import { bytes, logOf, message } from './messages.ts';
+import { Lone } from './single-member.ts';
 
 /** The error that `action` throws, which must be an operating error. */
 function refusal(action: () => unknown): QuorateError {

@@ -1,8 +1,8 @@
 /** Known pitfalls that would make ReadIndex or lease reads stale. */
 import { describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
-import { Lone } from './lone.ts';
 import { logOf, message } from './messages.ts';
+import { Lone } from './single-member.ts';
 
 /** A leader whose first entry of the term is committed, with no messages pending. */
 function leading(settings = {}): Lone {

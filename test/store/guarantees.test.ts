@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { json, memoryStore, PermanentError, type Store } from '../../src/store.ts';
-import { all, modes, VirtualCluster } from './virtual-cluster.ts';
+import { all, modes, VirtualCluster } from './support/virtual-cluster.ts';
 
 const forever = (): Promise<void> => new Promise(() => {});
 

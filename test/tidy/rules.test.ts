@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Manifest, Project } from './project.ts';
 import { direction, outsideImports, systemsUseDoors } from './rules/direction.ts';
-import { doorsAreDocumented, doorsAreExported } from './rules/doors.ts';
+import { doorsAreDocumented, doorsAreExported } from './rules/entry-points.ts';
 import { assertionTexts, fileLengths, fileNames, forbiddenWords, openings } from './rules/files.ts';
 import { purity } from './rules/purity.ts';
 import { importsResolve, noCycles, noDeadFiles } from './rules/reach.ts';

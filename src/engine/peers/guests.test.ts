@@ -1,6 +1,6 @@
 /** Calls-only links, used by joining processes and by members that dial an address. */
 import { describe, expect, test } from 'vitest';
-import { codes, hello, listener, nothing, say } from '../../../test/peers/by-hand.ts';
+import { codes, hello, listener, nothing, say } from '../../../test/peers/scripted-handshake.ts';
 import {
   type ProcessOptions,
   startMembers,

@@ -1,6 +1,6 @@
 /** Which peers may connect, and the error codes that both sides see on rejection. */
 import { describe, expect, test } from 'vitest';
-import { codes } from '../../../test/peers/by-hand.ts';
+import { codes } from '../../../test/peers/scripted-handshake.ts';
 import {
   CLUSTER,
   type ProcessOptions,

@@ -1,6 +1,6 @@
 /** Members that joined while this one was offline, and are accepted once they are confirmed. */
 import { describe, expect, test } from 'vitest';
-import { codes } from '../../../test/peers/by-hand.ts';
+import { codes } from '../../../test/peers/scripted-handshake.ts';
 import {
   type ProcessOptions,
   recordsOf,

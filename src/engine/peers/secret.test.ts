@@ -1,8 +1,15 @@
 /** The join secret: which proofs are accepted, and which are rejected. */
 import { describe, expect, test } from 'vitest';
-import { codes, framesIn, helloOf, listener, nothing, say } from '../../../test/peers/by-hand.ts';
 import { keyedHash } from '../../../test/peers/keyed-hash.ts';
 import { joined } from '../../../test/peers/messages.ts';
+import {
+  codes,
+  framesIn,
+  helloOf,
+  listener,
+  nothing,
+  say,
+} from '../../../test/peers/scripted-handshake.ts';
 import type { Stranger, WiredProcess } from '../../../test/peers/wired-peers.ts';
 import { ByteWriter } from '../../base/binary.ts';
 import { decodeHello, magic } from './hello.ts';

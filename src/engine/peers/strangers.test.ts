@@ -1,6 +1,7 @@
 /** How a listener handles input from unidentified connections. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { joined } from '../../../test/peers/messages.ts';
 import {
   codes,
   framesIn,
@@ -9,8 +10,7 @@ import {
   listener,
   nothing,
   say,
-} from '../../../test/peers/by-hand.ts';
-import { joined } from '../../../test/peers/messages.ts';
+} from '../../../test/peers/scripted-handshake.ts';
 import { CLUSTER } from '../../../test/peers/wired-peers.ts';
 import { ByteWriter } from '../../base/binary.ts';
 import { decodeHello, magic } from './hello.ts';

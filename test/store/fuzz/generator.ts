@@ -5,7 +5,7 @@ import { deleteRequest, putRequest } from '../../../src/mvcc/make-request.ts';
 import type { AppliedBatch } from '../../../src/primitives/native/batch-runner.ts';
 import { encodeMessage, messageKinds } from '../../../src/primitives/native/protocol.ts';
 import { durationMsMax } from '../../../src/primitives/shape.ts';
-import { spoil } from './spoil.ts';
+import { spoil } from './malform.ts';
 
 type Call = [name: string, args: unknown, blobs: number];
 type Maker = () => [args: unknown, blobs?: number];

@@ -1,7 +1,7 @@
 /** Import rules: the order of the layers, and where external modules may be imported. */
 import { edgesOf } from '../graph.ts';
+import { mayImport, roomOf } from '../layers.ts';
 import { isSource, isTest, type Project, syntaxOf } from '../project.ts';
-import { mayImport, roomOf } from '../rooms.ts';
 
 /** A layer may import only lower layers. */
 export function direction(project: Project): string[] {

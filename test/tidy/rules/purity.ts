@@ -2,8 +2,9 @@
  * Pure layers must depend only on their input, or the simulator and replays could not reproduce
  * their behavior.
  */
+
+import { pureRooms, roomOf } from '../layers.ts';
 import { isSource, type Project, syntaxOf } from '../project.ts';
-import { pureRooms, roomOf } from '../rooms.ts';
 
 /** Globals with side effects or nondeterminism, grouped by the reason they are forbidden. */
 const forbiddenNames: Readonly<Record<string, readonly string[]>> = {

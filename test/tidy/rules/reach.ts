@@ -1,7 +1,7 @@
 /** Rules against import cycles and unused files. */
 import { cycles, edgesOf, reachable, sourcesOf } from '../graph.ts';
+import { roomOf, underConstruction } from '../layers.ts';
 import { isModule, isSource, isTest, type Project } from '../project.ts';
-import { roomOf, underConstruction } from '../rooms.ts';
 
 /** The browser entry points, which ship bundled with everything they import. */
 const pages = ['web/main.tsx', 'web/lab/main.tsx'];
@@ -59,7 +59,7 @@ export function noDeadFiles(
       .map((path) => `${path}:1 ${deadBecause(path, aliveOutside)}`),
     ...Object.keys(exceptions)
       .filter((door) => project.files.has(door))
-      .map((door) => `test/tidy/rooms.ts:1 ${door} is there: its line under construction can go`),
+      .map((door) => `test/tidy/layers.ts:1 ${door} is there: its line under construction can go`),
   ];
 }
 

@@ -1,0 +1,45 @@
+/** Keyv's own test suite for storage adapters, on the Keyv versions in common use. */
+import { pathToFileURL } from 'node:url';
+import * as vitest from 'vitest';
+import { KeyvStorage } from '../../../src/keyv.ts';
+import { memoryStore } from '../../../src/store.ts';
+import { NewProject } from '../../package/new-project.ts';
+
+type Suite = (test: typeof vitest, Keyv: unknown, store: () => KeyvStorage) => void;
+
+const project = new NewProject();
+vitest.afterAll(() => project.remove());
+project.npm('init', '-y');
+// The suite depends on native database drivers, which need not be built here.
+project.npm(
+  ...['install', '--ignore-scripts', '--no-audit', '--no-fund', '--legacy-peer-deps'],
+  ...['@keyv/test-suite@2.1.2', 'keyv@5.6.0', 'keyv-6@npm:keyv@6.1.0'],
+);
+
+function load<Module>(...path: string[]): Promise<Module> {
+  return import(pathToFileURL(project.tool(...path)).href) as Promise<Module>;
+}
+
+const suite = await load<{ default: Suite; keyvIteratorTests: Suite }>(
+  ...['@keyv', 'test-suite', 'dist', 'index.js'],
+);
+const store = memoryStore();
+vitest.afterAll(() => store.close());
+
+/** Keyv 6 returns a result per key, which the suite does not expect. */
+const inSix = {
+  ...vitest,
+  it: (name: string, run: () => unknown) => {
+    if (name !== '.deleteMany([keys]) with nonexistent keys resolves to false')
+      vitest.it(name, run);
+  },
+} as unknown as typeof vitest;
+
+vitest.describe.each([
+  ['5', vitest, await load<{ default: unknown }>('keyv', 'dist', 'index.js')],
+  ['6', inSix, await load<{ default: unknown }>('keyv-6', 'dist', 'index.mjs')],
+] as const)('the suite of Keyv, version %s', (version, test, { default: Keyv }) => {
+  const storage = (): KeyvStorage => new KeyvStorage(store, { prefix: `keyv-${version}/` });
+  suite.default(test, Keyv, storage);
+  suite.keyvIteratorTests(test, Keyv, storage);
+});

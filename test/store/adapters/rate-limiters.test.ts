@@ -1,0 +1,134 @@
+/** The rate-limit adapters on virtual time. `test/package` runs them in their frameworks. */
+import { describe, expect, it } from 'vitest';
+import { RateLimitStore } from '../../../src/express-rate-limit.ts';
+import { type FastifyStore, rateLimitStore } from '../../../src/fastify-rate-limit.ts';
+import { KeyvStorage } from '../../../src/keyv.ts';
+import { ThrottlerStore } from '../../../src/nestjs-throttler.ts';
+import { NodeCrypto } from '../../../src/platform/crypto/node-crypto.ts';
+import { HitCounts } from '../../../src/store/adapters/hit-counts.ts';
+import { memoryStore } from '../../../src/store.ts';
+import { rejects } from '../support/rig.ts';
+
+type Method = 'incr' | 'read' | 'decr';
+
+function call(limiter: FastifyStore, method: Method): Promise<unknown> {
+  return new Promise((resolve, reject) =>
+    limiter[method]('ip', (error, result) => (error ? reject(error) : resolve(result)), 1_000, 1),
+  );
+}
+
+describe('@nestjs/throttler', () => {
+  it('blocks for blockDuration from the first excess hit, and then starts again', async () => {
+    const store = memoryStore();
+    const storage = new ThrottlerStore(store);
+    const hit = (name = 'default') => storage.increment('ip', 2_000, 1, 10_000, name);
+    expect(await hit()).toEqual({
+      totalHits: 1,
+      timeToExpire: 2,
+      isBlocked: false,
+      timeToBlockExpire: 0,
+    });
+    expect(await hit()).toMatchObject({ isBlocked: true, timeToBlockExpire: 10 });
+    expect(await hit('other')).toMatchObject({ isBlocked: false });
+    await store.advance(6_000);
+    expect(await hit()).toMatchObject({ isBlocked: true, timeToBlockExpire: 4 });
+    await store.advance(4_000);
+    expect(await hit()).toMatchObject({ totalHits: 1, isBlocked: false });
+  });
+
+  it('rejects until the window ends if blockDuration is 0, and accepts numbers as text', async () => {
+    const store = memoryStore();
+    const hit = () => new ThrottlerStore(store).increment('ip', '5000' as never, '1' as never, 0);
+    await hit();
+    await store.advance(2_000);
+    expect(await hit()).toMatchObject({ isBlocked: true, timeToBlockExpire: 3 });
+  });
+});
+
+it.each(['x'.repeat(2_000), 'é'.repeat(600), '\ud800'])('counts any key (%#)', async (key) => {
+  const store = memoryStore();
+  const nest = new ThrottlerStore(store);
+  const express = new RateLimitStore(store);
+  for (const hit of [
+    (k: string) => nest.increment(k, 1_000),
+    (k: string) => express.increment(k),
+  ]) {
+    const hits = [await hit(`${key}a`), await hit(`${key}a`), await hit(`${key}b`)];
+    expect(hits.map(({ totalHits }) => totalHits)).toEqual([1, 2, 1]);
+  }
+  await express.resetKey(`${key}a`);
+  expect(await express.get(`${key}a`)).toMatchObject({ totalHits: 0 });
+});
+
+describe('@fastify/rate-limit', () => {
+  it('backs off if max is text', async () => {
+    const limiter = new (rateLimitStore(memoryStore()))({ exponentialBackoff: true });
+    const hit = () =>
+      new Promise((resolve) => limiter.incr('ip', (_, hits) => resolve(hits), 1_000, '1' as never));
+    expect([await hit(), await hit(), await hit()].at(-1)).toEqual({ current: 3, ttl: 2_000 });
+  });
+
+  it.each([
+    [{}, [1_000, 900, 800, 700]],
+    [{ continueExceeding: true }, [1_000, 1_000, 1_000, 1_000]],
+    [{ exponentialBackoff: true }, [1_000, 1_000, 2_000, 4_000]],
+  ])('with %o, the time to the reset is %j', async (options, ttls) => {
+    const store = memoryStore();
+    const limiter = new (rateLimitStore(store))(options);
+    for (const [at, ttl] of ttls.entries()) {
+      expect(await call(limiter, 'incr')).toEqual({ current: at + 1, ttl });
+      await store.advance(100);
+    }
+  });
+
+  it('reads and refunds without opening a window or going below zero', async () => {
+    const limiter = new (rateLimitStore(memoryStore()))({});
+    expect(await call(limiter, 'decr')).toEqual({ current: 0, ttl: 0 });
+    expect(await call(limiter, 'read')).toEqual({ current: 0, ttl: 0 });
+    for (const method of ['incr', 'decr', 'decr', 'incr'] as const) await call(limiter, method);
+    expect(await call(limiter, 'read')).toEqual({ current: 1, ttl: 1_000 });
+  });
+
+  it('counts each route, limiter and prefix separately', async () => {
+    const store = memoryStore();
+    const global = new (rateLimitStore(store))({});
+    const limiters = [
+      global,
+      new (rateLimitStore(store, { prefix: 'other/' }))({}),
+      ...['/a', '/b'].map((url) => global.child({ routeInfo: { method: 'GET', url } })),
+      ...[1, 2].map((max) => global.child({ routeInfo: {}, max, timeWindow: 1_000 })),
+    ];
+    for (const each of limiters) expect(await call(each, 'incr')).toMatchObject({ current: 1 });
+  });
+
+  it('passes errors to the callback', async () => {
+    const store = memoryStore();
+    await store.close();
+    await rejects(call(new (rateLimitStore(store))({}), 'incr'), 'closing');
+  });
+});
+
+it('sets, deletes and expires a count', async () => {
+  const store = memoryStore();
+  const counts = new HitCounts(store, '', {}, new NodeCrypto());
+  await counts.run('add', 'k', { hits: -2, windowMs: 500 });
+  expect(await counts.run('set', 'k', { hits: 7, windowMs: 9_000 })).toEqual([7, 9_000]);
+  await store.advance(5_000);
+  expect(await counts.run('delete', 'k')).toEqual([7, 4_000]);
+  expect(await counts.run('delete', 'k')).toBeNull();
+  expect(await counts.run('add', 'k', { windowMs: 3_000 })).toEqual([1, 3_000]);
+  await store.advance(3_000);
+  expect(await counts.run('read', 'k')).toBeNull();
+  await rejects(counts.run('add', 'k', { hits: Number.NaN }), 'out-of-range');
+});
+
+it('deleteMany() reports each key only to Keyv 6', async () => {
+  const deleted = async (storage: KeyvStorage) => {
+    await storage.set('a', 1);
+    return storage.deleteMany(['a', 'b']);
+  };
+  const storage = () => new KeyvStorage(memoryStore());
+  expect(await deleted(storage().on())).toEqual([true, false]);
+  expect(await deleted(Object.assign(storage().on(), { namespace: undefined }))).toBe(true);
+  expect(await deleted(storage())).toBe(true);
+});

@@ -1,0 +1,78 @@
+/** The expiring values behind the cache and session adapters. */
+import { expect, it } from 'vitest';
+import { TtlMap } from '../../../src/store/adapters/ttl-map.ts';
+import { rig } from '../support/rig.ts';
+import { all } from '../support/virtual-cluster.ts';
+
+function maps() {
+  const t = rig();
+  const [map, rival] = [t.store, t.other].map((store) => new TtlMap<string>(store, 'm/', {}));
+  /** Lets another instance write just before this one's next conditional write. */
+  const overtake = (write: (rival: TtlMap<string>) => Promise<void>) =>
+    t.inject('write', (send) => write(rival!).then(send));
+  return { ...t, map: map!, overtake };
+}
+
+it.each([
+  [9_500, 10_000, 'touched'],
+  [9_501, 10_000, 'value'],
+  [10_100, 10_000, 'value'],
+  [10_101, 10_000, 'touched'],
+  [undefined, 10_000, 'touched'],
+  [10_000, 0, undefined],
+  [0, 10_000, undefined],
+])('with %s ms left, a touch for %i ms leaves %s', async (leftMs, ttlMs, value) => {
+  const { map } = maps();
+  await map.put('k', 'value', leftMs);
+  await map.touch('k', ttlMs, () => 'touched');
+  expect(await map.get('k')).toBe(value);
+});
+
+it.each([
+  [1_000, 'newer touched'],
+  [9_000, 'newer'],
+])(
+  'repeats a touch for %i ms after a concurrent write only if it shortens',
+  async (ttlMs, value) => {
+    const t = maps();
+    await t.map.put('k', 'value', 5_000);
+    t.overtake((rival) => rival.put('k', 'newer', 5_000));
+    await t.map.touch('k', ttlMs, (each) => `${each} touched`);
+    expect(await t.map.get('k')).toBe(value);
+  },
+);
+
+it('hides a value from its last millisecond on, before the cluster deletes it', async () => {
+  const t = maps();
+  for (const key of 'ab') await t.map.put(key, 'value', 1_500);
+  await t.pass(1_500);
+  const lists = [await all(t.map.entries()), await all(t.map.unowned(''))];
+  await t.map.touch('a', 9_000, () => 'touched');
+  expect([lists, await t.map.get('a'), await t.map.getUnowned('a')]).toEqual([
+    [[], []],
+    undefined,
+    undefined,
+  ]);
+  expect([await t.map.delete('a'), await t.map.deleteUnowned('b')]).toEqual([false, false]);
+  expect(await all(t.store.entries())).toEqual([]);
+});
+
+it('keeps values that have an owner apart from those of older releases', async () => {
+  const t = maps();
+  for (const key of ['a1', 'a2', 'b1']) await t.map.put(key, key);
+  await t.map.put('a3', 'owned', 9_000, 'me');
+  expect(await all(t.map.unowned('a'))).toEqual([
+    ['a1', 'a1'],
+    ['a2', 'a2'],
+  ]);
+  expect([await t.map.getUnowned('a1'), await t.map.getUnowned('a3')]).toEqual(['a1', undefined]);
+  t.overtake((rival) => rival.put('a1', 'claimed', undefined, 'me'));
+  const deleted: boolean[] = [];
+  for (const key of ['a1', 'a2', 'a2', 'a3']) deleted.push(await t.map.deleteUnowned(key));
+  expect(deleted).toEqual([false, true, false, false]);
+  await t.map.clear('b');
+  expect([await t.map.delete('a3'), await t.map.delete('a3')]).toEqual([true, false]);
+  expect(await all(t.map.entries())).toEqual([['a1', 'claimed']]);
+  await t.map.clear();
+  expect(await all(t.map.entries())).toEqual([]);
+});

@@ -1,0 +1,138 @@
+/** `pendingBytesMax` bounds the memory of pending calls, but never keeps work from finishing. */
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { heapLimitBytes } from '../../../src/platform/process/process-facts.ts';
+import { configureQueue } from '../../../src/primitives/queue/manage.ts';
+import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { Executor } from '../../../src/store/runtime/executor.ts';
+import { Store } from '../../../src/store/store.ts';
+import { json, memoryStore } from '../../../src/store.ts';
+import { numbers, rejects, rig } from '../support/rig.ts';
+
+const pendingBytesMax = 100_000;
+const overloaded = ['store-overloaded false'];
+
+const codesOf = async (calls: readonly Promise<unknown>[]): Promise<string[]> =>
+  (await Promise.allSettled(calls)).map((each) =>
+    each.status === 'fulfilled' ? 'ok' : `${each.reason.code} ${each.reason.maybeApplied}`,
+  );
+
+describe.each<[string, number, (store: Store) => Promise<unknown>]>([
+  ['push', 1_408, (store) => store.queue('q').push(1)],
+  ['pushMany', 1_408, (store) => store.queue('q').pushMany([{ value: 1 }])],
+  ['put', 1_408, (store) => store.put('key', '')],
+  ['get', 1_024, (store) => store.get('key')],
+  ['publish', 1_408, (store) => store.topic('t').publish(1)],
+  ['add', 1_024, (store) => store.counter('c').add()],
+  ['limit', 1_024, (store) => store.limit('l', { points: 1, perMs: 1_000 })],
+])('a burst of %s', (_, callBytes, call) => {
+  it('is cut at the limit, and later calls succeed', async () => {
+    const store = memoryStore({ pendingBytesMax });
+    const codes = await codesOf(numbers(200).map(() => call(store)));
+    const accepted = codes.lastIndexOf('ok') + 1;
+    expect(accepted).toBeGreaterThan((0.8 * pendingBytesMax) / callBytes);
+    expect(accepted).toBeLessThan(pendingBytesMax / callBytes);
+    expect(codes).toEqual(
+      numbers(200).map((at) => (at < accepted ? 'ok' : 'store-overloaded false')),
+    );
+    expect(await codesOf(numbers(40).map(() => call(store)))).toEqual(Array(40).fill('ok'));
+  });
+});
+
+it('counts values, admits one call of any size, and writes nothing for a rejected call', async () => {
+  const store = memoryStore({ pendingBytesMax });
+  const large = 'x'.repeat(2 * pendingBytesMax);
+  const first = store.put('first', large);
+  await rejects(store.put('second', ''), 'store-overloaded', 'pendingBytesMax is 100000');
+  await first;
+  const small = store.put('small', '');
+  await rejects(store.put('second', large), 'store-overloaded');
+  await small;
+  expect(await store.get('second')).toBeUndefined();
+});
+
+it('does not encode the values of a burst beyond the limit', async () => {
+  const queue = memoryStore({ pendingBytesMax }).queue('q');
+  let encoded = 0;
+  await codesOf(numbers(1_000).map(() => queue.push({ toJSON: () => ++encoded } as never)));
+  expect(encoded).toBeLessThan(pendingBytesMax / 1_408);
+});
+
+it('counts pushes that wait for the settings of their queue', async () => {
+  const store = memoryStore({ pendingBytesMax, timeoutMs: 100 });
+  const queue = store.queue('q', json(), { concurrency: 1 });
+  store.disconnect();
+  const calls: Promise<string[]>[] = [];
+  for (const _ of numbers(4)) {
+    calls.push(codesOf(numbers(50).map(() => queue.push(1))));
+    await store.advance(1);
+  }
+  await store.advance(100);
+  const admitted = (await Promise.all(calls)).flat().filter((code) => code === 'timeout false');
+  expect(admitted.length).toBeGreaterThan(50);
+  expect(admitted.length).toBeLessThan(pendingBytesMax / 1_408);
+  store.reconnect();
+  await store.advance(5_000);
+  await queue.push('x'.repeat(2 * pendingBytesMax));
+});
+
+it('stores the settings once for a burst, and keeps its order', async () => {
+  const t = rig('native', { concurrency: 1 });
+  const configured = vi.spyOn(Executor.prototype, 'run');
+  onTestFinished(() => configured.mockRestore());
+  await t.within(10, Promise.all(numbers(100).map((at) => t.queue.push(at))));
+  expect(configured.mock.calls.filter(([rule]) => rule.name === configureQueue.name)).toHaveLength(
+    1,
+  );
+  void t.remote.work((value) => void t.seen.push(value));
+  await t.pass(100);
+  expect(t.seen).toEqual(numbers(100));
+});
+
+it('frees the bytes of calls that fail', async () => {
+  const store = memoryStore({ pendingBytesMax, timeoutMs: 100 });
+  for (const _ of numbers(100)) expect(await codesOf([store.put('', '')])).not.toEqual(overloaded);
+  store.disconnect();
+  const calls = codesOf(numbers(45).map(() => store.put('key', '')));
+  await store.advance(100);
+  expect(new Set(await calls)).toEqual(new Set(['timeout false']));
+  store.reconnect();
+  const later = codesOf(numbers(45).map(() => store.put('key', '')));
+  await store.advance(99).then(() => store.advance(1));
+  expect(await later).not.toContain('store-overloaded false');
+});
+
+it('renews the session, releases locks and finishes work while it is overloaded', async () => {
+  const clock = new ManualClock(0);
+  const memory = new MemoryCluster(clock);
+  const backend = new MemoryBackend(memory, 1);
+  const options = { instance: 'a', sessionTtlMs: 1_000, pendingBytesMax };
+  const store = new Store(backend, options);
+  const other = new Store(new MemoryBackend(memory, 2), { instance: 'b' });
+  const sleep = () => new Promise<void>((resolve) => void clock.after(3_000, resolve));
+  await other.queue('q').pushMany([{ value: 1 }, { value: 2 }]);
+  void store.queue('q').work(sleep);
+  const held = Promise.all([store.lock('l', sleep), store.once('o', sleep)]);
+  await clock.settle();
+  // Reads that never return keep the store at its limit.
+  const native = backend.native.bind(backend);
+  backend.native = (request, limits) =>
+    Buffer.from(request).includes('stuck') ? new Promise(() => {}) : native(request, limits);
+  void codesOf(numbers(100).map(() => store.get('stuck')));
+  await clock.advance(6_500);
+  await rejects(store.put('key', ''), 'store-overloaded');
+  await held;
+  expect(await other.queue('q').size()).toBe(0);
+  expect(await other.lock('l', () => 'free', { waitMs: 0 })).toBe('free');
+});
+
+it('validates the option', async () => {
+  await rejects(() => memoryStore({ pendingBytesMax: 0 }), 'invalid-config', 'pendingBytesMax');
+  await memoryStore({ pendingBytesMax: Number.POSITIVE_INFINITY }).put('key', '');
+});
+
+it('bases the default on the old generation, where pending calls end up', () => {
+  expect(heapLimitBytes('--max-old-space-size=64 --max_old_space_size=128')).toBe(128 * 2 ** 20);
+  expect(heapLimitBytes('--max-old-space-size=0')).toBe(heapLimitBytes(''));
+});

@@ -1,0 +1,94 @@
+/** Fairness on a contended key: the process nearest to the leader must not starve the others. */
+import { describe, expect, it } from 'vitest';
+import { nativeRequired } from '../../../src/primitives/view.ts';
+import type { Backend } from '../../../src/store/backends/backend.ts';
+import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { MemoryCluster } from '../../../src/store/backends/memory-cluster.ts';
+import { Store } from '../../../src/store/store.ts';
+
+/** A backend with this latency in each direction. */
+function distant(backend: MemoryBackend, latencyMs: number): Backend {
+  const pass = (): Promise<void> =>
+    new Promise((resolve) => void backend.clock.after(latencyMs, resolve));
+  const late =
+    <Asked, Answer>(ask: (asked: Asked) => Promise<Answer>) =>
+    async (asked: Asked): Promise<Answer> => {
+      await pass();
+      const answer = await ask(asked);
+      await pass();
+      return answer;
+    };
+  return {
+    clock: backend.clock,
+    random: backend.random,
+    logger: backend.logger,
+    // As on plain etcd: native commands have no contention.
+    native: () => Promise.reject(nativeRequired('native commands')),
+    transact: late((request) => backend.transact(request)),
+    range: late((request) => backend.range(request)),
+    grantLease: late((ttlSeconds) => backend.grantLease(ttlSeconds)),
+    keepLease: late((id) => backend.keepLease(id)),
+    revokeLease: late((id) => backend.revokeLease(id)),
+    members: () => backend.members(),
+    watch: (range, receiver) => backend.watch(range, receiver),
+    onEnd: () => () => {},
+    close: () => backend.close(),
+  };
+}
+
+/** How many writes each process committed in five seconds, and its longest wait. */
+async function contend(work: (store: Store) => Promise<unknown>, latenciesMs: readonly number[]) {
+  const clock = new ManualClock(Date.UTC(2027, 0, 1));
+  const memory = new MemoryCluster(clock);
+  const stores = latenciesMs.map(
+    (latencyMs, at) =>
+      new Store(distant(new MemoryBackend(memory, at), latencyMs), { instance: `${at}` }),
+  );
+  const endMs = 5_000;
+  const figures = stores.map(() => ({ times: 0, longestMs: 0 }));
+  const repeat = async (store: Store, at: number): Promise<void> => {
+    const figure = figures[at]!;
+    while (clock.monotonicMs() < endMs) {
+      const beganMs = clock.monotonicMs();
+      await work(store);
+      figure.times++;
+      figure.longestMs = Math.max(figure.longestMs, clock.monotonicMs() - beganMs);
+    }
+  };
+  const all = Promise.all(stores.flatMap((store, at) => [repeat(store, at), repeat(store, at)]));
+  await clock.advance(2 * endMs);
+  await all;
+  const sum = stores[0]!.counter('hits').get();
+  await clock.advance(1_000);
+  const closing = Promise.all(stores.map((store) => store.close()));
+  await clock.advance(10_000);
+  await closing;
+  return { figures, sum: await sum };
+}
+
+describe('a contended key', () => {
+  it.each([
+    { where: 'in one site', latenciesMs: [1, 4, 5] },
+    { where: 'in three sites', latenciesMs: [1, 20, 60] },
+  ])('does not starve processes further from the leader, $where', async ({ latenciesMs }) => {
+    const { figures, sum } = await contend((store) => store.counter('hits').add(), latenciesMs);
+    expect(sum).toBe(figures.reduce((all, { times }) => all + times, 0));
+    for (const { times, longestMs } of figures) {
+      expect(times).toBeGreaterThan(10);
+      expect(longestMs).toBeLessThan(1_500);
+    }
+  });
+
+  it('lets every process take points of a rate limit', async () => {
+    const options = { points: 1_000_000, perMs: 60_000 };
+    const { figures } = await contend((store) => store.limit('ip', options), [1, 4, 5]);
+    for (const { times } of figures) expect(times).toBeGreaterThan(10);
+  });
+
+  it('adds no delay for a single process', async () => {
+    const { figures } = await contend((store) => store.counter('hits').add(), [5]);
+    expect(figures[0]?.longestMs).toBeLessThan(50);
+    expect(figures[0]?.times).toBeGreaterThan(900);
+  });
+});

@@ -1,0 +1,319 @@
+/** Keys, ranges, formats, transactions, watches and settings. */
+import * as v from 'valibot';
+import { describe, expect, it, vi } from 'vitest';
+import { TtlMap } from '../../../src/store/adapters/ttl-map.ts';
+import { bytes, type EntriesOptions, json, type Store, text } from '../../../src/store.ts';
+import { failing, numbers, rejects, rig } from '../support/rig.ts';
+import { all, modes } from '../support/virtual-cluster.ts';
+
+const keysOf = async (store: Store, options: EntriesOptions = {}) =>
+  (await all(store.entries(options))).map(({ key }) => key);
+const fill = (store: Store, keys: readonly unknown[], value = '') =>
+  store.transaction((txn) => {
+    for (const key of keys) txn.put(`${key}`, value);
+  });
+
+describe.each(modes)('%s', (mode) => {
+  it.each([
+    [{}, 'a ab b y z'],
+    [{ key: 'a' }, 'a'],
+    [{ prefix: 'a' }, 'a ab'],
+    [{ from: 'b' }, 'b y z'],
+    [{ to: 'b' }, 'a ab'],
+    [{ from: 'b', to: 'z' }, 'b y'],
+    [{ from: 'z' }, 'z'],
+  ])('lists and deletes the range %j', async (range, expected) => {
+    const { store } = rig(mode);
+    const keys = ['a', 'ab', 'b', 'y', 'z'];
+    await Promise.all([fill(store, keys), store.once('o', () => 1)]);
+    expect(await keysOf(store, range)).toEqual(expected.split(' '));
+    await store.deleteAll(range);
+    expect(await keysOf(store)).toEqual(keys.filter((key) => !expected.split(' ').includes(key)));
+    expect(await keysOf(store, { prefix: 'quorate/' })).toContain('quorate/once/o');
+  });
+
+  it('fences every kind of write', async () => {
+    const { store } = rig(mode);
+    const setting = await store.setting('s', text, { initial: '' });
+    const options = { holding: await store.lock('l', (held) => held) };
+    await store.put('k', '');
+    for (const call of [
+      () => store.delete('k', options),
+      () => store.deleteAll(options),
+      () => store.compareAndSet('k', { expected: '', value: 'x' }, options),
+      () => store.transaction(() => {}, options),
+      () => setting.set('x', options),
+    ])
+      expect(await rejects(call, 'lock-lost', options.holding.key)).toMatchObject({
+        maybeApplied: false,
+        details: { fencingToken: options.holding.fencingToken },
+      });
+  });
+
+  it('reads a snapshot and its own writes in a transaction, and reruns it on a conflict', async () => {
+    const { store, other, seen, sent } = rig(mode);
+    await fill(store, ['a', 'b'], 'old');
+    await store.transaction(async (txn) => {
+      await txn.get('a');
+      if (seen.length === 0) await fill(other, ['b'], 'new');
+      seen.push(await txn.get('b'));
+      txn.delete('a');
+      txn.put('c', 'mine');
+      expect([await txn.get('a'), await txn.get('c'), await txn.get('d')]).toEqual([
+        undefined,
+        'mine',
+        undefined,
+      ]);
+    });
+    expect([seen, await keysOf(store)]).toEqual([
+      ['old', 'new'],
+      ['b', 'c'],
+    ]);
+    const writes = sent('write');
+    expect(await store.transaction((txn) => txn.get('b'))).toBe('new');
+    expect(sent('write')).toBe(writes);
+  });
+
+  it('rounds lifetimes up to seconds, and shortens and clears them', async () => {
+    const t = rig(mode);
+    await t.store.put('a', '', { ttlMs: 90_000 });
+    await t.store.compareAndSet('a', { expected: '', value: 'x' }, { ttlMs: 1_001 });
+    await t.store.put('b', '', { ttlMs: 90_000 });
+    await t.store.delete('b');
+    await t.store.once('o', ({ writes }) => writes.in(t.store.keyspace('c', json())).put('', 1), {
+      keepMs: 5_000,
+    });
+    await t.pass(1_999);
+    expect(await keysOf(t.store)).toEqual(['a', 'c']);
+    await t.pass(1);
+    expect(await keysOf(t.store)).toEqual(['c']);
+    await t.pass(2_999);
+    expect(await t.store.once('o', () => 'again')).toBeUndefined();
+    await t.pass(15_000);
+    expect(await t.store.once('o', () => 'again')).toBe('again');
+    expect([await keysOf(t.store), t.records(), t.logged()]).toEqual([['c'], [], []]);
+  });
+
+  it('delays writes until a watch that began during an outage has started', async () => {
+    const t = rig(mode);
+    await t.store.put('before', '');
+    t.cluster.setConnected(t.store, false);
+    const changes = t.store.watch();
+    t.cluster.setConnected(t.store, true);
+    await t.within(100, t.store.put('k', ''));
+    expect(await t.within(0, changes.next())).toMatchObject({ done: false, value: { key: 'k' } });
+  });
+});
+
+it.each([
+  [{ a: 1, b: [2] }, { b: [2], a: 1, c: undefined }, true],
+  [{ a: 1 }, { a: 1, b: 2 }, false],
+  [{ a: 1, b: 1 }, { a: 1, b: 2 }, false],
+  [[], {}, false],
+  [null, {}, false],
+  [{}, null, false],
+  [1, 2, false],
+  [new Date(1), new Date(1), true],
+  [new Date(1), new Date(2), false],
+])('compares %j with %j', async (stored, expected, isSame) => {
+  const space = rig().store.keyspace<unknown>('', {
+    encode: () => new Uint8Array(),
+    decode: () => stored,
+  });
+  expect(await space.compareAndSet('k', { expected, value: 1 })).toBe(false);
+  await space.put('k', 0);
+  expect(await space.compareAndSet('k', { expected, value: 1 })).toBe(isSame);
+});
+
+it('repeats compareAndSet() after a rewrite with the same value, within one timeout', async () => {
+  const t = rig();
+  const createRevision = await t.store.put('k', 'a');
+  await t.pass(1_000);
+  t.inject(
+    'write',
+    (send) =>
+      t
+        .sleep(60)
+        .then(() => t.other.put('k', 'a'))
+        .then(send),
+    3,
+  );
+  const swap = () => t.store.compareAndSet('k', { expected: 'a', value: 'b' }, { timeoutMs: 100 });
+  await rejects(t.within(120, swap()), 'timeout');
+  expect(await t.within(60, swap())).toBe(true);
+  const revision = createRevision + 4;
+  expect(await t.store.entry('k')).toEqual({ key: 'k', value: 'b', createRevision, revision });
+  expect(await t.store.compareAndSet('k', { revision, value: 'c' })).toBe(true);
+});
+
+it('pages at one revision, with shorter pages when a response is too large', async () => {
+  const t = rig();
+  const keys = numbers(40).map((at) => `${at + 10}`);
+  await fill(t.store, keys, 'value');
+  expect(await keysOf(t.store, { reverse: true })).toEqual(keys.toReversed());
+  expect(t.sent('range')).toBe(2);
+  t.inject('range', failing('message-too-large'));
+  t.inject('range', failing('request-too-large'));
+  t.inject('range', (send) => send().finally(() => t.other.deleteAll()));
+  expect(await keysOf(t.store)).toEqual(keys);
+  expect(await keysOf(t.store, { revision: 2, limit: 33 })).toEqual(keys.slice(0, 33));
+  t.inject('range', failing('access-denied'));
+  await rejects(keysOf(t.store), 'access-denied');
+  t.inject('range', failing('message-too-large'), 3);
+  await rejects(keysOf(t.store), 'message-too-large');
+});
+
+it('lists long keys in short pages, and still deletes them atomically', async () => {
+  const t = rig();
+  const keys = numbers(50).map((at) => `${at + 10}`.padEnd(2 ** 18, 'k'));
+  for (const key of keys) await t.store.put(key, '');
+  expect((await keysOf(t.store)).length).toBe(50);
+  expect(t.sent('range')).toBe(3);
+  t.inject('range', failing('message-too-large'));
+  await t.store.deleteAll({ to: '9' });
+  expect(t.sent('delete-range')).toBe(1);
+  expect(await keysOf(t.store)).toEqual([]);
+});
+
+it('reports a partial deleteAll() as applied, and keeps changes for a slow watcher', async () => {
+  const t = rig();
+  const changes = t.store.watch();
+  await fill(t.store, numbers(1_001));
+  t.inject('delete-range', (send) => send());
+  t.inject('delete-range', failing('access-denied'));
+  expect(await rejects(t.store.deleteAll(), 'access-denied')).toMatchObject({ maybeApplied: true });
+  expect(await keysOf(t.store)).toEqual(['999']);
+  for (const _ of numbers(1_001)) await changes.next();
+  expect(await t.within(100, changes.next())).toEqual({
+    done: false,
+    value: { type: 'delete', key: '0', revision: 3 },
+  });
+  expect(await changes.return!()).toEqual({ done: true });
+  expect(await changes.next()).toEqual({ done: true });
+});
+
+it('resumes a watch after an outage, and ends it on errors that no retry fixes', async () => {
+  const t = rig();
+  const changes = t.store.keyspace('', json()).watch();
+  await t.other.put('a', '1');
+  await t.pass(0);
+  t.cluster.setConnected(t.store, false);
+  await t.other.once('hidden', ({ writes }) => writes.put('b', '\uFEFF2'));
+  const revision = await t.other.put('c', '{');
+  await t.pass(100);
+  expect(t.logged()).toHaveLength(1);
+  t.inject('range', failing('peer-failed'));
+  await rejects(t.store.watch().next(), 'peer-failed');
+  t.cluster.setConnected(t.store, true);
+  await t.pass(1_000);
+  for (const value of [1, 2]) expect((await changes.next()).value).toMatchObject({ value });
+  for (const call of [() => changes.next(), () => t.store.keyspace('', json()).get('c')])
+    expect((await rejects(call, 'invalid-input', '"c"')).details).toEqual({ key: 'c', revision });
+  expect(await changes.next()).toEqual({ done: true });
+  await t.store.put('d', '');
+  t.cluster.memory.apply({ type: 'compact', revision });
+  await rejects(t.within(100, t.store.watch({ after: 0 }).next()), 'compacted');
+  await rejects(t.store.watch({ signal: AbortSignal.abort() }).next(), 'aborted');
+});
+
+it('validates with asynchronous schemas, and keeps binary keys and values', async () => {
+  const { store } = rig();
+  const space = store.keyspace('é/', v.unionAsync([v.number(), v.date()]));
+  await space.put('a😀a', 1);
+  await space.transaction((txn) => txn.put('b', 2));
+  await rejects(space.put('k', new Date()), 'unsupported-value');
+  await rejects(
+    space.transaction((txn) => txn.put('k', '' as never)),
+    'invalid-input',
+  );
+  expect(await all(space.entries())).toMatchObject([{ key: 'a😀a', value: 1 }, { value: 2 }]);
+  const binary = Uint8Array.of(255, 0);
+  await store.keyspace('', bytes).put(binary, binary);
+  expect(await store.keyspace(binary, bytes).get('')).toEqual(binary);
+  await rejects(store.get(binary), 'invalid-input');
+});
+
+it('throws at the write that exceeds the request size, and counts a rewritten key once', async () => {
+  const { store } = rig();
+  await store.get('connect');
+  const half = new Uint8Array(3 * 2 ** 20);
+  await store.keyspace('', bytes).transaction(async (txn) => {
+    for (const _ of [1, 2]) txn.put('a', half);
+    await rejects(() => txn.put('b', half), 'request-too-large');
+    await rejects(() => txn.push(store.queue('q', bytes), half), 'request-too-large');
+    txn.delete('a');
+    txn.put('b', half);
+    txn.delete('b');
+  });
+});
+
+it('keeps a setting through invalid values, failing listeners and compaction', async () => {
+  const t = rig();
+  const key = 'quorate/setting/s';
+  const writer = await t.other.setting('s', json(), { initial: undefined as never });
+  const setting = await t.store.setting('s', v.number(), { initial: 'bad' as never });
+  const stop = setting.onChange(() => JSON.parse('{'));
+  setting.onChange((value) => t.seen.push(value));
+  await setting.set(1);
+  stop();
+  await writer.set('invalid');
+  await t.pass(0);
+  expect(t.logged()).toMatchObject([
+    { key },
+    { err: { name: 'SyntaxError' } },
+    { key, code: 'invalid-input' },
+  ]);
+  const remove = () =>
+    t.cluster.memory.apply({
+      type: 'delete-range',
+      key: Buffer.from(key),
+      rangeEnd: new Uint8Array(),
+      prevKv: false,
+    });
+  for (const change of [() => writer.set(2), () => {}, remove, () => {}]) {
+    t.cluster.setConnected(t.store, false);
+    await change();
+    await t.other.put('k', '');
+    t.cluster.memory.apply({ type: 'compact', revision: await t.other.put('k', '') });
+    t.cluster.setConnected(t.store, true);
+    await t.pass(2_000);
+  }
+  await writer.set(3);
+  remove();
+  await t.pass(0);
+  setting.close();
+  await t.within(100, writer.set(4));
+  expect([t.seen, setting.value]).toEqual([[1, 2, 'bad', 3, 'bad'], 'bad']);
+});
+
+it("expires the adapters' values exactly, and skips small extensions", async () => {
+  const t = rig();
+  const map = new TtlMap<number>(t.store, 'm/', {});
+  const change = vi.fn((value: number) => value + 1);
+  await Promise.all([map.put('a', 0, 1_500), map.put('b', 0), map.put('c', 0), map.put('d', 0)]);
+  await Promise.all([map.put('c', 0, 0), map.touch('d', 0, change), map.touch('none', 1, change)]);
+  for (const ttlMs of [1_400, 1_550]) await map.touch('a', ttlMs, change);
+  expect(change).not.toHaveBeenCalled();
+  for (const ttlMs of [5_000, 100]) {
+    t.inject('write', (send) => new TtlMap(t.other, 'm/', {}).put('a', ttlMs, 1_500).then(send));
+    await map.touch('a', ttlMs, change);
+    t.seen.push(await map.get('a'));
+  }
+  await map.touch('a', 200, change);
+  expect([...t.seen, ...(await all(map.entries('a')))]).toEqual([5_000, 101, ['a', 102]]);
+  await t.pass(200);
+  await map.touch('a', 1_000, change);
+  expect(await all(map.entries())).toEqual([['b', 0]]);
+  await map.clear('c');
+  expect([await map.delete('a'), await map.delete('b'), await map.delete('b')]).toEqual([
+    false,
+    true,
+    false,
+  ]);
+  await Promise.all([map.put('e', 0, 1), map.put('f', 0), map.put('g', 0)]);
+  await map.touch('f', 1, change);
+  await t.pass(1_000);
+  expect(await keysOf(t.store)).toEqual(['m/g']);
+  await map.clear();
+  expect(await keysOf(t.store)).toEqual([]);
+});

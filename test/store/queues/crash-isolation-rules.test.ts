@@ -1,0 +1,160 @@
+/** Which claim gets a crash suspect, which gets regular items, and which is held back. */
+import { describe, expect, it } from 'vitest';
+import { configureQueue } from '../../../src/primitives/queue/manage.ts';
+import type { QueueSettings } from '../../../src/primitives/queue/queue-state.ts';
+import { completeItem, whenReady, whenRegularReady } from '../../../src/primitives/queue/work.ts';
+import { numbers } from '../support/rig.ts';
+import { dayMs, policy, RuleRig } from '../support/rule-rig.ts';
+
+const queue = 'q';
+const patient = { ...policy, visibilityMs: 1_000 * dayMs };
+
+/** Has the suspects `s0` to `s3`, and regular items `r0` onwards. */
+function crashed(regular = 20, settings: QueueSettings = {}) {
+  const t = new RuleRig();
+  for (const at of numbers(4)) t.push(`s${at}`);
+  t.claim({ max: 4 });
+  t.crash();
+  for (const at of numbers(regular)) t.push(`r${at}`);
+  t.run(configureQueue, { queue, settings });
+  const claims = new Map<string, { id: string; token: number }>();
+  /** Returns the id that a worker gets, `wait` if it is held back, or `none`. */
+  const turn = (lease: string, isIdle: boolean): string => {
+    const isolation = isIdle ? 1 : 0;
+    const { grants, heldBack } = t.claim({ lease, isolation, takesTurns: true, policy: patient });
+    for (const { id, token } of grants) claims.set(id, { id, token });
+    return grants[0]?.id ?? (heldBack ? 'wait' : 'none');
+  };
+  return Object.assign(t, {
+    idle: (lease: string) => turn(lease, true),
+    busy: (lease: string) => turn(lease, false),
+    finish: (id: string) => t.run(completeItem, { queue, claim: claims.get(id)! }),
+  });
+}
+
+describe('a worker that takes turns', () => {
+  it('prefers regular items for as long as its suspect took', () => {
+    const t = crashed();
+    expect(t.idle('a')).toBe('s0');
+    t.pass(5_000);
+    t.finish('s0');
+    expect(t.idle('a')).toBe('r0');
+    t.pass(4_999);
+    expect([t.idle('a'), t.busy('a')]).toEqual(['r1', 'r2']);
+    t.pass(1);
+    expect([t.busy('a'), t.idle('a')]).toEqual(['wait', 's1']);
+  });
+
+  it('does not rest if only suspects wait, and leaves no record after the last', () => {
+    const t = crashed(0);
+    for (const at of numbers(4)) {
+      expect(t.idle('a')).toBe(`s${at}`);
+      expect(t.records('#turns/')).toHaveLength(at < 3 ? 1 : 0);
+      t.pass(1_000);
+      t.finish(`s${at}`);
+    }
+  });
+
+  it('gives up a drain after 30 s, rests as long, and drains twice as long next time', () => {
+    const t = crashed();
+    const turns = [t.busy('a'), t.busy('b'), t.busy('b')];
+    for (const ms of [...Array(3).fill(9_999), 2, 1, 29_999, 1, 59_999, 1]) {
+      t.pass(ms);
+      turns.push(t.busy('a'));
+    }
+    expect(turns.join(' ')).toBe('wait r0 r1 wait wait wait wait r2 r3 wait wait r4');
+  });
+
+  it('leaves suspects to half of the workers', () => {
+    const t = crashed();
+    expect([...'abc'].map(t.idle)).toEqual(['s0', 'r0', 'r1']);
+    expect([t.idle('d'), t.idle('b'), t.busy('c')]).toEqual(['s1', 'r2', 'r3']);
+    t.finish('s0');
+    expect([t.busy('c'), t.busy('b')]).toEqual(['wait', 'r4']);
+  });
+
+  it.each([
+    [9_999, 's1'],
+    [10_000, 'none'],
+  ])('counts a worker that has been idle for %i ms, or not: %s', (idleMs, expected) => {
+    const t = crashed(0);
+    expect([...'abc'].map(t.idle)).toEqual(['s0', 'none', 'none']);
+    t.pass(idleMs);
+    expect(t.idle('d')).toBe(expected);
+  });
+
+  it('takes over the drain of one that has been silent for 3 s', () => {
+    const t = crashed();
+    const turns = [t.busy('a')];
+    for (const ms of [2_999, 1]) {
+      t.pass(ms);
+      turns.push(t.busy('b'));
+    }
+    expect([...turns, t.busy('a'), t.busy('c')]).toEqual(['wait', 'r0', 'wait', 'r1', 'r2']);
+  });
+
+  it('saves the next start under a limit for the one that has drained', () => {
+    const t = crashed(20, { concurrency: 1 });
+    expect([t.busy('a'), t.busy('b'), t.idle('a'), t.busy('b')]).toEqual([
+      'wait',
+      'r0',
+      'wait',
+      'none',
+    ]);
+    t.finish('r0');
+    expect([t.busy('b'), t.idle('a')]).toEqual(['wait', 's0']);
+  });
+
+  it('gets several regular items while it rests, and learns that suspects wait', () => {
+    const t = crashed();
+    t.idle('a');
+    const claimed = t.claim({ lease: 'b', max: 3, isolation: 1, takesTurns: true });
+    expect(claimed).toMatchObject({ grants: { length: 3 }, suspects: 1, isolation: 0 });
+  });
+
+  it('dead-letters suspects without attempts whoever has the turn, unless the queue is paused', () => {
+    const t = crashed(1, { paused: true });
+    const claim = () =>
+      t.claim({ max: 9, isolation: 0, takesTurns: true, policy: { ...policy, attempts: 1 } });
+    expect(claim()).toEqual({ grants: [], failed: [], isolation: 0, drained: true, cancelled: 0 });
+    t.run(configureQueue, { queue, settings: { paused: false } });
+    expect(claim()).toMatchObject({ grants: [{ id: 'r0' }], failed: { length: 4 } });
+  });
+});
+
+it('gives a suspect first, and alone, to a worker that does not take turns', () => {
+  const t = crashed(1);
+  expect(t.claim({ isolation: 0 })).toMatchObject({ grants: [], isolation: 1, drained: false });
+  expect(t.claim({ max: 9 })).toMatchObject({ grants: [{ id: 's0' }], isolation: 1 });
+});
+
+it('stops a claim before an item that must run alone, in a log of release 0.3', () => {
+  const t = new RuleRig('queue-controls');
+  t.push('suspect');
+  t.claim();
+  t.crash();
+  t.push('urgent', { priority: -1 });
+  expect(t.claim({ max: 9 })).toMatchObject({ grants: [{ id: 'urgent' }], isolation: 0 });
+});
+
+it('wakes only idle workers for a suspect', () => {
+  const t = crashed(0);
+  expect([t.run(whenReady, queue), t.run(whenRegularReady, queue)]).toEqual([true, null]);
+  t.push('r');
+  expect(t.run(whenRegularReady, queue)).toBe(true);
+});
+
+it("starts suspects by priority, and within their group's limit", () => {
+  const t = new RuleRig();
+  t.push('low', { group: 'g', priority: 1 });
+  t.claim();
+  t.push('high', { group: 'g', priority: -1 });
+  t.claim();
+  t.crash();
+  t.push('regular', { group: 'g' });
+  const next = (groupConcurrency: number) => {
+    t.run(configureQueue, { queue, settings: { groupConcurrency } });
+    return t.claim().grants[0]?.id;
+  };
+  expect([1, 1, 2, 2, 3].map(next)).toEqual(['high', undefined, 'low', undefined, 'regular']);
+});

@@ -1,0 +1,113 @@
+/** TTLs, messages and events in a handler's `writes`, and the `strict` option. */
+import { expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
+import { KeyvStorage } from '../../../src/keyv.ts';
+import { connectStore, json, memoryStore, openStore, type Store } from '../../../src/store.ts';
+import { numbers, rejects, rig } from '../support/rig.ts';
+
+it('publishes and sends only for the attempt that completes', async () => {
+  const store = memoryStore();
+  const [jobs, waiters, news] = [
+    store.queue('jobs'),
+    store.workflow('waiters'),
+    store.topic('news'),
+  ];
+  void waiters.work(async (_, run) => [await run.waitFor('done'), await run.waitFor('done')]);
+  const id = await waiters.push(null);
+  void jobs.work(async (_, run) => {
+    await run.step('first', ({ writes }) => writes.send(waiters, id, 'done', 'step'));
+    for (const _ of numbers(2))
+      run.writes.send(waiters, id, 'done', run.attempt, { idempotencyKey: 'k' });
+    run.writes.send(waiters, 'unknown', 'done');
+    run.writes.publish(news, run.attempt);
+    run.writes.put('code', 'secret', { ttlMs: 60_000 });
+    if (run.attempt === 1) throw new Error('again');
+  });
+  await jobs.push(null);
+  await store.advance(10_000);
+  expect(await waiters.result(id)).toEqual(['step', 2]);
+  expect((await news.subscribe({ after: 0 }).next()).value).toEqual({ offset: 1, value: 2 });
+  expect(await store.get('code')).toBe('secret');
+  await store.advance(60_000);
+  expect(await store.get('code')).toBeUndefined();
+  await store.close();
+});
+
+it("gives a TTL to the handler's key and not to the record of once()", async () => {
+  const store = memoryStore();
+  const work = vi.fn(({ writes }) => writes.put('code', '1', { ttlMs: 1_000 }));
+  await store.once('seed', work);
+  await store.advance(5_000);
+  await store.once('seed', work);
+  expect([work.mock.calls.length, await store.get('code')]).toEqual([1, undefined]);
+});
+
+it('writes nothing if the events together exceed the limit of their item', async () => {
+  const store = memoryStore();
+  const queue = store.queue('q');
+  const sending = store.transaction((txn) => {
+    txn.put('key', 'value');
+    txn.push(queue, 1, { id: 'a' });
+    for (const value of numbers(1_001)) txn.send(queue, 'a', 'event', value);
+  });
+  await rejects(sending, 'step-limit');
+  expect([await store.get('key'), await queue.get('a')]).toEqual([undefined, undefined]);
+});
+
+it('writes without the TTL while a member is too old for it', async () => {
+  const t = rig();
+  t.cluster.memory.features = new Set(['store-commands']);
+  const warn = vi.spyOn(t.store.core.logger, 'warn');
+  onTestFinished(() => warn.mockRestore());
+  await t.store.transaction((txn) => txn.put('key', 'value', { ttlMs: 1_000 }));
+  expect(await t.store.get('key')).toBe('value');
+  expect(JSON.stringify(warn.mock.calls)).toContain('ttlMs');
+});
+
+const unknown = { colour: 'red' } as never;
+
+it.each<[string, (store: Store) => unknown]>([
+  ['put', (store) => store.put('k', 'v', unknown)],
+  ['lock', (store) => store.lock('l', () => {}, unknown)],
+  ['counter', (store) => store.counter('c').add(1, unknown)],
+  ['topic', (store) => store.topic('t', undefined, unknown)],
+  ['queue', (store) => store.queue('q', undefined, unknown)],
+  ['a queue limit', (store) => store.queue('q', undefined, { concurrency: 'many' as never })],
+  ['a push', (store) => store.queue('q').push(1, { priority: 0.5 })],
+  ['a TTL in writes', (store) => store.transaction((txn) => txn.put('k', 'v', { ttlMs: -1 }))],
+  ['an adapter', (store) => new KeyvStorage(store, unknown)],
+])('a wrong option of %s is an error only with strict', async (_, call) => {
+  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warned.mockRestore());
+  const strict = memoryStore({ strict: true });
+  await rejects(() => call(strict), 'invalid-config');
+  await rejects(() => call(strict.another()), 'invalid-config');
+  await call(memoryStore());
+});
+
+it('with strict, rejects unknown options of the store, and still converts values', async () => {
+  const options = { strict: true, colour: 'red' };
+  await rejects(() => memoryStore(options), 'invalid-config', 'colour');
+  await rejects(
+    () => connectStore({ ...options, endpoints: '127.0.0.1:1' }),
+    'invalid-config',
+    'colour',
+  );
+  await rejects(openStore({ ...options, name: 'a', dataDir: '' }), 'invalid-config', 'colour');
+  expect(
+    await memoryStore({ strict: true })
+      .queue('q')
+      .push(1, { id: 42n as never }),
+  ).toBe('42');
+});
+
+it('types JSON results exactly where asked, and as before elsewhere', async () => {
+  const work = () => ({ at: new Date(0) });
+  const exact = await memoryStore({ strict: true }).once('a', work);
+  expectTypeOf(exact).toEqualTypeOf<{ at: string }>();
+  expectTypeOf(await memoryStore().once('a', work)).toEqualTypeOf<{ at: Date }>();
+  const dates = memoryStore().keyspace('', json<{ at: Date }>({ strict: true }));
+  await dates.put('k', work());
+  const read = await dates.get('k');
+  expectTypeOf(read).toEqualTypeOf<{ at: string } | undefined>();
+  expect([exact, read]).toEqual(Array(2).fill({ at: '1970-01-01T00:00:00.000Z' }));
+});

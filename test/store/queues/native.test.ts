@@ -1,0 +1,384 @@
+/** Native queues: limits, inspection, retention, cancellation and failed commands. */
+import { expect, it } from 'vitest';
+import { whenFinished } from '../../../src/primitives/queue/inspect.ts';
+import { json, PermanentError } from '../../../src/store.ts';
+import {
+  fail,
+  failing,
+  forever,
+  items,
+  numbers,
+  rejects,
+  rig,
+  whenAborted,
+} from '../support/rig.ts';
+import { all } from '../support/virtual-cluster.ts';
+
+it('keeps push order while the options of the queue are being stored', async () => {
+  const t = rig('native', { concurrency: 1 });
+  t.inject('queue-configure', (send) => t.sleep(10).then(send), 2);
+  for (const value of numbers(4)) {
+    void t.queue.push(value);
+    await t.pass(6);
+  }
+  expect(await all(t.queue.list('waiting'))).toMatchObject(items(4));
+  expect(t.sent('queue-configure')).toBe(2);
+});
+
+it('reports a push as not applied if storing the options failed, which a worker retries', async () => {
+  const t = rig('native', { concurrency: 1 });
+  t.inject('queue-configure', failing('outcome-unknown', true), 3);
+  expect(await rejects(t.queue.push(1), 'outcome-unknown')).toMatchObject({ maybeApplied: false });
+  await rejects(t.queue.pushMany(items(1)), 'outcome-unknown');
+  await t.remote.pushMany(items(2));
+  void t.queue.work(forever, { concurrency: 2 });
+  await t.pass(100);
+  expect(await t.queue.counts()).toMatchObject({ running: 1 });
+  expect(t.logged()).toMatchObject([{ queue: 'q' }]);
+});
+
+it.each(['running', 'retrying'])(
+  'applies a raised groupConcurrency to a %s group',
+  async (state) => {
+    const t = rig('native', { groupConcurrency: 1 });
+    await t.queue.pushMany([
+      { value: 'later', group: 'g', delayMs: 500 },
+      ...items(2),
+      ...['a', 'b'].map((value) => ({ value, group: 'g' })),
+    ]);
+    void t.queue.work((value) => t.seen.push(value) && (state === 'running' ? forever() : fail()), {
+      concurrency: 9,
+    });
+    await t.pass(1);
+    expect(t.seen.toSorted()).toEqual([0, 1, 'a']);
+    await t.other.queue('q', json(), { groupConcurrency: Number.POSITIVE_INFINITY }).pushMany([]);
+    await t.pass(1);
+    expect(t.seen.slice(3)).toEqual(['b']);
+  },
+);
+
+it('orders groups by their most urgent item', async () => {
+  const t = rig();
+  const priorities = [2 ** 31 - 1, 3, -(2 ** 31 - 1), 0, -2];
+  await t.queue.pushMany(
+    priorities.map((priority, at) => ({ value: priority, priority, group: `${at % 2}` })),
+  );
+  void t.queue.work((value) => t.seen.push(value));
+  await t.pass(0);
+  expect(t.seen).toEqual(priorities.toSorted((a, b) => a - b));
+});
+
+it('slides the window of a rate limit', async () => {
+  const t = rig('native', { rateLimit: { points: 3, perMs: 1_000 } });
+  await t.queue.pushMany(
+    [0, 10, 600, 700, 700, 700, 700].map((delayMs) => ({ value: 0, delayMs })),
+  );
+  void t.queue.work(() => t.seen.push(t.now()));
+  await t.pass(3_000);
+  expect(t.seen).toEqual([0, 10, 600, 1_010, 1_010, 1_600, 2_010]);
+});
+
+it('spreads retries by jitter, below the cap of an hour', async () => {
+  const t = rig('native', { retryMs: 9_000_000, jitter: 0.25 });
+  await t.queue.pushMany(items(20));
+  void t.queue.work(fail, { concurrency: 20 });
+  await t.pass(0);
+  const minutes = (await all(t.queue.list('delayed'))).map(
+    ({ dueAt }) => (+dueAt! - +t.store.now()) / 60_000,
+  );
+  expect(new Set(minutes).size).toBe(20);
+  expect(minutes.filter((each) => each < 45 || each > 60)).toEqual([]);
+});
+
+it('describes an item in each state, and ignores its id until it is gone', async () => {
+  const t = rig('native', { attempts: 2, retryMs: 100, keepCompleted: { ageMs: 1_000 } });
+  const startMs = t.store.now().getTime();
+  const at = (ms: number) => new Date(startMs + ms);
+  const given = { id: 'é/%41', priority: 2, group: 'ü/' };
+  const after = async (durationMs: number, expected: object) => {
+    await t.pass(durationMs);
+    expect(await t.queue.push('twin', { id: given.id })).toBe(given.id);
+    expect(await t.remote.get(given.id)).toEqual({
+      ...given,
+      value: 1,
+      steps: [],
+      pushedAt: at(0),
+      ...expected,
+    });
+  };
+  await t.queue.push(1, { ...given, delayMs: 10 });
+  void t.queue.work(async (_, run) => {
+    await run.progress(0);
+    await run.progress();
+    await t.sleep(10);
+    return t.now() < 135 ? fail() : run.id;
+  });
+  const started = { by: 'i1', progress: 0, attempts: 1, startedAt: at(10) };
+  const failed = { ...started, error: 'bad', stack: expect.stringContaining('Error: bad') };
+  await after(0, { state: 'delayed', attempts: 0, dueAt: at(10) });
+  await after(10, { ...started, state: 'running' });
+  await after(10, { ...failed, state: 'delayed', dueAt: at(120) });
+  await after(110, {
+    ...failed,
+    state: 'failed',
+    attempts: 2,
+    startedAt: at(120),
+    finishedAt: at(130),
+  });
+  expect((await rejects(t.queue.result(given.id), 'item-failed', given.id)).details).toEqual({
+    id: given.id,
+    error: 'bad',
+  });
+  await t.queue.retry(given.id);
+  await after(1_009, {
+    ...started,
+    state: 'completed',
+    result: given.id,
+    startedAt: at(130),
+    finishedAt: at(140),
+  });
+  expect(await t.queue.cancel(given.id)).toBe(false);
+  await t.pass(1);
+  expect(await t.queue.get(given.id)).toBeUndefined();
+  expect(await t.store.queues()).toMatchObject([
+    { totals: { completed: 1, failed: 1, cancelled: 0 } },
+  ]);
+});
+
+it('lists, awaits and purges more items than fit in one request', async () => {
+  const t = rig();
+  const ids = await t.queue.pushMany(items(520));
+  const listed = async (options: object) =>
+    (await all(t.queue.list('waiting', options))).map(({ id }) => id);
+  expect(await listed({ limit: 101 })).toEqual(ids.slice(0, 101));
+  expect(await listed({ reverse: true })).toEqual(ids.toReversed());
+  const results = Promise.all(ids.slice(260).map((id) => t.remote.result(id)));
+  void t.queue.work((value) => value, { concurrency: 300 });
+  expect(await results).toEqual(numbers(520).slice(260));
+  expect(t.sent('claim')).toBeLessThan(7);
+  await t.other.queue('q', json(), { keepCompleted: { count: 0 } }).pushMany([]);
+  expect(await t.queue.counts()).toMatchObject({ completed: 20 });
+  await t.pass(1);
+  expect(t.records()).toEqual(['#queue/q', '#queues']);
+});
+
+it('bounds claims, pages and results by size', async () => {
+  const t = rig();
+  const value = 'x'.repeat(256 * 1024 - 2);
+  const ids = await t.queue.pushMany(numbers(7).map(() => ({ value })));
+  expect((await all(t.queue.list('waiting'))).length).toBe(7);
+  const results = Promise.all(ids.map((id) => t.remote.result<string>(id)));
+  t.inject(
+    'claim',
+    async (send) => send().finally(async () => t.seen.push((await t.remote.counts()).running)),
+    4,
+  );
+  void t.queue.work((given) => t.sleep(1).then(() => given), { concurrency: 7 });
+  expect((await t.within(1, results)).map(({ length }) => length)).toEqual(
+    Array(7).fill(value.length),
+  );
+  expect([t.sent('items'), t.seen]).toEqual([2, [2, 4, 6, 7]]);
+});
+
+it('retains by bytes of payloads, steps and results, and drops payloads in a full store', async () => {
+  const t = rig('native', { keepCompleted: { bytes: 8 } });
+  await t.queue.pushMany([...items(3), { value: 3, delayMs: 5 }, { value: 4, delayMs: 5 }]);
+  void t.queue.work((value, run) =>
+    value === 4 ? Promise.reject(new PermanentError()) : run.step('s', () => value),
+  );
+  await t.pass(0);
+  expect(await all(t.queue.list('completed'))).toMatchObject([{ value: 1 }, { value: 2 }]);
+  t.cluster.setFull(true);
+  await t.pass(5);
+  expect(await all(t.queue.list('completed'))).toMatchObject([
+    { value: 2 },
+    { value: undefined, result: 3 },
+  ]);
+  expect(await all(t.queue.failed())).toMatchObject([{ value: 4 }]);
+});
+
+it('cancels items in every unfinished state, and leaves no record after a day', async () => {
+  const t = rig();
+  const ids = ['sleeping', 'delayed', 'running', 'waiting'];
+  await t.queue.pushMany(ids.map((id) => ({ value: 0, id, group: id })));
+  void t.queue.work((_, run) =>
+    run.id === 'sleeping' ? run.sleep('s', 9) : run.id === 'delayed' ? run.postpone(0) : forever(),
+  );
+  await t.pass(0);
+  for (const id of ids) {
+    expect(await t.remote.get(id)).toMatchObject({ state: id });
+    const result = rejects(t.remote.result(id), 'item-cancelled', id);
+    await t.pass(0);
+    await t.remote.cancel(id);
+    await t.within(0, result);
+  }
+  await t.within(0, t.store.close());
+  await t.other.queue('kept').pushMany([{ value: 0, id: 'a' }, { value: 0 }]);
+  await t.other.queue('kept').cancel('a');
+  await t.pass(86_400_000);
+  expect(await t.remote.counts()).toMatchObject({ cancelled: 4 });
+  await t.pass(1);
+  expect(await t.other.queues()).toMatchObject([
+    { name: 'kept', counts: { waiting: 1, cancelled: 0 } },
+  ]);
+  expect([t.records().filter((key) => !key.includes('kept')), t.logged()]).toEqual([
+    ['#queues'],
+    [],
+  ]);
+});
+
+it('signals only the cancelled item, each time', async () => {
+  const t = rig('native', { keepCompleted: { count: 0 } });
+  void t.queue.work(
+    (value, { signal }) => whenAborted(signal).catch(({ code }) => t.seen.push([value, code])),
+    { concurrency: 2 },
+  );
+  for (const _ of [1, 2]) {
+    for (const [value, id] of (await t.remote.pushMany(items(2))).entries()) {
+      await t.pass(1);
+      await t.remote.cancel(id);
+      await t.pass(0);
+      expect(t.seen.splice(0)).toEqual([[value, 'item-cancelled']]);
+    }
+  }
+  expect(t.sent('queue-finished')).toBe(4);
+});
+
+it.each([
+  ['progress', 'item-cancelled'],
+  ['step', 'item-cancelled'],
+  ['progress', 'lock-lost'],
+  ['step', 'lock-lost'],
+])('fires the signal when %s() finds the claim ended: %s', async (call, code) => {
+  const t = rig();
+  const id = await t.queue.push(1);
+  t.inject('queue-finished', forever);
+  void t.queue.work(async (_, run) => {
+    t.seen.push(whenAborted(run.signal).catch((reason) => reason));
+    await (code === 'lock-lost' ? t.cluster.revokeLeases() : t.remote.cancel(id));
+    await (call === 'step' ? run.step('s', () => {}) : run.progress());
+  });
+  await t.pass(0);
+  expect(await t.within(0, t.seen[0] as Promise<unknown>)).toMatchObject({
+    code,
+    message: expect.stringContaining(id),
+  });
+  expect(t.logged().filter((fields) => 'id' in fields)).toEqual(
+    code === 'lock-lost' ? [{ queue: 'q', id, attempt: 1 }] : [],
+  );
+});
+
+it('completes an item whose result cannot be kept, and fails one whose writes are rejected', async () => {
+  const t = rig('native', { attempts: 1 });
+  const results = ['fits alone', undefined, 1n, 'x'.repeat(256 * 1024), undefined];
+  const ids = await t.queue.pushMany(items(5));
+  void t.queue.work(async (at, { writes }) => {
+    await t.sleep(1);
+    // The batch is rejected, and then the completion alone.
+    if (at === 0) t.inject('complete', failing('request-too-large'), 2);
+    if (at === 1) t.inject('complete', failing('access-denied'));
+    writes.put(`${at}`, '');
+    return results[at as number];
+  });
+  await t.pass(500);
+  for (const at of [0, 2, 3]) await rejects(t.queue.result(ids[at]!), 'answer-not-kept');
+  await rejects(t.queue.result(ids[1]!), 'item-failed', 'access-denied');
+  expect(await t.queue.result(ids[4]!)).toBeUndefined();
+  expect((await all(t.store.entries())).map(({ key }) => key)).toEqual(['0', '2', '3', '4']);
+});
+
+it.each([
+  'claim',
+  'fail',
+  'release',
+  'suspend',
+  'complete',
+  'queue-ready',
+  'queue-finished',
+  'progress',
+])('logs and survives a denied %s', async (name) => {
+  const t = rig('native', { retryMs: 0 });
+  const id = await t.queue.push(1);
+  t.inject(name, failing('access-denied'));
+  void t.queue.work(async (_, run) => {
+    void run.progress();
+    await t.sleep(1);
+    if (t.seen.push(0) === 1) await fail();
+    await (t.seen.length === 2 ? run.postpone(1) : run.sleep('s', 1));
+  });
+  await t.within(500, t.remote.result(id));
+  expect(t.logged()).toContainEqual(
+    expect.objectContaining({
+      queue: 'q',
+      err: expect.objectContaining({ code: 'access-denied' }),
+    }),
+  );
+  expect(await t.queue.get(id)).toMatchObject({ attempts: 2 });
+});
+
+it('starts no handler for a claim that is answered after its timeout, or after close()', async () => {
+  const t = rig('native', { visibilityMs: 100, retryMs: 0 });
+  const id = await t.queue.push(1);
+  t.inject('claim', (send) =>
+    send()
+      .then(() => t.sleep(150))
+      .then(send),
+  );
+  t.inject('claim', (send) => send().finally(() => void t.store.close()));
+  await t.within(
+    200,
+    t.queue.work(() => t.seen.push('ran')),
+  );
+  expect([t.seen, t.logged()]).toEqual([[], []]);
+  expect(await t.remote.get(id)).toMatchObject({
+    state: 'waiting',
+    attempts: 1,
+    error: expect.stringContaining('100 ms'),
+  });
+});
+
+it('wakes one idle worker for an item, and the next if that one stalls', async () => {
+  const t = rig();
+  for (const queue of [t.queue, t.remote]) {
+    void queue.work(() => t.seen.push(t.now()));
+    await t.pass(0);
+  }
+  t.inject('claim', forever);
+  await t.remote.push(1);
+  await t.pass(100);
+  expect(t.seen).toEqual([50]);
+});
+
+it('shares one poll between result() calls, which end separately', async () => {
+  const t = rig();
+  const id = await t.queue.push(1);
+  t.inject('outcomes', failing('access-denied'));
+  await rejects(t.queue.result(id), 'access-denied');
+  t.inject('outcomes', failing('peer-failed'));
+  const patient = t.queue.result(id);
+  await rejects(t.within(100, t.queue.result(id, { timeoutMs: 100 })), 'timeout', id, '100');
+  await rejects(t.queue.result('unknown'), 'item-not-found', 'unknown');
+  await t.pass(20_000);
+  expect([t.sent('queue-finished'), t.logged()]).toMatchObject([1, [{ queue: 'q' }]]);
+  void t.remote.work(() => 7);
+  expect(await t.within(0, patient)).toBe(7);
+});
+
+it('checks the arguments of progress() and postpone()', async () => {
+  const t = rig('native', { attempts: 1 });
+  void t.queue.work(async (_, run) => {
+    await run.progress('x'.repeat(16_382));
+    await rejects(() => run.progress('x'.repeat(16_383)), 'request-too-large', '16384');
+    for (const ms of [undefined as never, -1, 1e15])
+      await rejects(() => run.postpone(ms), 'invalid-config', 'delayMs');
+  });
+  await t.queue.result(await t.queue.push(1));
+});
+
+it('wakes the polls of an unused queue when its totals restart', async () => {
+  const t = rig();
+  const { executor, client } = t.store.core;
+  await t.within(1_000, t.queue.cancel(await t.queue.push(1)));
+  const poll = executor.poll(whenFinished, { queue: 'q', known: 1 }, client.closed);
+  expect(await t.within(86_399_001, poll)).toMatchObject({ value: 0 });
+});

@@ -1,0 +1,218 @@
+/** Each option of queues, items, workers and steps: what is converted, and what is said about the rest. */
+import { describe, expect, it } from 'vitest';
+import { json, type Store, type WorkflowRun } from '../../../src/store.ts';
+import { captureWarnings } from '../../member/warnings.ts';
+import { forever, rejects, rig } from '../support/rig.ts';
+import { VirtualCluster } from '../support/virtual-cluster.ts';
+import { running } from '../support/workflow-rig.ts';
+
+const strictStore = () => new VirtualCluster('native').open(undefined, { strict: true });
+const uses = {
+  queue: (store: Store, name: string, options: object) => store.queue(name, json(), options),
+  push: (store: Store, name: string, options: object) => store.queue(name).push(1, options),
+  work: (store: Store, name: string, options: object) =>
+    store.queue(name).work(() => {}, { ...options, signal: AbortSignal.abort() }),
+};
+const count = 'an integer from 1, or Infinity';
+const duration = 'a number from 0, or Infinity';
+const name = 'a string of 1 to 1,024 bytes';
+const retention = '{ count, ageMs, bytes }, each 0 or more';
+const noon = '2027-01-01T12:00';
+
+it.each<[keyof typeof uses, string, string, unknown[]]>([
+  ['queue', 'concurrency', count, [0, 1.5, '2x', 'x2', '0x2', '1e1', ' ', [2]]],
+  ['queue', 'groupConcurrency', count, [0]],
+  ['queue', 'jitter', 'a number from 0 to 1', [1.1, -1]],
+  ['queue', 'abandonAfterMs', duration, [-1]],
+  [
+    'queue',
+    'rateLimit',
+    '{ points, perMs }, both 1 or more, or Infinity',
+    [5, { points: 1 }, { perMs: 1 }, { max: 1, duration: 0.5 }],
+  ],
+  ['queue', 'keepCompleted', retention, [5, '5', { count: 'many' }]],
+  ['queue', 'keepFailed', retention, [{ ageMs: -1 }]],
+  ['push', 'id', name, ['', 1.5, {}, { toHexString: 1 }]],
+  ['push', 'group', name, [true]],
+  ['push', 'priority', 'an integer from -2147483647 to 2147483647', [2 ** 31, -(2 ** 31), '1.5']],
+  ['push', 'attempts', count, [0]],
+  ['push', 'ifExists', 'ignore, replace or throw', ['update']],
+  [
+    'push',
+    'runAt',
+    'a valid Date or a time in milliseconds, at most 100 years ahead',
+    [
+      new Date(Number.NaN),
+      new Date('2200-01-01'),
+      noon,
+      ` ${noon}Z`,
+      `${noon}Z `,
+      true,
+      Object.create(null),
+    ],
+  ],
+  ['work', 'drainMs', duration, [-1]],
+  ['work', 'abandonAfterMs', duration, ['long']],
+  ['work', 'onFailed', 'a function', [true]],
+  ['work', 'onCancelled', 'a function', ['log']],
+])(
+  'warns about an invalid %s option %s, or throws if strict',
+  async (use, option, text, values) => {
+    const [{ store }, strict, warnings] = [rig(), strictStore(), captureWarnings()];
+    for (const [at, value] of values.entries()) {
+      const queue = `${use}-${at}`;
+      await uses[use](store, queue, { [option]: value });
+      expect(warnings.splice(0)).toEqual([
+        `invalid option \`${option}\` of queue "${queue}" is ignored: it must be ${text}`,
+      ]);
+      await rejects(
+        () => uses[use](strict, queue, { [option]: value }),
+        text === name ? 'invalid-name' : 'invalid-config',
+      );
+    }
+    await uses[use](strict, 'absent', { [option]: null });
+  },
+);
+
+it.each<[unknown, string]>([
+  [`${noon}Z`, `${noon}:00.000Z`],
+  [`${noon}:30+02:00`, '2027-01-01T10:00:30.000Z'],
+  [`${noon}:30.25-01:30`, '2027-01-01T13:30:30.250Z'],
+  [` ${Date.parse(`${noon}Z`)}.00 `, `${noon}:00.000Z`],
+  [{ valueOf: () => Date.parse(`${noon}Z`) }, `${noon}:00.000Z`],
+])('reads runAt: %j as %s', async (runAt, dueAt) => {
+  const queue = strictStore().queue('q');
+  const id = await queue.push(1, { runAt: runAt as never, ifExists: 'ignore' });
+  expect((await queue.get(id))!.dueAt!.toISOString()).toBe(dueAt);
+});
+
+it('reads negative and infinite numbers from strings', async () => {
+  const queue = strictStore().queue('q', json(), { rateLimit: 'Infinity' as never });
+  const id = await queue.push(1, { priority: '-12' as never, attempts: 'Infinity' as never });
+  expect((await queue.get(id))!.priority).toBe(-12);
+});
+
+describe('on plain etcd', () => {
+  it.each<[object, object]>([
+    [{ concurrency: 2 }, {}],
+    [{ concurrency: '2', groupConcurrency: 1 }, {}],
+    [{ rateLimit: { points: 1, perMs: 1 } }, {}],
+    [{ keepFailed: { count: 1 } }, {}],
+    [{}, { id: 1 }],
+    [{}, { group: 'g', id: null }],
+    [{}, { priority: 1 }],
+  ])('%j with %j throws, as it did in release 0.3', async (options, item) => {
+    await rejects(rig('optimistic', options).queue.push(1, item), 'native-store-required');
+  });
+
+  it.each<[string, object, object]>([
+    ['rateLimit', { rateLimit: { points: '1', perMs: 1 } }, {}],
+    ['rateLimit', { rateLimit: { points: 1, duration: 1 } }, {}],
+    ['keepFailed', { keepFailed: { count: '1', bytes: 1 } }, {}],
+    ['group', {}, { group: 1n }],
+    ['priority', {}, { priority: '1' }],
+  ])('a converted %s only warns (%#)', async (option, options, item) => {
+    const [t, warnings] = [rig('optimistic'), captureWarnings()];
+    const queue = 'q';
+    await t.store.queue(queue, json(), options).push(1, item);
+    expect(warnings).toEqual([
+      `the option \`${option}\` of queue "${queue}" is ignored: it needs Quorate members of 0.3 or newer, and a finalized store`,
+    ]);
+    const strict = t.cluster.open(undefined, { strict: true });
+    await rejects(strict.queue(queue, json(), options).push(1, item), 'native-store-required');
+  });
+
+  it.each<[string, (store: Store) => Promise<unknown>]>([
+    ['the push option `ifExists`', (s) => s.queue('q').push(1, { id: 'a', ifExists: 'throw' })],
+    ['the retry option `from`', (s) => s.queue('q').retry('a', { from: 's' })],
+    ['purge()', (s) => s.queue('q').purge('failed')],
+    ['send()', (s) => s.queue('q').send('a', 'e')],
+    ['result()', (s) => s.queue('q').result('a')],
+    ['workflows', (s) => s.workflow('q').push(1)],
+    ['onFailed and onCancelled', (s) => s.queue('q').work(forever, { onFailed: forever })],
+    ['the push option `attempts`', (s) => s.queue('q').push(1, { attempts: 1 })],
+    ['topics', (s) => s.transaction((txn) => txn.publish(s.topic('t'), 1))],
+  ])('%s is named in the error', async (feature, call) => {
+    const store = new VirtualCluster('optimistic').open(undefined, { strict: true });
+    const error = await rejects(call(store), 'native-store-required', `cannot use ${feature} on`);
+    expect(error.details).toEqual({ feature });
+  });
+});
+
+it('rejects hooks on a queue whose name leaves no room for them', async () => {
+  const queue = rig().store.queue('/'.repeat(1_024));
+  await rejects(queue.work(forever, { onFailed: forever }), 'invalid-name', 'too long for hooks');
+});
+
+it.each<[string, (run: WorkflowRun) => Promise<unknown>]>([
+  ['attempts is 0', (run) => run.step('s', forever, { attempts: 0 })],
+  ['retryMs is -1', (run) => run.step('s', forever, { retryMs: -1 })],
+  ['timeoutMs is 0', (run) => run.step('s', forever, { timeoutMs: 0 })],
+  ['timeoutMs is NaN', (run) => run.waitFor('w', { timeoutMs: Number.NaN })],
+  ['durationMs is NaN', (run) => run.sleep('s', Number.NaN)],
+  ['date is null', (run) => run.sleepUntil('s', null as never)],
+  ['date is true', (run) => run.sleepUntil('s', true as never)],
+  ['a valid Date, ISO string or timestamp', (run) => run.sleepUntil('s', 'soon')],
+  ['the result of store.queue() or store.workflow()', (run) => run.invoke('c', null as never, 1)],
+  [
+    'left out: invoke() waits for a known id',
+    (run) => run.invoke('c', rig().queue, 1, { ifExists: 'replace' } as never),
+  ],
+])('rejects a call of a workflow with "%s", and records nothing', async (text, call) => {
+  const t = await running((run) => call(run).catch(({ code, message }) => `${code}: ${message}`));
+  const { result, steps } = await t.item();
+  expect([result, steps]).toEqual([expect.stringMatching(/^invalid-config: /), []]);
+  expect(result).toContain(text);
+});
+
+it('rejects a workflow without time for its steps', async () => {
+  await rejects(
+    () => rig().store.workflow('w', json(), { timeoutMs: 0 }),
+    'invalid-config',
+    'timeoutMs',
+  );
+});
+
+it.each([false, true])(
+  'points from step options on a plain queue to workflows (strict: %s)',
+  async (strict) => {
+    captureWarnings();
+    const cluster = new VirtualCluster('native');
+    const queue = cluster.open(undefined, { strict }).queue('q');
+    const id = await queue.push(1);
+    void queue.work((_, run) =>
+      (run as WorkflowRun).step('s', () => 'ran', { attempts: 2 }).catch(({ message }) => message),
+    );
+    expect(await queue.result(id)).toContain(strict ? 'only the steps of store.workflow()' : 'ran');
+    expect(cluster.lines.map(({ text }) => text)).toEqual(
+      strict ? [] : [expect.stringContaining('passes options to run.step(), which are ignored')],
+    );
+  },
+);
+
+it.each<[unknown, number | undefined, boolean]>([
+  [{ ttlMs: 1 }, 1_000, false],
+  [{ ttlMs: '1001' }, 2_000, false],
+  [{ ttlMs: null }, undefined, false],
+  [null, undefined, false],
+  [{ ttlMs: 0 }, undefined, true],
+  [{ ttlMs: Number.POSITIVE_INFINITY }, undefined, true],
+])(
+  'gives a put with %j in a transaction a lifetime of %s ms',
+  async (options, ttlMs, isInvalid) => {
+    const t = rig();
+    const warnings = captureWarnings();
+    const put = (store: Store) => store.transaction((txn) => txn.put('k', 'v', options as never));
+    if (isInvalid)
+      await rejects(put(strictStore()), 'invalid-config', 'ttlMs', 'a number from 1 to');
+    else await put(strictStore());
+    await put(t.store);
+    expect(warnings).toEqual(
+      isInvalid ? [expect.stringContaining('`ttlMs` of a put is ignored')] : [],
+    );
+    await t.pass((ttlMs ?? 9_000) - 1);
+    expect(await t.store.get('k')).toBe('v');
+    await t.pass(1);
+    expect(await t.store.get('k')).toBe(ttlMs === undefined ? 'v' : undefined);
+  },
+);

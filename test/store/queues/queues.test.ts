@@ -1,0 +1,217 @@
+/** Queues with both executors: options, order, failed items and workers under faults. */
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { forgetWarnings } from '../../../src/base/warnings.ts';
+import { type Fence, PermanentError, text } from '../../../src/store.ts';
+import { fail, forever, items, rejects, rig, whenAborted } from '../support/rig.ts';
+import { all, modes } from '../support/virtual-cluster.ts';
+
+describe.each(modes)('%s', (mode) => {
+  it.each([
+    ['concurrency', 'four'],
+    ['concurrency', 0],
+    ['groupConcurrency', 1.5],
+    ['jitter', 2],
+    ['rateLimit', 5],
+    ['rateLimit', { points: 1 }],
+    ['rateLimit', { perMs: 1 }],
+    ['keepCompleted', true],
+    ['keepFailed', { count: -1 }],
+    ['id', true],
+    ['id', ''],
+    ['priority', 'high'],
+    ['priority', 2 ** 31],
+    ['group', {}],
+  ])('warns of %s: %j, which release 0.2 ignored', async (name, value) => {
+    forgetWarnings();
+    const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+    onTestFinished(() => warned.mockRestore());
+    const isOfItem = ['id', 'priority', 'group'].includes(name);
+    const { queue } = rig(mode, isOfItem ? {} : { [name]: value });
+    for (const given of [value, value, null])
+      await queue.push(1, isOfItem ? { [name]: given } : {});
+    if (isOfItem) await expect(queue.pushMany([{ value: 1, [name]: value }])).rejects.toThrow();
+    expect(await queue.size()).toBe(3);
+    expect(warned.mock.calls.map(([message]) => message)).toEqual([
+      expect.stringMatching(`\`${name}\`.*\\d`),
+    ]);
+  });
+
+  it('counts items by state, and lists queues with their oldest age', async () => {
+    const t = rig(mode, { attempts: 1 });
+    await t.queue.pushMany([...items(4), { value: 4, delayMs: 501 }]);
+    await t.store.queue('é/b').push(1, { delayMs: 9_000 });
+    void t.queue.work((value) => (value === 0 ? fail() : forever()));
+    await t.pass(500);
+    const counts = {
+      waiting: 2,
+      delayed: 1,
+      running: 1,
+      failed: 1,
+      sleeping: 0,
+      completed: 0,
+      cancelled: 0,
+    };
+    expect(await t.other.queues()).toMatchObject([
+      { name: 'q', counts, oldestAgeMs: 500, paused: false },
+      { name: 'é/b', oldestAgeMs: 0 },
+    ]);
+    expect(await t.remote.size()).toBe(4);
+    expect(await t.store.metrics()).toContain('quorate_queue_oldest_age_seconds{queue="q"} 0.5');
+  });
+
+  it('pages through failed items, and retries and discards them', async () => {
+    const t = rig(mode, { attempts: 1 });
+    const ids = await t.queue.pushMany(items(20));
+    void t.queue.work((_, run) => (t.now() === 0 ? fail() : t.seen.push(run.id, run.attempt)), {
+      concurrency: 20,
+    });
+    await t.pass(1);
+    expect(await all(t.queue.failed())).toEqual(
+      ids.map((id, value) => ({ id, value, attempts: 1, error: 'bad' })),
+    );
+    expect(await all(t.queue.list('failed', { limit: 17.5 }))).toMatchObject(
+      Array(17).fill({ state: 'failed', steps: [] }),
+    );
+    const holding = await t.store.lock('l', (held) => held);
+    for (const [at, call] of (['retry', 'discard'] as const).entries()) {
+      await rejects(t.queue[call](ids[at]!, { holding }), 'lock-lost');
+      expect(await t.queue[call](ids[at]!)).toBe(true);
+      for (const id of [ids[at]!, '', 5 as never]) expect(await t.queue[call](id)).toBe(false);
+    }
+    await t.pass(0);
+    expect(t.seen).toEqual([ids[0], 1]);
+    expect(await t.queue.counts()).toMatchObject({ failed: 18, waiting: 0 });
+  });
+
+  it('stores whatever was thrown, and fails a payload that does not match', async () => {
+    const t = rig(mode, { attempts: 1 });
+    const thrown = ['text', null, Object.create(null), [1], new Error('x'.repeat(9_000))];
+    await t.queue.pushMany(items(5));
+    const id = await t.store.queue('q', text).push('{');
+    void t.queue.work((at) => Promise.reject(thrown[at as number]));
+    await t.pass(0);
+    const failed = await all(t.queue.failed());
+    expect(failed.map(({ error }) => error)).toEqual([
+      'text',
+      'null',
+      expect.stringContaining('object'),
+      '1',
+      'x'.repeat(mode === 'native' ? 4_000 : 1_000),
+      expect.stringContaining(id),
+    ]);
+    expect(failed[5]!.value).toBeUndefined();
+  });
+
+  it('fences writes with the claim, whose token grows', async () => {
+    const t = rig(mode, { retryMs: 0 });
+    const runs: Fence[] = [];
+    await t.queue.push(1);
+    void t.queue.work(async (_, run) => {
+      await t.store.put('k', `${run.attempt}`, { holding: run });
+      if (runs.push(run) === 1) await fail();
+    });
+    await t.pass(0);
+    expect(runs[1]!.fencingToken).toBeGreaterThan(runs[0]!.fencingToken);
+    for (const holding of runs) {
+      await rejects(t.queue.push(1, { holding }), 'lock-lost');
+      await rejects(t.queue.pushMany(items(2), { holding }), 'lock-lost');
+    }
+  });
+
+  it('sends next to nothing while idle, and starts a new item at once', async () => {
+    const t = rig(mode);
+    void t.queue.work(() => t.seen.push(t.now()), { concurrency: 5 });
+    await t.pass(1);
+    t.requests.length = 0;
+    await t.pass(31_000);
+    expect(t.sent('claim') + t.sent('queue-finished')).toBe(0);
+    expect(t.sent('transact')).toBeLessThan(3);
+    await t.remote.push(1);
+    await t.remote.push(1, { delayMs: 2_500 });
+    await t.pass(2_500);
+    expect([t.seen, t.logged()]).toEqual([[31_001, 33_501], []]);
+  });
+
+  it('stops on its signal after its handlers, and fails only a PermanentError', async () => {
+    const t = rig(mode);
+    const stop = new AbortController();
+    await t.queue.pushMany(items(4));
+    const working = t.queue.work(
+      async (value, { signal }) => {
+        await t.sleep(100);
+        t.seen.push(signal.reason.code);
+        if (value === 0) throw new PermanentError('bad');
+        if (value === 1) signal.throwIfAborted();
+      },
+      { concurrency: 3.9, signal: stop.signal },
+    );
+    await t.pass(1);
+    stop.abort();
+    expect(await t.within(99, working.then(t.now))).toBe(100);
+    expect(t.logged()).toMatchObject([{ queue: 'q', attempt: 1, err: { name: 'PermanentError' } }]);
+    void t.remote.work((value, { attempt }) => t.seen.push([value, attempt]));
+    await t.pass(0);
+    expect(t.seen).toEqual(['aborted', 'aborted', 'aborted', [1, 1], [3, 1]]);
+  });
+
+  it('discards the writes of a lost claim, and continues on a new session', async () => {
+    const t = rig(mode, { attempts: 2 });
+    const id = await t.queue.push(1);
+    void t.queue.work(async (_, { signal, writes }) => {
+      writes.put('stale', '');
+      t.cluster.revokeLeases();
+      await whenAborted(signal).catch(({ code }) => t.seen.push(code));
+    });
+    await t.pass(5_000);
+    expect([t.seen, await t.store.get('stale')]).toEqual([['lock-lost', 'lock-lost'], undefined]);
+    const error = expect.stringContaining('session');
+    expect(await all(t.queue.failed())).toEqual([{ id, value: 1, attempts: 2, error }]);
+    expect(t.logged().filter((fields) => 'id' in fields)).toHaveLength(4);
+    expect(t.logged()).toContainEqual({ queue: 'q', id, error });
+  });
+
+  it('retries an item alone after one crash, and apart from other queues after two', async () => {
+    const t = rig(mode);
+    for (const name of ['a', 'b']) await t.store.queue(name).push(name);
+    for (const _ of [1, 2]) {
+      const doomed = t.cluster.open();
+      for (const name of ['a', 'b']) void doomed.queue(name).work(forever);
+      await t.pass(0);
+      t.cluster.crash(doomed);
+      await t.pass(5_000);
+    }
+    await t.store.queue('a').pushMany(items(2));
+    const work = (value: unknown) => t.seen.push(`${value}@${t.now() - 10_000}`) && t.sleep(100);
+    for (const name of ['a', 'b']) void t.store.queue(name).work(work, { concurrency: 5 });
+    await t.pass(1_000);
+    expect(t.seen).toEqual(['a@0', '0@100', '1@100', 'b@250']);
+  });
+
+  it('warns when close() cannot return a running item', async () => {
+    const t = rig(mode);
+    await t.queue.push(1);
+    void t.queue.work(forever);
+    await t.pass(0);
+    t.inject(mode === 'native' ? 'release' : 'transact', forever);
+    await t.within(1_100, t.store.close({ graceMs: 100 }));
+    expect(t.logged()).toEqual([{ timeoutMs: 1_000 }]);
+  });
+
+  it('keeps push order when the wall clock is corrected, and finds items from a slow clock', async () => {
+    const t = rig(mode);
+    const startMs = t.store.now().getTime();
+    const pushAt = (skewMs: number) => {
+      const clock = vi.spyOn(t.cluster.clock, 'wallMs').mockReturnValue(startMs + skewMs);
+      const pushed = t.remote.push(skewMs);
+      clock.mockRestore();
+      return pushed;
+    };
+    await pushAt(0);
+    await pushAt(-1_000);
+    void t.queue.work((value) => t.seen.push(value));
+    await t.pass(10);
+    expect(await pushAt(-60_000)).toMatch(`${startMs - 60_000}-`);
+    await t.pass(0);
+    expect(t.seen).toEqual([0, -1_000, -60_000]);
+  });
+});

@@ -1,0 +1,16 @@
+/** Errors from a second copy of the package. The mutation tests' bundler cannot load one. */
+import { expect, it } from 'vitest';
+import { rig } from '../support/rig.ts';
+
+it('does not retry a PermanentError of another copy of the package', async () => {
+  const copy = '../../../src/store/queues/item-run.ts?copy';
+  const { PermanentError } = await import(copy);
+  const t = rig();
+  await t.queue.push(0);
+  void t.queue.work(() => {
+    t.seen.push('ran');
+    throw new PermanentError('the card is blocked');
+  });
+  await t.pass(60_000);
+  expect(t.seen).toHaveLength(1);
+});

@@ -1,0 +1,57 @@
+/** The order in which delayed, resumed and new queue items start. */
+import { expect, it } from 'vitest';
+import { rig } from '../support/rig.ts';
+
+async function startOrder(t: ReturnType<typeof rig>): Promise<unknown[]> {
+  await t.pass(1_000);
+  void t.queue.work((value) => t.seen.push(value));
+  await t.pass(1);
+  return t.seen;
+}
+
+it('starts overdue items by due time, and simultaneous ones in push order', async () => {
+  const t = rig();
+  await t.queue.pushMany([
+    { value: 'late', delayMs: 200 },
+    { value: 'first', delayMs: 100, id: 'z' },
+    { value: 'second', delayMs: 100, id: 'a' },
+    { value: 'cancelled', delayMs: 100, id: 'c' },
+    { value: 'now' },
+  ]);
+  await t.queue.cancel('c');
+  await t.pass(150);
+  await t.queue.push('between');
+  expect(await startOrder(t)).toEqual(['now', 'first', 'second', 'between', 'late']);
+  expect(t.cluster.lines).toEqual([]);
+});
+
+it('keeps push order within a group', async () => {
+  const t = rig();
+  await t.queue.push('late', { delayMs: 200, group: 'g' });
+  await t.queue.push('early', { delayMs: 100, group: 'g' });
+  expect(await startOrder(t)).toEqual(['late', 'early']);
+});
+
+it('keeps push order until the feature is active, and wakes items that were delayed before', async () => {
+  const t = rig();
+  const { memory } = t.cluster;
+  const { features } = memory;
+  memory.features = new Set(['store-commands']);
+  for (const delayMs of [20, 10, 200, 100]) await t.queue.push(delayMs, { delayMs });
+  await t.pass(50);
+  memory.features = features;
+  expect(await startOrder(t)).toEqual([20, 10, 100, 200]);
+});
+
+it('does not let resumed runs starve a new item', async () => {
+  const t = rig('native', { rateLimit: { points: 1, perMs: 100 } });
+  await t.queue.push('poller');
+  void t.queue.work(async (value, run) => {
+    t.seen.push(value);
+    while (value === 'poller') await run.sleep('pause', 10);
+  });
+  await t.pass(5);
+  await t.queue.push('new');
+  await t.pass(250);
+  expect(t.seen).toEqual(['poller', 'new', 'poller']);
+});

@@ -1,0 +1,158 @@
+/** What is kept of a thrown value, for a workflow's replays and for the readers of an item. */
+import { runInNewContext } from 'node:vm';
+import { describe, expect, it } from 'vitest';
+import { QuorateError } from '../../../src/base/errors.ts';
+import {
+  decodeDetails,
+  encodeDetails,
+  reviveError,
+} from '../../../src/store/queues/error-details.ts';
+import { describeFailure } from '../../../src/store/queues/failure-text.ts';
+import { recordFailure, reviveFailure } from '../../../src/store/workflows/recorded-failure.ts';
+import { PermanentError } from '../../../src/store.ts';
+import { numbers } from '../support/rig.ts';
+
+const errorWith = (fields: object, message = 'bad') => Object.assign(new Error(message), fields);
+const errors = (count: number, length = 1) =>
+  numbers(count).map(() => new Error('x'.repeat(length)));
+const changeable = { writable: true, configurable: true };
+
+describe('a recorded failure', () => {
+  type Revived = Error & { code?: unknown; cause: Revived; errors: Revived[] };
+  const replayed = (thrown: unknown) => reviveFailure(recordFailure(thrown)) as Revived;
+
+  it.each([[undefined], [null], [0], ['text'], [[1]], [{ name: 'n', message: 'm' }]])(
+    'of the value %j is that value',
+    (value) => expect(replayed(value)).toStrictEqual(value),
+  );
+
+  it.each([
+    ...[Error, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError].map(
+      (Kind) => new Kind('bad'),
+    ),
+    new PermanentError('bad'),
+    new AggregateError([], 'bad'),
+    new QuorateError('timeout', 'bad'),
+  ])('keeps the class, message and stack of %s', (error) => {
+    const { constructor: kind, name, message, stack } = replayed(error);
+    expect([kind, name, message, stack]).toEqual([
+      error.constructor,
+      error.name,
+      'bad',
+      error.stack,
+    ]);
+  });
+
+  it.each([
+    { name: 'QuorateError', code: 'unheard-of' },
+    { name: 'HttpError', code: 'timeout' },
+  ])('makes a plain error of %j', (fields) => {
+    const error = replayed(errorWith(fields));
+    expect([error.constructor, error.name, error.code]).toEqual([Error, fields.name, fields.code]);
+    expect(Object.getOwnPropertyDescriptor(error, 'name')).toMatchObject(changeable);
+  });
+
+  it('keeps an inherited code and 15 more primitive fields with short names', () => {
+    const kept = { status: 0, isFatal: false, ['k'.repeat(64)]: 'text' };
+    const dropped = { ['k'.repeat(65)]: 1, nan: Number.NaN, body: {}, none: null };
+    const own = { name: 'Mine', message: 'm', stack: 's', cause: 1, errors: 'many' };
+    const more = numbers(20).map((at) => [`f${at}`, at]);
+    const thrown = Object.create(Object.assign(new Error(), { code: 7 }));
+    Object.assign(thrown, own, dropped, kept, Object.fromEntries(more));
+    const error = replayed(thrown);
+    expect({ ...error }).toStrictEqual({
+      code: 7,
+      ...kept,
+      ...Object.fromEntries(more.slice(0, 12)),
+    });
+    expect([error.stack, error.cause, error.errors]).toEqual(['s', 1, undefined]);
+  });
+
+  it('keeps inner errors without their stacks, and leaves out cycles', () => {
+    const outer = errorWith({ name: 5 });
+    const inner = new TypeError('inner', { cause: outer });
+    const error = replayed(Object.assign(outer, { cause: inner, errors: [outer, inner, 'text'] }));
+    expect([error.name, error.cause.stack, error.errors.map(String)]).toEqual([
+      'Error',
+      'TypeError: inner',
+      ['TypeError: inner', 'text'],
+    ]);
+    expect(['cause' in error.cause, 'errors' in error.cause]).toEqual([false, false]);
+  });
+
+  it('keeps 32 errors in all, and fewer and shorter ones if they would not fit', () => {
+    expect(replayed(new AggregateError(errors(40))).errors).toHaveLength(31);
+    const error = replayed(new AggregateError(errors(40, 5_000)));
+    expect([error.errors.length, error.errors[0]!.message.length]).toEqual([19, 500]);
+  });
+
+  it('shortens long texts', () => {
+    const long = 'x'.repeat(5_000);
+    const error = replayed(errorWith({ name: long, code: long, stack: long }));
+    const texts = [replayed(long), error.name, error.code, error.stack];
+    expect(texts.map((text) => String(text).length)).toEqual([4_000, 100, 4_000, 4_000]);
+    expect(replayed(['x'.repeat(3_996)])).toBeInstanceOf(Array);
+  });
+
+  it.each<[string, unknown, string]>([
+    ['an error of another realm', runInNewContext("new RangeError('far')"), 'RangeError: far'],
+    ['an error without a stack', errorWith({ stack: undefined }), 'Error: bad'],
+    ['a long value', { message: 'long', data: 'x'.repeat(4_000) }, 'Error: long'],
+    ['a value that is not JSON', 1n, 'Error: 1'],
+  ])('makes an error of %s', (_, thrown, text) => {
+    expect([replayed(thrown) instanceof Error, String(replayed(thrown))]).toEqual([true, text]);
+  });
+});
+
+describe("the details of an item's error", () => {
+  const stored = (thrown: unknown) => JSON.parse(encodeDetails(thrown) ?? 'null');
+
+  it.each<[unknown, unknown]>([
+    ['text', null],
+    [errorWith({ code: {}, errors: [], name: 1 }), null],
+    [new Error('bad'), null],
+    [new TypeError('bad'), { name: 'TypeError' }],
+    [
+      { code: 0, cause: null, errors: [undefined, 1] },
+      { code: 0, cause: null, errors: [1] },
+    ],
+    [{ cause: { stack: 'at', message: 'm' } }, { cause: { name: 'Error', message: 'm' } }],
+    [{ cause: 1n }, { cause: { name: 'Error', message: '1' } }],
+  ])('of %o are %j', (thrown, details) => expect(stored(thrown)).toStrictEqual(details));
+
+  it('keep 20 inner errors, and texts of 2,000 characters unless they would not fit', () => {
+    expect(stored({ cause: 1, errors: errors(30) }).errors).toHaveLength(19);
+    const { code, cause } = stored({ code: 'x'.repeat(3_000), cause: 'x'.repeat(1_998) });
+    expect([code.length, cause.length]).toEqual([2_000, 1_998]);
+    expect(stored({ cause: 'x'.repeat(1_999) }).cause.name).toBe('Error');
+    expect(stored({ errors: errors(20, 3_000) }).errors[0].message).toHaveLength(500);
+  });
+
+  it('come back as errors for result(), and as values for get()', () => {
+    const values = [{ name: 'ada' }, { message: 'hello' }, null];
+    const cause = errorWith({ name: 'Inner', code: 0 }, 'inner');
+    const json = encodeDetails(errorWith({ name: 'Outer', cause, errors: [cause, ...values] }));
+    const error = reviveError('bad', 'at handler', json) as AggregateError;
+    expect([String(error), error.stack, Object.keys(error)]).toEqual([
+      'Outer: bad',
+      'at handler',
+      ['errors'],
+    ]);
+    expect(Object.getOwnPropertyDescriptor(error, 'name')).toMatchObject(changeable);
+    expect(error.cause).toMatchObject({ stack: 'Inner: inner', code: 0 });
+    expect(error.errors).toEqual([expect.any(Error), ...values]);
+    expect(Object.keys(decodeDetails(json))).toEqual(['cause', 'errors']);
+    const bare = reviveError('bad', undefined, undefined);
+    expect([bare.stack, 'cause' in bare, 'code' in bare]).toEqual(['Error: bad', false, false]);
+  });
+});
+
+it('lists inner errors under the stack, and uses the first three for an empty message', () => {
+  const thrown = { message: '', code: 'E', cause: { message: 'c', code: 1 }, errors: ['x', 'y'] };
+  expect(describeFailure(thrown)).toEqual({
+    error: 'Code: E; Caused by: [1] c; Includes: x',
+    stack: '\nCode: E\nCaused by: [1] c\nIncludes: x\nIncludes: y',
+  });
+  const { stack } = describeFailure({ message: 'm', code: 'E', errors: errors(30, 400) });
+  expect(stack!.split('\n').map(({ length }) => length)).toEqual([1, 7, ...Array(19).fill(300)]);
+});

@@ -1,0 +1,65 @@
+/** Slow failovers, long outages and awkward values that must not repeat or delay work. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { expect, it, onTestFinished } from 'vitest';
+import { silentLogger as logger } from '../../../src/ports/logger.ts';
+import type { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { connectStore } from '../../../src/store.ts';
+import { until } from '../../processes/waiting.ts';
+import { VirtualCluster } from '../support/virtual-cluster.ts';
+
+it('tries the next endpoint while a paused one holds the handshake', async () => {
+  const sockets: Socket[] = [];
+  const openOnArrival: number[] = [];
+  const servers = [0, 1].map(() =>
+    createServer((socket) => {
+      openOnArrival.push(sockets.filter(({ readable }) => readable).length);
+      sockets.push(socket.on('error', () => socket.destroy()).resume());
+    }).listen(0, '127.0.0.1'),
+  );
+  await Promise.all(servers.map((server) => once(server, 'listening')));
+  const endpoints = servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`);
+  const store = connectStore({ endpoints, logger, timeoutMs: 60_000 });
+  const reading = store.get('key').catch((error: unknown) => error);
+  onTestFinished(() => {
+    for (const socket of sockets) socket.destroy();
+    for (const server of servers) server.close();
+  });
+  await until('two handshakes at once', () => openOnArrival.includes(1)).finally(() =>
+    store.close(),
+  );
+  expect(await reading).toMatchObject({ code: 'closing' });
+});
+
+it("ends the previous process's session after a long outage", async () => {
+  const cluster = new VirtualCluster('native');
+  cluster.memory.apply({ type: 'lease-grant', id: 7n, ttlSeconds: 3_600 });
+  let backend!: MemoryBackend;
+  const store = cluster.open((opened) => {
+    backend = opened;
+    return opened;
+  });
+  backend.connected = false;
+  await cluster.within(1_000, store.replacePredecessor({ read: () => 7n, write() {} }));
+  await cluster.clock.advance(60_000);
+  expect(cluster.memory.machine.model.lease(7n)).toBeDefined();
+  backend.connected = true;
+  await cluster.clock.advance(10_000);
+  expect(cluster.memory.machine.model.lease(7n)).toBeUndefined();
+});
+
+it('does not repeat a step whose result is not JSON', async () => {
+  const cluster = new VirtualCluster('native');
+  const queue = cluster.open().queue('q');
+  let charges = 0n;
+  void queue.work((_, run) => run.step('charge', () => ++charges));
+  const result = queue.result(await queue.push(1));
+  await expect(cluster.within(60_000, result)).rejects.toThrow('step "charge" is not JSON');
+  expect(charges).toBe(1n);
+});
+
+it('deduplicates by a numeric id', async () => {
+  const queue = new VirtualCluster('native').open().queue('q');
+  for (const id of ['42', '"42"']) expect(await queue.push(1, { id: JSON.parse(id) })).toBe('42');
+  expect(await queue.size()).toBe(1);
+});

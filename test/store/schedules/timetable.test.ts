@@ -1,0 +1,51 @@
+/** The times of single dates and of patterns that end, and the next time of a stored job. */
+import { expect, it } from 'vitest';
+import { nextTimeOf, Timetable } from '../../../src/kv/store/timetable.ts';
+import { rejects } from '../support/rig.ts';
+
+const zone = 'Asia/Kolkata';
+const before = '2027-01-01T00:00:00Z';
+
+it.each([
+  ['2027-06-01T12:00:00', '2027-06-01T06:30:00.000Z'],
+  ['2027-06-01T12:00:00Z', '2027-06-01T12:00:00.000Z'],
+  ['2027-06-01T12:00:00+02:00', '2027-06-01T10:00:00.000Z'],
+  ['2027-06-01T12:00:00-0200', '2027-06-01T14:00:00.000Z'],
+  ['0 12 * * *', '2027-01-01T06:30:00.000Z'],
+  ['2026-06-01T12:00:00Z', undefined],
+  ['0 12 30 2 *', undefined],
+  ['0 * 30 2 *', undefined],
+  ['not a pattern', undefined],
+])('finds that %s is next due at %s', (pattern, time) => {
+  expect(nextTimeOf(pattern, zone, before)).toBe(time);
+});
+
+it('has a date once', () => {
+  const times = new Timetable(new Date(before), zone);
+  const atMs = Date.parse(before);
+  expect([times.isSingleDate, times.next(atMs - 1), times.next(atMs)]).toEqual([
+    true,
+    atMs,
+    undefined,
+  ]);
+  expect(times.latest(atMs, atMs + 1_000)).toBe(atMs);
+});
+
+it.each([
+  ['30 * * * *', true],
+  ['  0  30 0-23 * * *', true],
+  ['30 00-23/1 * * *', true],
+  ['30 */1 * * *', true],
+  ['30 0-22 * * *', false],
+  ['30 2,0-23 * * *', false],
+  ['* 30 2 * * *', false],
+])('runs %s again in the repeated hour of autumn: %s', (pattern, isRepeated) => {
+  const next = nextTimeOf(pattern, 'Europe/Berlin', '2027-10-31T00:45:00Z');
+  expect(next === '2027-10-31T01:30:00.000Z').toBe(isRepeated);
+});
+
+it('names the pattern, the zone and the reason of an error', async () => {
+  const text = '"* * * * *" in Mars: Invalid time zone';
+  const error = await rejects(() => new Timetable('* * * * *', 'Mars'), 'invalid-config', text);
+  expect(error.cause).toBeInstanceOf(RangeError);
+});

@@ -1,0 +1,118 @@
+/** Time-dependent store behavior, in memory with a manual clock. */
+import { expect, it } from 'vitest';
+import { memoryStore } from '../../../src/store.ts';
+
+it('signals a handler that its lock will be lost before another process gets it', async () => {
+  const store = memoryStore();
+  const other = store.another();
+  const log: string[] = [];
+  const holding = store.lock('x', async (lock) => {
+    lock.signal.addEventListener('abort', () => log.push('told'));
+    store.disconnect();
+    await new Promise((resolve) => lock.signal.addEventListener('abort', resolve));
+    log.push('ended');
+    return store.put('late', '', { holding: lock });
+  });
+  holding.catch(() => {});
+  await store.advance(0);
+  const waiting = other.lock('x', () => log.push('taken'));
+  await store.advance(12_000);
+  await waiting;
+  store.reconnect();
+  await store.advance(10_000);
+  await expect(holding).rejects.toMatchObject({ code: 'lock-lost' });
+  expect(log).toEqual(['told', 'ended', 'taken']);
+  expect(await other.get('late')).toBeUndefined();
+  await Promise.all([store.close(), other.close()]);
+});
+
+it('expires data after its TTL', async () => {
+  const store = memoryStore();
+  await store.put('code', '1234', { ttlMs: 60_000 });
+  await store.once('mail', () => {}, { keepMs: 60_000 });
+  await store.advance(59_000);
+  expect(await store.get('code')).toBe('1234');
+  let again = 0;
+  await store.once('mail', () => again++, { keepMs: 60_000 });
+  expect(again).toBe(0);
+  await store.advance(2_000);
+  expect(await store.get('code')).toBeUndefined();
+  await store.advance(300_000);
+  await store.once('mail', () => again++, { keepMs: 60_000 });
+  expect(again).toBe(1);
+  await store.close();
+});
+
+it('resets a rate limit when its window ends', async () => {
+  const store = memoryStore();
+  const rate = { points: 1, perMs: 60_000 };
+  await store.limit('x', rate);
+  await store.advance(30_000);
+  expect(await store.limit('x', rate)).toMatchObject({ allowed: false, retryAfterMs: 30_000 });
+  await store.advance(30_000);
+  expect((await store.limit('x', rate)).allowed).toBe(true);
+  await store.close();
+});
+
+it("follows a job's local time across daylight saving changes", async () => {
+  const run = async (startAt: string): Promise<string[]> => {
+    const store = memoryStore({ startAt: new Date(startAt) });
+    const times: string[] = [];
+    const options = { timeZone: 'Europe/Berlin' };
+    store.schedule('report', '30 2 * * *', ({ time }) => times.push(time.toISOString()), options);
+    await store.advance(3 * 3_600_000);
+    await store.close();
+    return times;
+  };
+  // In spring there is no 2:30: it runs right after the gap, at 3:00. In autumn there are two.
+  expect(await run('2026-03-29T00:00:00Z')).toEqual(['2026-03-29T01:00:00.000Z']);
+  expect(await run('2026-10-25T00:00:00Z')).toEqual(['2026-10-25T00:30:00.000Z']);
+});
+
+it('catches up on missed times according to the missed option', async () => {
+  const missed = ['latest', 'each', 'none'] as const;
+  const counts: number[] = [];
+  for (const rule of missed) {
+    const store = memoryStore({ startAt: new Date('2026-06-01T12:30:00Z') });
+    const times: Date[] = [];
+    const begin = () =>
+      store.schedule('hourly', '0 * * * *', ({ time }) => times.push(time), { missed: rule });
+    const first = begin();
+    await store.advance(1_000);
+    await first.stop();
+    await store.advance(5 * 3_600_000);
+    begin();
+    await store.advance(1_000);
+    counts.push(times.length);
+    await store.advance(3_600_000);
+    expect(times.at(-1)?.toISOString()).toBe('2026-06-01T18:00:00.000Z');
+    await store.close();
+  }
+  expect(counts).toEqual([1, 5, 0]);
+});
+
+it('retries a failing run, and then records it as failed', async () => {
+  const store = memoryStore({ startAt: new Date('2026-06-01T12:00:00Z') });
+  const attempts: number[] = [];
+  store.schedule('bad', '0 * * * *', ({ attempt }) => {
+    attempts.push(attempt);
+    throw new Error('no disk');
+  });
+  await store.advance(3_600_000 + 30_000);
+  expect(attempts).toEqual([1, 2, 3]);
+  const [job] = await store.jobs();
+  expect(job).toMatchObject({
+    name: 'bad',
+    last: { time: '2026-06-01T13:00:00.000Z', attempts: 3, error: 'no disk' },
+    next: '2026-06-01T14:00:00.000Z',
+  });
+  const figures = (await store.metrics())
+    .split('\n')
+    .filter((line) => line.startsWith('quorate_job'));
+  expect(figures).toEqual([
+    `quorate_job_last_run_timestamp_seconds{job="bad",instance="instance 1"} ${Date.UTC(2026, 5, 1, 13, 0, 11) / 1000}`,
+    'quorate_job_last_run_failed{job="bad"} 1',
+    `quorate_job_next_run_timestamp_seconds{job="bad"} ${Date.UTC(2026, 5, 1, 14) / 1000}`,
+  ]);
+  await store.close();
+});

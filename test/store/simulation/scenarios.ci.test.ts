@@ -1,0 +1,17 @@
+/** Seeded runs of each queue and workflow control under faults. `QUORATE_STORE_SEEDS` sets their number. */
+import { describe, it } from 'vitest';
+import { numbers } from '../support/rig.ts';
+import * as items from '../support/simulation/item-scenarios.ts';
+import { World } from '../support/simulation/scenario-world.ts';
+import * as workers from '../support/simulation/worker-scenarios.ts';
+import * as workflows from '../support/simulation/workflow-scenarios.ts';
+
+const seeds = numbers(Number(process.env.QUORATE_STORE_SEEDS ?? 2)).map((at) => at + 1);
+
+describe.each(Object.entries({ ...workers, ...items, ...workflows }))('%s', (_, scenario) => {
+  it.each(seeds)('seed %i', async (seed) => {
+    const world = new World(seed);
+    await scenario(world);
+    world.checkSafety();
+  });
+});

@@ -1,0 +1,288 @@
+/** Rate limits, topics, and records as etcd's API and a finalize step see them. */
+import { describe, expect, it } from 'vitest';
+import { latin1 } from '../../../src/base/latin1.ts';
+import {
+  deleteRequest,
+  putRequest,
+  rangeRequest,
+  txnRequest,
+} from '../../../src/mvcc/make-request.ts';
+import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
+import { bytes, json, text } from '../../../src/store.ts';
+import { failing, forever, numbers, rejects, rig } from '../support/rig.ts';
+import { all, modes } from '../support/virtual-cluster.ts';
+
+describe.each(modes)('%s', (mode) => {
+  it('takes, reads and returns points, also in a full store, and expires its record', async () => {
+    const t = rig(mode);
+    const take = (cost: number, points = 3) => t.store.limit('k', { points, perMs: 1_500, cost });
+    expect(await take(1, 0)).toMatchObject({ allowed: false });
+    const resetAt = new Date(+t.store.now() + 1_500);
+    expect(await take(3)).toEqual({
+      allowed: true,
+      used: 3,
+      remaining: 0,
+      resetAt,
+      retryAfterMs: 0,
+    });
+    await t.pass(1_499);
+    t.cluster.setFull(true);
+    expect(await take(1, 2)).toEqual({
+      allowed: false,
+      used: 3,
+      remaining: 0,
+      resetAt,
+      retryAfterMs: 1,
+    });
+    expect(await take(0, 2)).toMatchObject({ allowed: true });
+    await rejects(take(1, Infinity), 'no-space');
+    t.cluster.setFull(false);
+    expect(await take(-5)).toMatchObject({ used: 0, resetAt });
+    await t.pass(1);
+    expect((await take(1)).resetAt).toEqual(new Date(+resetAt + 1_500));
+    await t.store.limit('reset', { points: 1, perMs: 60_000 });
+    for (const key of ['reset', 'unknown']) await t.store.resetLimit(key);
+    await t.pass(mode === 'native' ? 1_500 : 8_000);
+    expect([await t.store.get('quorate/limit/k'), t.records(), t.logged()]).toEqual([
+      undefined,
+      [],
+      [],
+    ]);
+  });
+});
+
+it.each([
+  [
+    [60_000, 60_100, 60_000],
+    [1, 2, 3],
+  ],
+  [
+    [60_001, 61_001, 61_002],
+    [1, 2, 1],
+  ],
+  [
+    [60_000, 60_001],
+    [1, 2],
+  ],
+  [
+    [60_001, 60_000],
+    [1, 2],
+  ],
+  [
+    [501, 540, 601],
+    [1, 2, 1],
+  ],
+  [
+    [...numbers(9).map((at) => 1_000 * 2 ** at), 128_000],
+    [1, 1, 1, 1, 1, 1, 1, 1, 2, 3],
+  ],
+])('assigns the window lengths %j of one key', async (lengths, used) => {
+  const { store } = rig();
+  const results = await Promise.all(lengths.map((perMs) => store.limit('k', { points: 9, perMs })));
+  expect(results.map((result) => result.used)).toEqual(used);
+});
+
+it('retains a topic by bytes and age, but always its latest message', async () => {
+  const t = rig();
+  const topic = t.store.topic('t', text, { keep: { bytes: 4, ageMs: 2_000 } });
+  const oldest = () =>
+    topic
+      .subscribe({ after: 0 })
+      .next()
+      .then(
+        () => 1,
+        ({ details }) => details.oldestOffset,
+      );
+  for (const value of ['aa', 'bb', 'c', 'too long', 'd', 'e']) {
+    await t.within(500, topic.publish(value));
+    t.seen.push(await oldest());
+  }
+  for (const ms of [999, 1_001]) t.seen.push(await t.pass(ms).then(oldest));
+  expect([t.seen, t.records(), t.logged()]).toEqual([[1, 1, 2, 4, 5, 5, 5, 7], ['#topic/t'], []]);
+  await rejects(topic.subscribe({ after: 2 }).next(), 'subscriber-behind', '3 to 6');
+});
+
+it.each([
+  [1_003, 1],
+  [3, 2 ** 19],
+])('reads and trims %i messages of %i bytes in parts', async (count, size) => {
+  const t = rig();
+  const topic = t.store.topic('t', bytes);
+  await Promise.all(numbers(count).map(() => topic.publish(new Uint8Array(size))));
+  for await (const { offset } of topic.subscribe({ after: 0 })) if (offset === count) break;
+  expect(t.sent('topic-follow')).toBe(2);
+  await t.store.topic('t', json(), { keep: { count: 1 } }).publish(1);
+  const messages = () => t.records().filter((key) => key.startsWith('#message')).length;
+  expect([messages(), await t.pass(1).then(messages)]).toEqual([count > 1_000 ? 4 : 1, 1]);
+});
+
+it('shares a poll between subscribers, survives failures and ends each separately', async () => {
+  const t = rig();
+  const topic = t.store.topic('t');
+  const stop = new AbortController();
+  const [stopped, returned, failed] = [
+    topic.subscribe({ signal: stop.signal }),
+    topic.subscribe(),
+    topic.subscribe({ after: 0 }),
+  ];
+  const firsts = [stopped, returned, failed].map((each) => each.next());
+  t.inject('topic-follow', failing('peer-failed'));
+  await t.pass(100);
+  await t.within(0, returned.return!());
+  await Promise.all(['1', '{'].map((value) => t.other.topic('t', text).publish(value)));
+  expect(await Promise.all(firsts)).toMatchObject([
+    { value: { value: 1 } },
+    { done: true },
+    { value: { value: 1 } },
+  ]);
+  stop.abort();
+  for (const each of [stopped, topic.subscribe({ signal: stop.signal })])
+    expect(await each.next()).toMatchObject({ done: true });
+  expect((await rejects(failed.next(), 'invalid-input', 'message 2')).details.offset).toBe(2);
+  expect([t.sent('topic-follow'), t.logged()]).toMatchObject([2, [{ topic: 't' }]]);
+});
+
+it("merges records into etcd's ranges, and rejects writes to them", async () => {
+  const t = rig();
+  await Promise.all([
+    t.store.counter('a').add(),
+    t.store.counter('b').add(2),
+    t.store.once('o', () => {}),
+    t.queue.push(1, { id: 'i' }),
+  ]);
+  const backend = new MemoryBackend(t.cluster.memory, 9);
+  const range = async (key: string, options: Parameters<typeof rangeRequest>[1]) => {
+    const { kvs, count, more } = await backend.range(rangeRequest(key, options));
+    return [
+      kvs.map((kv) => latin1(kv.key).at(-1)! + latin1(kv.value).slice(0, 1)).join(' '),
+      count,
+      more,
+    ];
+  };
+  expect(await range('quorate', { prefix: true, limit: 4 })).toEqual(['a1 b2 o{ i{', 4, false]);
+  expect(await range('quorate/', { prefix: true, limit: 3, keysOnly: true })).toEqual([
+    'a b o',
+    4,
+    true,
+  ]);
+  expect(await range('quorate/', { prefix: true, limit: 1, sortOrder: 'descend' })).toEqual([
+    'i{',
+    4,
+    true,
+  ]);
+  expect(await range('quorate/', { prefix: true, limit: 1, countOnly: true })).toEqual([
+    '',
+    4,
+    false,
+  ]);
+  expect(await range('quorate/counter/a', { end: 'quorate/counter/b' })).toEqual(['a1', 1, false]);
+  for (const [key, end] of [
+    ['q', 'quorate0'],
+    ['quorate', 'z'],
+    ['quorate', '\0'],
+  ] as const)
+    expect(await range(key, { end })).toEqual(['o{', 1, false]);
+  const key = 'quorate/counter/a';
+  for (const request of [
+    txnRequest([], [putRequest(key, '')]),
+    txnRequest([], [], [deleteRequest(key)]),
+  ])
+    await rejects(backend.transact(request), 'reserved-key', key);
+  await backend.transact(txnRequest([], [rangeRequest(key), putRequest('quorate/other', '')]));
+  const item = 'quorate/queue/q/waiting/i';
+  await rejects(
+    t.store.transaction(async (txn) => txn.put('k', (await txn.get(item))!)),
+    'reserved-key',
+    item,
+  );
+});
+
+it('converts items in every state, and their workers continue', async () => {
+  const t = rig('optimistic', { attempts: 1 });
+  const ids = await t.queue.pushMany([
+    ...numbers(4).map((value) => ({ value })),
+    { value: 4, delayMs: 9_000 },
+  ]);
+  void t.queue.work(async (value, holding) => {
+    if (value === 0) throw new Error('bad');
+    await t.sleep(5_000);
+    await t.store.put('k', '', { holding });
+  });
+  void t.cluster
+    .open()
+    .queue('idle')
+    .work(() => 'woken');
+  await t.pass(0);
+  const doomed = t.cluster.open();
+  void doomed.queue('q').work(forever);
+  await t.pass(0);
+  t.cluster.crash(doomed);
+  await t.pass(4_000);
+  await rejects(t.other.finalize(), 'native-store-required');
+  t.cluster.mode = 'native';
+  for (const _ of [1, 2]) await t.remote.size();
+  expect(t.logged().filter((fields) => Object.keys(fields).length === 0)).toHaveLength(1);
+  await t.within(100, t.cluster.open().finalize());
+  expect(await t.remote.size()).toBe(4);
+  expect(await Promise.all(ids.map((id) => t.remote.get(id)))).toMatchObject([
+    { state: 'failed', attempts: 1, error: 'bad', value: 0 },
+    { state: 'running', attempts: 1 },
+    { state: 'waiting', attempts: 1, error: expect.stringContaining('session') },
+    { state: 'waiting', attempts: 0, error: undefined },
+    { state: 'delayed', dueAt: new Date(+t.store.now() + 4_900) },
+  ]);
+  await t.within(900, t.remote.result(ids[1]!));
+  const idle = t.other.queue('idle');
+  expect(await t.within(4_000, idle.result(await idle.push(1)))).toBe('woken');
+  expect(
+    t.cluster.memory.machine.model.range(rangeRequest('quorate/queue/', { prefix: true })).count,
+  ).toBe(0);
+});
+
+it('converts the keys of release 0.2, and keeps those that it does not understand', async () => {
+  const t = rig();
+  const { memory } = t.cluster;
+  const unknown = ['queue//waiting/a', 'queue/q/other/a', 'queue/q/waiting', 'queue/q/waiting/a/b'];
+  const keys = {
+    'counter/c': '7',
+    'counter/bad': '1.5',
+    'limit/bad': 'null',
+    'limit/k': JSON.stringify({ used: 2, endsMs: +t.store.now() + 2_000 }),
+    'queue/q/failed/a': '{"attempts":"x","error":1}\n1',
+    'queue/q/waiting/a': '2',
+    ...Object.fromEntries(unknown.map((key) => [key, ''])),
+  };
+  for (const [key, value] of Object.entries(keys))
+    memory.apply(putRequest(`quorate/${key}`, value));
+  const lease = memory.grant(2).id;
+  memory.apply(
+    txnRequest(
+      [],
+      [
+        putRequest('quorate/queue/q/waiting/b', '{"attempts":1}\n3'),
+        putRequest('quorate/queue/q/worker/w', 'b', { lease }),
+      ],
+    ),
+  );
+  await t.other.counter('c').add();
+  await t.within(50, t.store.finalize());
+  expect(await t.other.counter('c').add()).toBe(9);
+  await rejects(t.store.counter('bad').get(), 'invalid-input', 'counter/bad');
+  for (const [perMs, used] of [
+    [900, 1],
+    [1_000, 3],
+  ])
+    expect(await t.store.limit('k', { points: 5, perMs: perMs! })).toMatchObject({ used });
+  expect(await all(t.queue.failed())).toEqual([{ id: 'a', value: 1, attempts: 0, error: '' }]);
+  expect(await t.queue.counts()).toMatchObject({ running: 1 });
+  await t.pass(2_000);
+  expect(await all(t.queue.list('waiting'))).toMatchObject([
+    { id: 'a+', value: 2 },
+    { id: 'b', attempts: 0 },
+  ]);
+  expect(
+    memory.machine.model
+      .range(rangeRequest('quorate/queue/', { prefix: true }))
+      .kvs.map(({ key }) => latin1(key, 8)),
+  ).toEqual(unknown);
+});

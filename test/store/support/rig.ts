@@ -1,0 +1,95 @@
+/** A store on virtual time whose backend calls a test can count, delay and fail, and shared assertions. */
+import { expect } from 'vitest';
+import { type ErrorCode, QuorateError } from '../../../src/base/errors.ts';
+import { decodeMessage, type WireCall } from '../../../src/primitives/native/protocol.ts';
+import { scanRows } from '../../../src/primitives/records/record-table.ts';
+import { json, type QueueOptions } from '../../../src/store.ts';
+import { type modes, VirtualCluster } from './virtual-cluster.ts';
+
+const methods = ['native', 'transact', 'range', 'grantLease', 'keepLease', 'revokeLease'] as const;
+type Fault = (send: () => Promise<unknown>) => Promise<unknown>;
+
+export const forever = (): Promise<never> => new Promise(() => {});
+export const numbers = (length: number): number[] => Array.from({ length }, (_, at) => at);
+export const items = (count: number) => numbers(count).map((value) => ({ value }));
+export const fail = (): Promise<never> => Promise.reject(new Error('bad'));
+export const whenAborted = (signal: AbortSignal): Promise<never> =>
+  new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+export const failing =
+  (code: ErrorCode, maybeApplied = false) =>
+  (): Promise<never> =>
+    Promise.reject(new QuorateError(code, `injected ${code}`, { maybeApplied }));
+export const losingReply: Fault = (send) => send().then(failing('connection-lost', true));
+
+export function rig(mode: (typeof modes)[number] = 'native', options: QueueOptions = {}) {
+  const cluster = new VirtualCluster(mode);
+  const { clock, memory } = cluster;
+  /** For each backend call: the names of its rules, or else the method. */
+  const requests: string[][] = [];
+  const faults: { name: string; fault: Fault; times: number }[] = [];
+  const store = cluster.open((backend) => {
+    for (const method of methods) {
+      const call = backend[method].bind(backend) as (...args: unknown[]) => Promise<unknown>;
+      const intercepted = (...args: unknown[]): Promise<unknown> => {
+        const names = method === 'native' ? rulesIn(args[0] as Uint8Array) : [method];
+        requests.push(names);
+        const found = faults.find((each) => names.includes(each.name) && each.times-- > 0);
+        return found === undefined ? call(...args) : found.fault(() => call(...args));
+      };
+      Object.assign(backend, { [method]: intercepted });
+    }
+    return backend;
+  });
+  const other = cluster.open();
+  return {
+    cluster,
+    store,
+    other,
+    requests,
+    queue: store.queue('q', json(), options),
+    /** The same queue on another instance, which no fault affects. */
+    remote: other.queue('q'),
+    seen: [] as unknown[],
+    now: () => clock.monotonicMs(),
+    pass: (durationMs: number) => clock.advance(durationMs),
+    sleep: (durationMs: number) => cluster.sleep(durationMs),
+    within: <T>(durationMs: number, promise: Promise<T>) => cluster.within(durationMs, promise),
+    sent: (name: string) => requests.filter((names) => names.includes(name)).length,
+    inject: (name: string, fault: Fault, times = 1) => void faults.push({ name, fault, times }),
+    /** The fields of the warnings and errors so far. Each must have a complete message. */
+    logged: () =>
+      cluster.lines.map(({ text, fields }) => {
+        expect(text).toMatch(/^\S.{10,}\S$/);
+        expect(text).not.toMatch(/undefined|not ;|unexpectedly/);
+        return fields;
+      }),
+    /** The keys of all records except those that a store keeps permanently. */
+    records: () =>
+      Array.from(
+        scanRows(memory.machine.recordSnapshot(), '', '\xff', false),
+        ([key]) => key,
+      ).filter((key) => !/^#(format|client|tokens|pages|locks)/.test(key)),
+  };
+}
+
+function rulesIn(request: Uint8Array): string[] {
+  type Header = { calls?: WireCall[]; added?: [number, WireCall][] };
+  const { calls, added } = decodeMessage<Header>(request).header;
+  if (added !== undefined) return ['waits', ...added.map(([, [name]]) => name)];
+  return calls?.filter(Array.isArray).map(([name]) => name) ?? ['status'];
+}
+
+/** Expects an error with this code, whose message names each of `mentions`. */
+export async function rejects(
+  call: Promise<unknown> | (() => unknown),
+  code: ErrorCode,
+  ...mentions: string[]
+): Promise<QuorateError> {
+  const error = await (async () => (typeof call === 'function' ? call() : call))().then(
+    () => undefined,
+    (thrown) => thrown,
+  );
+  expect(error).toMatchObject({ code, message: expect.stringMatching(/^\S.{10,}\S$/s) });
+  for (const mention of mentions) expect(error.message).toContain(mention);
+  return error;
+}

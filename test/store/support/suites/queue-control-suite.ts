@@ -1,0 +1,63 @@
+/** Replacing pushes, hooks, awaited results and purges. Each works on a backend or names its error. */
+import { expect, onTestFinished } from 'vitest';
+import type { ItemInfo } from '../../../../src/store.ts';
+import { rejects } from '../rig.ts';
+import type { Define } from './feature-fixture.ts';
+
+export function queueControls(test: Define): void {
+  test('replaces an item, queues a successor, and reports a duplicate', {}, async (t) => {
+    const replace = { id: 'a', ifExists: 'replace' } as const;
+    await t.queue.push(0, { id: 'a', runAt: Date.now() + 30 * 365 * 86_400_000 });
+    await rejects(t.other.push(0, { id: 'a', ifExists: 'throw' }), 'item-exists');
+    await t.a.transaction((txn) => txn.push(t.queue, 1, replace));
+    t.work((value) => t.seen.push(value) && t.gate.then(() => value), 2);
+    await t.until(() => t.seen.length > 0);
+    await t.queue.pushMany([2, 3].map((value) => ({ value, ...replace })));
+    t.openGate();
+    expect(await t.queue.result('a')).toBe(3);
+    expect(t.seen).not.toContain(2);
+    expect(await t.queue.discard('a')).toBe(true);
+  });
+
+  test('hands outcomes to hooks and callers without retention', {
+    keepCompleted: { count: 0 },
+    keepFailed: { count: 0 },
+  }, async (t) => {
+    await t.queue.pause();
+    await t.queue.push(1, { id: 'fails', attempts: 1 });
+    await t.queue.push(2, { id: 'purged', delayMs: 600_000 });
+    const failure = t.queue.result('fails').catch((error: unknown) => error);
+    const stop = new AbortController();
+    const hook = ({ id, code }: ItemInfo<number>) => t.seen.push(`${id} ${code}`);
+    const worker = t.queue.work(
+      () => Promise.reject(Object.assign(new Error('bad'), { code: 7 })),
+      {
+        onFailed: hook,
+        onCancelled: hook,
+        signal: stop.signal,
+      },
+    );
+    onTestFinished(() => {
+      stop.abort();
+      return worker;
+    });
+    expect(await t.queue.purge('delayed')).toBe(1);
+    await t.queue.resume();
+    expect(await failure).toMatchObject({ code: 'item-failed', cause: { code: 7 } });
+    await t.until(() => t.seen.includes('fails 7') && t.seen.includes('purged undefined'));
+  });
+}
+
+export function queueControlErrors(test: Define): void {
+  test('names the error for each queue control that needs a native store', {}, async ({
+    queue,
+  }) => {
+    const calls: [feature: string, call: () => Promise<unknown>][] = [
+      ['ifExists', () => queue.push(1, { id: 'a', ifExists: 'replace' })],
+      ['purge', () => queue.purge('failed')],
+    ];
+    for (const [feature, call] of calls)
+      expect((await rejects(call, 'native-store-required')).details.feature).toContain(feature);
+    expect(await queue.size()).toBe(0);
+  });
+}

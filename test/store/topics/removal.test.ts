@@ -1,0 +1,87 @@
+/** Topics with `removeAfterMs`: what they leave behind, and what their subscribers see. */
+import { expect, it } from 'vitest';
+import { allFeatures } from '../../../src/base/features.ts';
+import { type Store, text } from '../../../src/store.ts';
+import { numbers, rejects, rig } from '../support/rig.ts';
+
+const open = (store: Store, name = 't') =>
+  store.topic(name, text, { keep: { ageMs: 1_000 }, removeAfterMs: 5_000 });
+
+it('removes a topic once it is empty and idle, and never reuses its offsets', async () => {
+  const t = rig();
+  expect(await open(t.store).publish('a')).toBe(1);
+  await t.pass(4_000);
+  await open(t.store).publish('b');
+  await t.pass(4_999);
+  expect(t.records()).toContain('#topic/t');
+  await t.pass(1);
+  expect(t.records()).not.toContain('#topic/t');
+  expect(await open(t.store).publish('c')).toBe(3);
+  expect((await open(t.other).subscribe({ after: 0 }).next()).value).toEqual({
+    offset: 3,
+    value: 'c',
+  });
+  await rejects(() => t.store.topic('t', text, { removeAfterMs: -1 }), 'invalid-config');
+});
+
+it('keeps a topic with retained messages, or whose latest publisher has no such option', async () => {
+  const t = rig();
+  await t.store.topic('full', text, { removeAfterMs: 0 }).publish('a');
+  await open(t.store).publish('a');
+  await t.store.topic('t', text, { keep: { ageMs: 1_000 } }).publish('b');
+  await t.pass(60_000);
+  expect(t.records()).toEqual(expect.arrayContaining(['#topic/full', '#topic/t']));
+});
+
+it('delivers to a waiting subscriber across removals, while other topics come and go', async () => {
+  const t = rig();
+  const reading = (async () => {
+    for await (const { value } of open(t.other).subscribe()) if (t.seen.push(value) === 3) break;
+  })();
+  for (const value of ['a', 'b', 'c']) {
+    await t.pass(1);
+    await Promise.all(numbers(1_000).map((at) => open(t.store, `other${at}`).publish('')));
+    await t.pass(10_000);
+    await open(t.store).publish(value);
+  }
+  await t.within(0, reading);
+  expect(t.seen).toEqual(['a', 'b', 'c']);
+  await t.pass(10_000);
+  expect(t.records().length).toBeLessThan(260);
+});
+
+it('resumes after a removal, and reports messages that were removed unread', async () => {
+  const t = rig();
+  const topic = open(t.store);
+  const unread = topic.subscribe();
+  await unread.ready;
+  for (const value of ['a', 'b']) await topic.publish(value);
+  await t.pass(10_000);
+  const resumed = topic.subscribe({ after: 2 });
+  await resumed.ready;
+  await topic.publish('c');
+  for (const each of [resumed, topic.subscribe({ after: 2 })])
+    expect((await each.next()).value).toEqual({ offset: 3, value: 'c' });
+  for (const each of [unread, topic.subscribe({ after: 1 })])
+    expect((await rejects(each.next(), 'subscriber-behind')).details.oldestOffset).toBe(3);
+});
+
+it('delivers during a rolling upgrade, and removes topics after it', async () => {
+  const t = rig();
+  t.cluster.memory.features = new Set(['store-commands']);
+  const subscription = open(t.other).subscribe({ after: 0 });
+  await open(t.store).publish('a');
+  expect((await subscription.next()).value).toEqual({ offset: 1, value: 'a' });
+  await t.pass(10_000);
+  expect(t.cluster.memory.machine.store.records.get('#topic/t')).toMatchObject({
+    trimmedMark: undefined,
+  });
+  t.cluster.memory.features = allFeatures;
+  for (const value of ['b', 'c']) {
+    await open(t.store).publish(value);
+    await t.pass(0);
+  }
+  expect((await subscription.next()).value).toEqual({ offset: 2, value: 'b' });
+  await t.pass(10_000);
+  expect(t.records()).not.toContain('#topic/t');
+});

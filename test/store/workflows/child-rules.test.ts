@@ -1,0 +1,220 @@
+/** The links between parents and children: who gets an outcome, and who is cancelled with whom. */
+import { expect, it } from 'vitest';
+import { journalSizeMax } from '../../../src/primitives/queue/journal.ts';
+import { discardItem, retryItem } from '../../../src/primitives/queue/manage.ts';
+import { completeItem, failItem } from '../../../src/primitives/queue/work.ts';
+import { numbers } from '../support/rig.ts';
+import { policy, throws } from '../support/rule-rig.ts';
+import { ref, StepRig } from '../support/step-rig.ts';
+
+class Rig extends StepRig {
+  state = (id: string, queue = 'c') => this.item(id, queue)?.state;
+  completeChild = (result?: string) =>
+    this.run(completeItem, { ...this.hold({ queue: 'c' }), result });
+  failChild = (failure?: string) =>
+    this.run(failItem, {
+      ...this.hold({ queue: 'c' }),
+      policy,
+      error: 'bad',
+      failure,
+      permanent: true,
+    });
+  /** Starts another parent. */
+  parent(id: string, queue = 'q'): void {
+    this.push(id, { queue });
+    this.next(queue);
+  }
+}
+
+const coded = (code: string, message: string) => ({
+  failure: JSON.stringify({ name: 'QuorateError', message, fields: { code } }),
+});
+const subject = 'item "k" of queue "c"';
+
+it.each<[string, (t: Rig) => unknown, { result?: string; failure?: string }]>([
+  ['a result', (t) => t.completeChild('123'), { result: '123' }],
+  ['no result', (t) => t.completeChild(), {}],
+  ['a recorded failure', (t) => t.failChild('{"value":1}'), { failure: '{"value":1}' }],
+  [
+    'the error of a released worker',
+    (t) => t.failChild(),
+    { failure: '{"name":"Error","message":"bad","fields":{}}' },
+  ],
+  [
+    'a cancellation',
+    (t) => t.cancel('k', 'c'),
+    coded('item-cancelled', `${subject} was cancelled`),
+  ],
+  [
+    'a result that was not kept',
+    (t) => t.completeChild(''),
+    coded('answer-not-kept', `${subject} has completed, but its result was too large or not JSON`),
+  ],
+])('gives a parent %s, and counts its size', (_, end, outcome) => {
+  const t = new Rig();
+  t.invoke('k');
+  t.suspend(ref('k'));
+  end(t);
+  const { state, steps, bytes } = t.a();
+  const [{ result, failure, order }] = steps as [NonNullable<typeof steps>[0]];
+  expect({ state, order, result, failure }).toEqual({ state: 'waiting', order: 1, ...outcome });
+  expect(bytes).toBe(2 + (outcome.result ?? outcome.failure ?? '').length);
+  expect(t.item('k', 'c')!.parents).toBeUndefined();
+});
+
+it('fails the step if the result does not fit, without storing the result', () => {
+  const t = new Rig();
+  t.step('s', { result: 'x'.repeat(journalSizeMax - 3) });
+  t.invoke('k');
+  t.completeChild('12');
+  const { result, failure } = t.a().steps![1]!;
+  const text = `the outcome of step "k" does not fit into the 2097152 characters that one item may record: store large data under a key`;
+  expect({ result, failure }).toEqual(coded('step-limit', text));
+});
+
+it('pushes once when the call is repeated, and returns a finished child at once', () => {
+  const t = new Rig();
+  expect(t.invoke('k')).toEqual(t.invoke('k', { id: 'other' }));
+  t.completeChild('1');
+  expect([t.state('other'), t.invoke('again', { id: 'k' }).result]).toEqual([undefined, '1']);
+});
+
+it('allows 16 parents that still wait, and not the child itself', () => {
+  const t = new Rig();
+  throws(
+    () => t.invoke('k', { queue: 'q', id: 'a' }),
+    'step-limit',
+    'step "k" cannot wait for item "a", which is the caller itself: give the child another id',
+  );
+  for (const at of numbers(15)) t.invoke(`s${at}`, { id: 'k' });
+  t.parent('b');
+  t.invoke('k');
+  t.parent('late');
+  throws(() => t.invoke('k'), 'step-limit', 'which already has 16 parents');
+  t.cancel('b');
+  t.invoke('k');
+  t.completeChild('1');
+  const results = ['a', 'b', 'late'].map((id) => t.item(id)!.steps!.at(-1)!.result);
+  expect(results).toEqual(['1', undefined, '1']);
+});
+
+it.each([
+  ['b', 'q'],
+  ['a', 'r'],
+])('keeps a child for the parent %s of queue %s, which does not own it', (id, queue) => {
+  const t = new Rig();
+  t.invoke('k');
+  t.parent(id, queue);
+  t.invoke('k');
+  t.cancel('a');
+  t.cancel(id, queue);
+  expect(t.state('k')).toBe('waiting');
+});
+
+it('cancels a child with its owner once the other parent has gone', () => {
+  const t = new Rig();
+  t.invoke('k');
+  t.parent('b');
+  t.invoke('k');
+  t.cancel('b');
+  t.cancel('a');
+  expect(t.state('k')).toBe('cancelled');
+});
+
+it.each([{ id: 'other' }, { queue: 'd' }])(
+  'does not end the step of a new item with the same id, whose child is %j',
+  (child) => {
+    const t = new Rig();
+    t.push('k', { queue: 'c' });
+    t.invoke('k');
+    t.cancel('a');
+    t.run(discardItem, { queue: 'q', id: 'a' });
+    t.parent('a');
+    t.invoke('k', child);
+    t.completeChild('1');
+    expect(t.a().steps![0]!.endedMs).toBeUndefined();
+  },
+);
+
+it('cancels eight levels in one entry, and the rest with timers', () => {
+  const t = new Rig();
+  for (const at of numbers(10)) {
+    t.invoke(`${at}`);
+    t.next('c');
+  }
+  t.cancel('a');
+  expect(
+    numbers(10)
+      .map((at) => t.state(`${at}`))
+      .lastIndexOf('cancelled'),
+  ).toBe(7);
+  t.pass(0);
+  expect(t.state('9')).toBe('cancelled');
+});
+
+it('records the outcome for a failed parent, which stays failed', () => {
+  const t = new Rig();
+  t.invoke('k');
+  t.fail();
+  const { bytes } = t.a();
+  t.completeChild('123');
+  expect(t.a()).toMatchObject({ state: 'failed', bytes, steps: [{ result: '123' }] });
+});
+
+it('cancels only the children of the steps that retry() forgets', () => {
+  const t = new Rig();
+  for (const name of 'jk') t.invoke(name);
+  t.fail();
+  t.retry('k');
+  expect([t.state('j'), t.state('k'), t.names()]).toEqual(['waiting', 'cancelled', ['j']]);
+});
+
+/** A parent that was retried after its child `k` had failed. */
+function retried(): Rig {
+  const t = new Rig();
+  t.invoke('k');
+  t.failChild('{}');
+  t.fail({ step: 'k', failure: '{}' });
+  t.retry();
+  t.next();
+  expect(t.a().bytes).toBe(2);
+  return t;
+}
+
+it('retries the same child with all its attempts, and owns it', () => {
+  const t = retried();
+  expect(t.invoke('k', { id: 'new' }).child).toEqual({ queue: 'c', id: 'k' });
+  expect(t.item('k', 'c')).toMatchObject({ state: 'waiting', attempts: 0 });
+  t.cancel('a');
+  expect(t.state('k')).toBe('cancelled');
+});
+
+it('pushes a new child if a deploy has changed its queue', () => {
+  const t = retried();
+  expect(t.invoke('k', { queue: 'd', id: 'new' }).child).toEqual({ queue: 'd', id: 'new' });
+  expect(t.state('k')).toBe('failed');
+});
+
+it('does not own a child that someone else has retried', () => {
+  const t = retried();
+  t.run(retryItem, { queue: 'c', id: 'k' });
+  t.invoke('k');
+  t.cancel('a');
+  expect(t.state('k')).toBe('waiting');
+});
+
+it('does not revive an existing child that failed or was cancelled before the first call', () => {
+  const t = new Rig();
+  for (const id of 'jk') t.push(id, { queue: 'c' });
+  t.failChild();
+  t.cancel('k', 'c');
+  expect([t.invoke('j').order, t.invoke('k').order]).toEqual([1, 2]);
+  expect([t.state('j'), t.state('k')]).toEqual(['failed', 'cancelled']);
+});
+
+it('drops the backoff of a step that a deploy has turned into a child', () => {
+  const t = new Rig();
+  t.failStep('k', { retryMs: 1_000 });
+  const { failure, retryAtMs } = t.invoke('k');
+  expect([failure, retryAtMs, t.a().bytes]).toEqual([undefined, undefined, 2]);
+});

@@ -1,0 +1,347 @@
+/** What the rules of steps record: attempts, crashes, waits, suspensions and the limits of a journal. */
+import { describe, expect, it } from 'vitest';
+import { write } from '../../../src/primitives/keys.ts';
+import { claimStatus } from '../../../src/primitives/queue/inspect.ts';
+import { journalSizeMax } from '../../../src/primitives/queue/journal.ts';
+import { crashMessage } from '../../../src/primitives/queue/lifecycle.ts';
+import { discardItem } from '../../../src/primitives/queue/manage.ts';
+import { resumeItem, whenStepEnds } from '../../../src/primitives/queue/steps.ts';
+import { releaseItem } from '../../../src/primitives/queue/work.ts';
+import { numbers } from '../support/rig.ts';
+import { throws } from '../support/rule-rig.ts';
+import { ref, StepRig } from '../support/step-rig.ts';
+
+describe("a step's attempts", () => {
+  it('go from a backoff to a result, which replaces the failure', () => {
+    const t = new StepRig();
+    const { nowMs, held } = t;
+    const first = { ...ref('s'), by: 'host', startedMs: nowMs - 7, failures: 1 };
+    const failed = { ...first, failure: '"bad"', retryAtMs: nowMs + 750 };
+    const failure = { failure: '"bad"', durationMs: 7, retryMs: 1_000, jitter: 0.25 };
+    expect([t.failStep('s', failure), t.failStep('s'), t.a().bytes]).toEqual([failed, failed, 7]);
+    t.pass(749);
+    expect(t.start('s')).toEqual(failed);
+    t.pass(1);
+    expect(t.start('s')).toEqual({ ...first, failure: '"bad"', token: held.claim.token });
+    const second = t.failStep('s', { attempt: 2, retryMs: 1_000 });
+    expect(second).toEqual({ ...first, failure: '{}', failures: 2, retryAtMs: nowMs + 2_750 });
+    const ended = { ...first, failures: 2, endedMs: nowMs + 750, order: 1 };
+    expect([t.step('s', { result: '123' }), t.a().bytes]).toEqual([ended, 5]);
+    const repeats = [t.step('s'), t.start('s'), t.failStep('s', { attempt: 3 }), t.invoke('s')];
+    expect(repeats).toEqual(Array(4).fill({ ...ended, result: '123' }));
+  });
+
+  it('end during a backoff if a deploy has lowered their number', () => {
+    const t = new StepRig();
+    t.failStep('s', { retryMs: 1_000 });
+    const step = t.start('s', { attempts: 1 });
+    expect([step.order, step.retryAtMs, step.token]).toEqual([1, undefined, undefined]);
+  });
+
+  it.each([
+    [{ isSuspect: true, attempts: 2 }, 1],
+    [{ isSuspect: true, attempts: 1 }, undefined],
+    [{ isSuspect: false, attempts: 2 }, undefined],
+  ])('with %j start with %s crashes', (args, failures) => {
+    const t = new StepRig();
+    const step = t.start('s', args);
+    expect([step.failures, step.token]).toEqual([failures, t.held.claim.token]);
+  });
+
+  it('count a crash once, and not a shutdown', () => {
+    const t = new StepRig();
+    t.start('s');
+    t.crash();
+    t.next();
+    expect(t.read().hasCrashed).toBe(true);
+    const failure = JSON.stringify({ name: 'Error', message: crashMessage, fields: {} });
+    for (const _ of numbers(2)) expect(t.start('s')).toMatchObject({ failures: 1, failure });
+    t.run(releaseItem, { ...t.held, delayMs: 0 });
+    t.next();
+    expect([t.read().hasCrashed, t.start('s').failures, t.a().attempts]).toEqual([false, 1, 1]);
+  });
+
+  it('are hidden from a worker of release 0.3 if they failed', () => {
+    const t = new StepRig();
+    t.step('done');
+    t.failStep('failed');
+    t.wait('pending');
+    const names = (after?: number) => t.read(after).steps.map(({ name }) => name);
+    expect([undefined, 0, 1, 2].map(names).join(' ')).toBe(
+      'done,pending done,failed,pending failed,pending pending',
+    );
+  });
+
+  it.each(['step', 'start', 'failStep', 'invoke'] as const)(
+    'renew the claim in %s(), which works in a full store but not in an exhausted one',
+    (call) => {
+      const t = new StepRig();
+      t.pass(10_000);
+      t.space = 2;
+      throws(() => t[call]('s'), 'no-space');
+      t.space = 1;
+      t[call]('s');
+      t.pass(29_999);
+      expect(t.a()).toMatchObject({ state: 'running', steps: [{ name: 's', by: 'host' }] });
+      t.pass(1);
+      expect(t.a().errorDetails).toBe('{"name":"QuorateError","code":"timeout"}');
+      expect(t.run(claimStatus, t.held)).toBe('lost');
+      throws(() => t[call]('s'), 'lock-lost', 'no longer holds item "a"');
+    },
+  );
+
+  it('do not exist for sleeps and waits', () => {
+    const t = new StepRig();
+    throws(() => t.start('s', { step: ref('s', 'sleep') }), 'malformed-message');
+  });
+});
+
+describe('a journal', () => {
+  it('pages out 32 ended steps at a time, and still finds and lists them in order', () => {
+    const t = new StepRig();
+    t.wait('first');
+    const names = numbers(70).map((at) => `s${at}`);
+    const pages = names.map((name) => {
+      t.step(name, { result: '1' });
+      return t.records('#step-page/').length;
+    });
+    expect([pages.indexOf(1), pages.indexOf(2), t.names()]).toEqual([31, 63, ['first', ...names]]);
+    for (const at of [0, 31, 32, 63, 64]) expect(t.step(`s${at}`).order).toBe(at + 1);
+    for (const after of [31, 32, 63, 64]) expect(t.read(after).steps).toHaveLength(71 - after);
+    expect([t.step('s0', { step: ref('s0', 'step', 1) }).order, t.sleep('s0', 0).order]).toEqual([
+      71, 72,
+    ]);
+    t.cancel('a');
+    t.run(discardItem, { queue: 'q', id: 'a' });
+    expect(t.records('#step')).toEqual([]);
+  });
+
+  it.each([
+    [32 * 1024 - 2, [], 0],
+    [32 * 1024 - 1, [], 1],
+    [32 * 1024, ['workflows'], 0],
+  ] as const)('with a result of %i characters and without %j has %i pages', (size, off, pages) => {
+    const t = new StepRig(...off);
+    t.step('s', { result: 'x'.repeat(size) });
+    expect(t.records('#step-page/')).toHaveLength(pages);
+  });
+
+  it('holds exactly 2 MiB, in which a result takes the room of the failure before it', () => {
+    const t = new StepRig();
+    t.failStep('s', { failure: '12345', retryMs: 0 });
+    t.step('big', { result: 'x'.repeat(journalSizeMax - 9) });
+    for (const call of [
+      () => t.step('s', { result: '123456' }),
+      () => t.failStep('s', { attempt: 2, failure: '123456' }),
+      () => t.step('n'),
+      () => t.start('n'),
+      () => t.failStep('n', { failure: '' }),
+      () => t.invoke('n'),
+      () => t.send('e', ''),
+    ])
+      throws(call, 'step-limit', 'of item "a" would exceed 2097152 characters of JSON');
+    t.failStep('s', { attempt: 2, failure: '54321', retryMs: 0 });
+    t.start('s');
+    expect([t.step('s', { result: '12345' }).order, t.a().bytes]).toEqual([2, journalSizeMax + 1]);
+  });
+
+  it('takes no step beyond 1,000, but lets a known one end', () => {
+    const t = new StepRig();
+    t.start('known');
+    for (const from of [0, 333, 666])
+      t.batch(numbers(333).map((at) => ['step', { ...t.held, step: ref(`${from + at}`) }, 0]));
+    for (const call of [t.step, t.start, t.failStep, t.invoke])
+      throws(() => call('new'), 'step-limit', 'item "a" already has the maximum of 1000 steps');
+    t.failStep('known', { retryMs: 0 });
+    expect([t.step('known').order, t.send('event')]).toEqual([1_000, true]);
+  });
+
+  it('rejects a failure above 16 KiB', () => {
+    const t = new StepRig();
+    const failure = 'x'.repeat(16 * 1024);
+    for (const call of [t.fail, (more: object) => t.failStep('s', more)])
+      throws(() => call({ failure: `${failure}x` }), 'request-too-large', 'the limit is 16384');
+    throws(() => t.fail({ errorDetails: `${failure}x` }), 'malformed-message');
+    expect(t.fail({ failure, errorDetails: failure })).toBe(true);
+  });
+});
+
+describe('a suspended item', () => {
+  it.each([0, 9])('wakes for the earliest of its calls, beside %i waits', (count) => {
+    const t = new StepRig();
+    const waits = numbers(count).map((at) => ref('w', 'wait', at));
+    for (const { occurrence } of waits) t.wait('w', occurrence);
+    t.sleep('long', 900);
+    t.sleep('short', 500);
+    t.suspend(ref('unknown'), ref('long', 'sleep'), ref('short', 'sleep'), ...waits);
+    expect(t.a()).toMatchObject({ state: 'sleeping', attempts: 0, timerMs: t.nowMs + 500 });
+  });
+
+  it('is due at once if a call has just ended, but not for a superseded wait', () => {
+    const t = new StepRig();
+    t.sleep('s', 0);
+    t.suspend(ref('s', 'sleep'));
+    expect(t.a().state).toBe('waiting');
+    t.next();
+    t.wait('w');
+    t.wait('w', 1, { supersedes: [0] });
+    t.suspend(ref('w', 'wait'), ref('w', 'wait', 1));
+    expect([t.a().state, t.a().timerMs]).toEqual(['sleeping', undefined]);
+  });
+
+  it("wakes for an event during a step's backoff, but not during its own", () => {
+    const t = new StepRig();
+    for (const name of 'vw') t.wait(name);
+    t.failStep('s', { retryMs: 5_000 });
+    t.suspend(ref('s'), ref('v', 'wait'));
+    expect(t.a()).toMatchObject({ state: 'delayed', timerMs: t.nowMs + 5_000 });
+    t.send('v');
+    t.next();
+    t.fail({ permanent: false });
+    t.send('w');
+    expect(t.a().state).toBe('delayed');
+  });
+
+  it('keeps the longest time to linger that a worker has asked for', () => {
+    const t = new StepRig();
+    t.suspend();
+    for (const lingerMs of [500, 100]) t.run(resumeItem, { queue: 'q', id: 'a', lingerMs });
+    t.next();
+    expect(t.read().lingerMs).toBe(500);
+  });
+});
+
+describe('an event', () => {
+  it('wakes the poll of a running item, which also ends with the claim', () => {
+    const t = new StepRig();
+    const ended = (after: number) => t.run(whenStepEnds, { ...t.held, after });
+    expect(ended(0)).toBeNull();
+    t.wait('w');
+    t.send('w');
+    expect(t.notified).toEqual([whenStepEnds.channel!({ ...t.held, after: 0 })]);
+    expect([ended(0), ended(1)]).toEqual([true, null]);
+    t.cancel('a');
+    expect(ended(1)).toBe(true);
+  });
+
+  it('moves from superseded waits to later ones in order, also from a page', () => {
+    const t = new StepRig();
+    for (const at of numbers(2)) t.wait('w', at);
+    for (const value of '123') t.send('w', value);
+    const { endedMs } = t.a().steps![0]!;
+    for (const at of numbers(32)) t.step(`s${at}`);
+    t.pass(10);
+    expect(t.wait('w', 2, { supersedes: [0, 1, 1, 2, 5] }).result).toBe('1');
+    expect([t.wait('w', 3, { supersedes: [0] }).result, t.wait('w', 4).result]).toEqual(['2', '3']);
+    const first = { ...ref('w', 'wait'), startedMs: endedMs, endedMs, position: 0 };
+    expect(t.a().steps![0]).toEqual({ ...first, superseded: true });
+  });
+
+  it('moves to a wait that was recorded before a replay found that it supersedes', () => {
+    const t = new StepRig();
+    for (const at of [1, 2, 3]) t.wait('w', at);
+    t.send('w');
+    expect(t.wait('w', 2).result).toBeUndefined();
+    expect(t.wait('w', 2, { supersedes: [0, 1, 2, 3] }).result).toBe('1');
+    t.wait('w', 2, { supersedes: [1] });
+    expect(t.a().steps!.map(({ superseded }) => superseded)).toEqual([true, undefined, undefined]);
+  });
+
+  it('counts with its name and key, once per name and key, and needs space', () => {
+    const t = new StepRig();
+    const sizes = [
+      ['n', 'key'],
+      ['n', 'key'],
+      ['n', 'other'],
+      ['nn', 'key'],
+      ['n', undefined],
+    ].map(([name, idempotencyKey]) => {
+      const before = t.a().bytes!;
+      expect(t.send(name!, '12', { idempotencyKey })).toBe(true);
+      return t.a().bytes! - before;
+    });
+    expect(sizes).toEqual([7, 0, 9, 9, 3]);
+    t.space = 1;
+    throws(() => t.send('n'), 'no-space');
+    expect(t.send('n', '1', { idempotencyKey: 'key' })).toBe(true);
+  });
+
+  it('in a write is checked together with the others for its item', () => {
+    const t = new StepRig();
+    const event = { queue: 'q', id: 'a', name: 'e', value: '1' };
+    const send = (...events: (typeof event)[]) => t.run(write, { changes: { events } });
+    const keyed = { ...event, idempotencyKey: 'k' };
+    const limit = 'can hold 1000 events and 2097152 characters of JSON';
+    send(keyed, ...Array(998).fill(event));
+    throws(() => send(event, event), 'step-limit', `item "a" ${limit}`);
+    expect(send(keyed, event, { ...event, id: 'b' }, { ...event, queue: 'r' })).toBe(true);
+    const half = { ...event, id: 'b', value: 'x'.repeat(journalSizeMax / 2 - 1) };
+    expect(send(half, half)).toBe(true);
+    throws(() => send(half, { ...half, name: 'ee' }), 'step-limit', `item "b" ${limit}`);
+    t.push('b');
+    send(half);
+    throws(() => send({ ...half, name: 'ee' }), 'step-limit', 'would exceed');
+    t.space = 1;
+    throws(() => send({ ...event, id: 'b' }), 'no-space');
+  });
+});
+
+describe('retry()', () => {
+  it('forgets the steps from the latest of a name on, and frees their room', () => {
+    const t = new StepRig();
+    t.step('s', { result: '1' });
+    t.step('t', { result: '22' });
+    t.step('s', { step: ref('s', 'step', 1), result: '333' });
+    t.failStep('u');
+    t.fail({ step: 'u', failure: '{}' });
+    throws(() => t.retry('x'), 'invalid-name', 'item "a" has no step "x" to retry from');
+    expect(t.a()).toMatchObject({ state: 'failed', failedStep: 'u', bytes: 13 });
+    t.retry('s');
+    expect([t.names(), t.a().bytes, t.a().failedStep]).toEqual([['s', 't'], 6, undefined]);
+  });
+
+  it.each([
+    ['s', ['s', 't']],
+    ['t', ['s']],
+  ])('of a plain queue from %s keeps %j if a later s failed', (from, kept) => {
+    const t = new StepRig();
+    for (const name of 'st') t.step(name);
+    t.fail({ step: 's', failure: '{}' });
+    t.retry(from);
+    expect(t.names()).toEqual(kept);
+  });
+
+  it('accepts the failed step of an item that has recorded nothing', () => {
+    const t = new StepRig();
+    t.fail({ step: 's', failure: '{}', permanent: false });
+    expect([t.a().failedStep, t.a().failure]).toEqual([undefined, undefined]);
+    t.pass(1_000);
+    t.next();
+    t.fail({ step: 's', failure: '{}' });
+    expect([t.retry('s'), t.names()]).toEqual([true, []]);
+  });
+
+  it('keeps the failures that the handler left behind, and reruns the others', () => {
+    const t = new StepRig();
+    t.failStep('caught');
+    t.step('refund', { caught: 99 });
+    t.failStep('beside');
+    t.failStep('after', { caught: 1 });
+    t.failStep('pending', { retryMs: 1_000 });
+    t.failStep('fatal');
+    t.step('late', { caught: 0 });
+    t.fail({ step: 'fatal', failure: '{}' });
+    t.retry();
+    expect(t.names()).toEqual(['caught', 'refund', 'beside', 'late']);
+  });
+
+  it('from the failed step of a workflow also forgets the steps after it', () => {
+    const t = new StepRig();
+    t.step('before');
+    t.failStep('s');
+    t.step('refund', { caught: 2 });
+    t.fail({ step: 's', failure: '{}' });
+    t.retry('s');
+    expect(t.names()).toEqual(['before']);
+  });
+});

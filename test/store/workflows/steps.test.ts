@@ -1,0 +1,327 @@
+/** Durable steps: replay, races, suspension, interruption and limits. */
+import { expect, it } from 'vitest';
+import { forgetWarnings } from '../../../src/base/warnings.ts';
+import type { ItemRun, QueueOptions } from '../../../src/store.ts';
+import {
+  failing,
+  forever,
+  losingReply,
+  numbers,
+  rejects,
+  rig,
+  whenAborted,
+} from '../support/rig.ts';
+
+/** Starts a worker on the item `a`. */
+async function running(
+  handler: (run: ItemRun, t: ReturnType<typeof rig>) => unknown,
+  options: QueueOptions = {},
+) {
+  const t = rig('native', options);
+  await t.queue.push(0, { id: 'a' });
+  void t.queue.work((_, run) => (run.id === 'a' ? handler(run, t) : 'other'));
+  await t.pass(0);
+  return { ...t, item: async () => (await t.remote.get('a'))! };
+}
+
+it('records a timeline, and gives each occurrence a stable id', async () => {
+  const t = await running(async (run, { seen, sleep }) => {
+    for (const at of [0, 1]) {
+      await run.step('x/y', async ({ id }) => {
+        await sleep(10);
+        if (seen.push(id) === 2) throw new Error('once');
+        return at;
+      });
+    }
+    await run.sleep('x/y', 100);
+    await run.waitFor('x/y');
+  });
+  const startMs = t.store.now().getTime();
+  const at = (ms: number) => new Date(startMs + ms);
+  await t.pass(2_000);
+  expect(t.seen).toEqual(['q/a/x%2Fy/0', 'q/a/x%2Fy/1', 'q/a/x%2Fy/1']);
+  const name = 'x/y';
+  expect((await t.item()).steps).toEqual([
+    { name, kind: 'step', by: 'i1', startedAt: at(0), endedAt: at(10), result: 0 },
+    { name, kind: 'step', by: 'i1', startedAt: at(1_020), endedAt: at(1_030), result: 1 },
+    { name, kind: 'sleep', startedAt: at(1_030), endedAt: at(1_130), wakeAt: at(1_130) },
+    { name, kind: 'wait', startedAt: at(1_130) },
+  ]);
+  expect([t.sent('steps'), t.sent('suspend'), t.sent('resume')]).toEqual([2, 2, 0]);
+  expect(await t.queue.size()).toBe(1);
+});
+
+it('lets a deploy add and reorder steps', async () => {
+  let names = ['a', 'b'];
+  const t = await running(async (run, { seen }) => {
+    const results: number[] = [];
+    for (const name of names) results.push(await run.step(name, () => seen.push(name)));
+    await run.sleep('deploy', 10);
+    return results;
+  });
+  names = ['b', 'new', 'a'];
+  expect(await t.within(10, t.queue.result('a'))).toEqual([2, 3, 1]);
+});
+
+it('delivers events by name and in order, and not to a sleep or an expired wait', async () => {
+  const t = await running(async (run) => {
+    const expired = await run.waitFor('e', { timeoutMs: 10 });
+    await run.sleep('e', 100);
+    await run.sleep('f', -5);
+    const events = [expired, await run.waitFor('none', { timeoutMs: -1 })];
+    for (const name of ['f', 'e', 'e', 'e']) events.push(await run.waitFor(name));
+    return events;
+  });
+  await t.pass(10);
+  for (const [at, name] of ['e', 'e', 'f'].entries())
+    expect(await t.remote.send('a', name, at)).toBe(true);
+  await t.pass(100);
+  await t.remote.send('a', 'unrelated');
+  await t.pass(0);
+  expect(t.sent('suspend')).toBe(3);
+  await t.remote.send('a', 'e', 3);
+  expect(await t.queue.result('a')).toEqual([null, null, 2, 0, 1, 3]);
+  expect([await t.queue.send('a', 'e'), await t.queue.send('unknown', 'e')]).toEqual([
+    false,
+    false,
+  ]);
+});
+
+it('does not miss an event that arrives just before the suspension', async () => {
+  const t = await running((run, { inject, remote }) => {
+    inject('suspend', (send) => remote.send('a', 'e', 1).then(send));
+    return run.waitFor('e');
+  });
+  expect(await t.item()).toMatchObject({ result: 1, attempts: 1 });
+});
+
+it.each([
+  [50, 'sleep'],
+  [150, 'step'],
+])('keeps the winner of a race between a step and a sleep of %i ms', async (sleepMs, winner) => {
+  const t = await running(async (run, { seen, sleep }) => {
+    const step = run.step('slow', () => sleep(100).then(() => 'step'));
+    seen.push(await Promise.race([step, run.sleep('limit', sleepMs).then(() => 'sleep')]));
+    await run.sleep('replay', sleepMs < 100 ? 100 : 10);
+  });
+  await t.within(200, t.queue.result('a'));
+  expect(t.seen).toEqual([winner, winner]);
+});
+
+it('lets the shorter sleep win when both ended while the queue was paused', async () => {
+  const t = await running((run) =>
+    Promise.race([200, 100].map((ms) => run.sleep(`${ms}`, ms).then(() => ms))),
+  );
+  await t.queue.pause();
+  await t.pass(300);
+  await t.queue.resume();
+  expect(await t.queue.result('a')).toBe(100);
+});
+
+it.each(['returns', 'steps', 'locks'])(
+  'finishes a handler that awaits I/O after a race and then %s',
+  async (then) => {
+    forgetWarnings();
+    const t = await running(async (run, { sleep, store }) => {
+      const race = async () => {
+        await Promise.race([run.waitFor('never'), run.sleep('limit', 10)]);
+        await sleep(100);
+      };
+      await (then === 'locks' ? store.lock('l', race) : race());
+      if (then === 'steps') await run.step('next', () => sleep(500));
+    });
+    await t.pass(1_000);
+    expect(await t.item()).toMatchObject({ state: 'completed', attempts: 1 });
+    expect([t.sent('resume'), t.logged().length]).toEqual([1, 1]);
+  },
+);
+
+it.each([
+  [30_000, 300],
+  [250, 200],
+])(
+  'still suspends such a handler within a visibility timeout of %i ms',
+  async (visibilityMs, lingerMs) => {
+    const t = await running(
+      async (run, { sleep }) => {
+        const approval = run.waitFor('approval');
+        await sleep(100);
+        await run.step('ask', () => {});
+        await approval;
+      },
+      { visibilityMs },
+    );
+    await t.pass(199 + lingerMs);
+    expect(await t.item()).toMatchObject({ state: 'running' });
+    await t.pass(1);
+    expect(await t.item()).toMatchObject({ state: 'sleeping', steps: [{}, { name: 'ask' }] });
+  },
+);
+
+it('keeps sleeping when a timeout around the suspended handler fires', async () => {
+  const t = await running(async (run, { sleep }) => {
+    await run.step('first', () => {});
+    await Promise.race([run.sleep('long', 5_000), sleep(100)]);
+  });
+  await t.pass(1_000);
+  expect(await t.item()).toMatchObject({ state: 'sleeping' });
+});
+
+it('releases the locks around a suspended call, and takes them again on resume', async () => {
+  const t = await running(async (run, { store, seen, sleep }) => {
+    try {
+      return await store.lock('l', async () => {
+        await store.lock('unrelated', () => sleep(1));
+        return store.once('o', () => run.waitFor('e'));
+      });
+    } finally {
+      seen.push('finally');
+    }
+  });
+  await t.pass(1);
+  await t.other.lock('l', () => {}, { waitMs: 0 });
+  await t.remote.send('a', 'e', 7);
+  expect(await t.within(1, t.queue.result('a'))).toBe(7);
+  expect(t.seen).toEqual(['finally']);
+  await t.within(0, t.store.close());
+});
+
+it('keeps a lock that the whole worker runs under', async () => {
+  const t = await running(forever);
+  const inner = t.store.queue('inner');
+  await inner.push(1);
+  void t.store.lock('l', () => inner.work((_, run) => run.sleep('s', 100)));
+  await t.pass(10);
+  await rejects(
+    t.other.lock('l', () => {}, { waitMs: 0 }),
+    'lock-taken',
+  );
+});
+
+it('frees the slot of a step that waits inside itself', async () => {
+  const t = await running((run) => run.step('outer', () => run.waitFor('inner')), {
+    attempts: 1,
+    visibilityMs: 100,
+  });
+  const next = await t.queue.push(1);
+  await t.pass(30_099);
+  expect(await t.queue.counts()).toMatchObject({ failed: 1, waiting: 1 });
+  await t.within(1, t.queue.result(next));
+  expect(t.logged()).toMatchObject([
+    { err: { code: 'timeout' } },
+    { abandonAfterMs: 60_000 },
+    { queue: 'q', id: 'a' },
+  ]);
+});
+
+it.each(['shutdown', 'cancel'])('runs no catch and no further step after a %s', async (cause) => {
+  const t = await running(async (run, { seen, sleep }) => {
+    await Promise.all([
+      run.step('stops', ({ signal }) => whenAborted(signal)),
+      run.step('finishes', () => sleep(100)).then(() => run.step('next', () => seen.push('next'))),
+      run.waitFor('e'),
+    ]).catch(() => seen.push('catch'));
+  });
+  await t.within<unknown>(100, cause === 'cancel' ? t.remote.cancel('a') : t.store.close());
+  await t.pass(30_000);
+  expect([t.seen, t.logged()]).toEqual([[], []]);
+  expect(await t.item()).toMatchObject(
+    cause === 'cancel'
+      ? { state: 'cancelled', steps: [{ name: 'e' }] }
+      : { state: 'waiting', attempts: 0, steps: [{ name: 'e' }, { name: 'finishes' }] },
+  );
+});
+
+it('records a running step when another throws, and keeps steps and events across retry()', async () => {
+  const t = await running(
+    async (run, { seen, sleep, now }) => {
+      await Promise.all([
+        run.step('slow', () => sleep(100 * seen.push('slow'))).then(() => run.step('next', now)),
+        run.step('bad', ({ writes }) => {
+          writes.put(`at ${now()}`, '');
+          if (now() === 0) throw new Error('bad');
+        }),
+      ]);
+      return run.waitFor('e');
+    },
+    { attempts: 1 },
+  );
+  await t.pass(100);
+  expect(await t.item()).toMatchObject({ state: 'failed', steps: [{ name: 'slow' }] });
+  await t.queue.send('a', 'e', 1);
+  await t.queue.retry('a');
+  expect(await t.queue.result('a')).toBe(1);
+  expect([t.seen, await t.store.get('at 0'), await t.store.get('at 100')]).toEqual([
+    ['slow'],
+    undefined,
+    '',
+  ]);
+});
+
+it('renews the visibility timeout with each step, also in a full store', async () => {
+  const t = await running(
+    async (run, { sleep }) => {
+      for (const at of numbers(3))
+        await run.step('s', ({ writes }) => sleep(80).then(() => writes.put('k', `${at}`)));
+    },
+    { visibilityMs: 100, attempts: 1 },
+  );
+  t.cluster.setFull(true);
+  await rejects(t.queue.send('a', 'e'), 'no-space');
+  await t.within(240, t.queue.result('a'));
+});
+
+it('commits the writes of a step once when recording it has to be repeated', async () => {
+  const t = await running(async (run, { inject, store }) => {
+    inject('step', losingReply);
+    inject('step', failing('outcome-unknown'));
+    return run.step('s', ({ writes }) => writes.push(store.queue('mails'), 1));
+  });
+  expect(await t.within(200, t.queue.result('a'))).toEqual(expect.any(String));
+  expect(await t.store.queue('mails').size()).toBe(1);
+  expect(t.logged()).toMatchObject([{ queue: 'q', id: 'a' }]);
+});
+
+it('rejects invalid calls, and results and events beyond the limits', async () => {
+  const largest = 'x'.repeat(256 * 1024 - 2);
+  const t = await running(async (run, { queue }) => {
+    await rejects(
+      run.step('', () => {}),
+      'invalid-name',
+    );
+    await rejects(run.step('s', 1 as never), 'invalid-config');
+    await rejects(
+      run.step('s', () => 1n),
+      'step-limit',
+    );
+    for (const ms of ['1' as never, Number.NaN])
+      await rejects(run.sleep('s', ms), 'invalid-config', 'durationMs');
+    await rejects(run.waitFor('s', { timeoutMs: Number.NaN }), 'invalid-config', 'timeoutMs');
+    await rejects(
+      Promise.all([1, 2].map(() => run.step('twin', () => {}))),
+      'invalid-name',
+      'twin',
+    );
+    await rejects(queue.send('a', 'big', `${largest}x`), 'step-limit', 'big');
+    await queue.send('a', 'big', largest);
+    for (const _ of numbers(7)) await run.step('big', () => largest);
+  });
+  const { state, attempts, error, steps } = await t.item();
+  expect([state, attempts, steps.length, error]).toEqual([
+    'failed',
+    1,
+    7,
+    expect.stringContaining('2097152'),
+  ]);
+});
+
+it('allows 1,000 steps and 1,000 stored events', async () => {
+  const t = await running(async (run, { queue, seen }) => {
+    await Promise.all(numbers(1_000).map(() => queue.send('a', 'e')));
+    await rejects(queue.send('a', 'e'), 'step-limit', '1000 events');
+    await Promise.all(numbers(1_000).map((at) => run.step(`${at}`, () => {})));
+    await run.step('excess', () => seen.push('ran'));
+  });
+  await rejects(t.queue.result('a'), 'item-failed', 'excess');
+  expect(t.seen).toEqual([]);
+});

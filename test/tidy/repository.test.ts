@@ -1,0 +1,50 @@
+/** Checks this repository against the rules in test/tidy/rules/, which HACKING.md explains. */
+
+import { fileURLToPath } from 'node:url';
+import { expect, it } from 'vitest';
+import { programs } from '../../scripts/programs.mjs';
+import { isSource, readProject } from './project.ts';
+import { direction, outsideImports, systemsUseDoors } from './rules/direction.ts';
+import { doorsAreDocumented, doorsAreExported } from './rules/entry-points.ts';
+import {
+  assertionTexts,
+  fileLengths,
+  fileNames,
+  forbiddenWords,
+  functionLengths,
+  openings,
+  reasonsInPlace,
+} from './rules/files.ts';
+import { purity } from './rules/purity.ts';
+import { importsResolve, noCycles, noDeadFiles } from './rules/reach.ts';
+import { hostIndependence } from './rules/replicated.ts';
+
+const root = fileURLToPath(new URL('../..', import.meta.url));
+const project = readProject(root, [...Object.values(programs), 'src/worker/main.ts']);
+
+it('reads the tree', () => {
+  expect([...project.files.keys()].filter(isSource)).toContain('src/base/assert.ts');
+  expect(project.files.has('package.json') && project.files.has('.ci/run')).toBe(true);
+});
+
+it.each([
+  ['imports point downwards', direction],
+  ['the outside enters by platform/ and dependencies only', outsideImports],
+  ['systems use public doors only', systemsUseDoors],
+  ['pure rooms know no clock, chance, timer, promise or platform', purity],
+  ['replicated code does not depend on its host', hostIndependence],
+  ['no module imports itself by way of others', noCycles],
+  ['every import leads somewhere', importsResolve],
+  ['no file is dead', noDeadFiles],
+  ['files and folders are named in kebab-case after their subject', fileNames],
+  ['no file is too long without a reason', fileLengths],
+  ['every function fits on a screen', functionLengths],
+  ['each module opens with what it is', openings],
+  ['comments give the reason in place', reasonsInPlace],
+  ['no text of an assertion is made before it fails', assertionTexts],
+  ['no forbidden words', forbiddenWords],
+  ['package.json exports the doors', doorsAreExported],
+  ['what a door gives out is documented', doorsAreDocumented],
+])('%s', (_, rule) => {
+  expect(rule(project).join('\n')).toBe('');
+});
