@@ -14,7 +14,7 @@ import type { Application, CoordinatorRequest, Report, Verdict } from './message
 import type { ClusterSettings } from './options.ts';
 import { readBarrier } from './own-state.ts';
 import { chooseVoters, isNeeded, surplusMembers } from './plan.ts';
-import type { ClusterRecord } from './record.ts';
+import type { ClusterRecord, Endpoint } from './record.ts';
 import { finishTakeover, type PairHost, recordPair, releasePair } from './takeover.ts';
 
 export interface CoordinatorHost {
@@ -48,6 +48,8 @@ interface Situation {
 /** The first reports of a new coordinator usually arrive within this time. */
 const firstRoundMs = 250;
 const retryMs = 250;
+/** A removed member learns of it when it connects again, usually within this time. */
+const redialMs = 250;
 /** Keeps fast deploys without grace below the limit on members. */
 const silentMembersMax = 8;
 
@@ -61,6 +63,7 @@ export class Coordinator {
   #settled = -1;
   #isActing = false;
   #retryAtMs = 0;
+  #removedAtMs = Number.NEGATIVE_INFINITY;
   #lastFailure = '';
 
   constructor(host: CoordinatorHost) {
@@ -106,7 +109,8 @@ export class Coordinator {
     const { id: self } = this.#host.member;
     const isAlone = voters?.length === 1 && voters[0] === self && this.#settled === revision;
     const othersLeft = members.every(({ id, state }) => id === self || state !== 'leaving');
-    return isAlone && isEnding && othersLeft && !this.#isActing;
+    const haveHeard = this.#host.member.nowMs() - this.#removedAtMs >= redialMs;
+    return isAlone && isEnding && othersLeft && haveHeard && !this.#isActing;
   }
 
   answer(request: CoordinatorRequest): Verdict {
@@ -121,22 +125,33 @@ export class Coordinator {
     const pending = applicant && this.#pending(situation, applicant.sinceMs);
     // A new applicant waits for fresh reports, and a member may have begun to leave.
     if (request.type === 'ask' || applicant?.sinceMs === applicant?.seenMs) this.#host.wake();
-    const usable = situation.members.filter(({ state }) => state === 'ready');
-    const endpoints =
-      usable.length > 0 ? usable : situation.members.filter(({ state }) => state !== 'silent');
     const isSettled = this.#settled === situation.revision;
     const released = situation.members.filter(
       ({ isVoter, state }) => isSettled && !isVoter && state === 'leaving',
     );
     return {
       clusterId: member.engine.clusterId,
-      endpoints: endpoints.map(({ name, address }) => ({ name, address })),
+      endpoints: this.#endpoints(situation),
       status: situation.voters && this.#status(situation),
       admittedAs: applicant?.admittedAs,
       pending,
       released: released.map(({ id }) => id),
       mayStop: bucket === undefined && situation.isEnding,
     };
+  }
+
+  /** The members that a replica should try. Each dead one would cost it a timeout. */
+  #endpoints({ members }: Situation): Endpoint[] {
+    const { id: self, advertise } = this.#host.member;
+    const live = members.filter(
+      ({ id, state, report }) => id === self || (state !== 'silent' && report !== undefined),
+    );
+    const ready = live.filter(({ state }) => state === 'ready');
+    // A founder is listed with a placeholder until its address has been committed.
+    return (ready.length > 0 ? ready : live).map(({ id, name, address }) => ({
+      name,
+      address: id === self ? advertise : address,
+    }));
   }
 
   #situation(): Situation {
@@ -277,6 +292,7 @@ export class Coordinator {
   async #remove({ id, name, state }: Watched, after: number): Promise<void> {
     const { member } = this.#host;
     await member.proposeSystem({ type: 'remove-standby', id, after });
+    this.#removedAtMs = member.nowMs();
     member.logger.info({ name, state }, 'removed a member that does not vote');
   }
 

@@ -160,6 +160,11 @@ export class Manager implements MemberManager {
     });
   }
 
+  /** For a replica that is serving already. Until this resolves, no other can become ready. */
+  backedUp(): Promise<void> {
+    return this.#until({}, () => this.#firstBackup());
+  }
+
   async leave(): Promise<void> {
     const { ports, settings } = this.#init;
     const member = this.#member;
@@ -323,12 +328,13 @@ export class Manager implements MemberManager {
 
   /** Without it, a restore could not keep the fencing tokens growing. */
   async #firstBackup(): Promise<string | undefined> {
+    const { leader } = this.#member.engine.replica(SYSTEM_GROUP)!;
+    // Another member has become the coordinator, and takes care of it.
+    if (leader !== NOBODY && leader !== this.#member.id) this.#needsFirstBackup = false;
     if (!this.#needsFirstBackup) return undefined;
     const { ports, settings } = this.#init;
     const archiver = this.#backup?.archiver;
-    // Another member has become the coordinator, and takes care of it.
-    if (archiver === undefined)
-      return this.#coordinator === undefined ? undefined : 'the first backup has not started';
+    if (archiver === undefined) return 'the first backup has not started';
     const limits = { timeoutMs: settings.failAfterMs, parent: this.#stop };
     await withTimeout(ports.clock, limits, (signal) => archiver.flush(signal)).catch((cause) => {
       throw new Error(`the first backup is not complete (${messageOf(cause)})`, { cause });

@@ -89,7 +89,7 @@ class Clustered {
       await manager.caughtUp();
       this.backend.use(local);
       await this.#dropRemote();
-      if (!this.#opened.aborted) await manager.ready();
+      await (this.#opened.aborted ? manager.backedUp() : manager.ready());
       this.#becomeReady();
     } catch (error) {
       // If the member stopped by itself, its own error is more specific.

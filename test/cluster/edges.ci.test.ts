@@ -1,7 +1,8 @@
 /** Rare orders of events in which a self-managing cluster could lose data, split or get stuck. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { claimState } from '../../src/cluster/claim.ts';
 import { requestBootstrap } from '../../src/cluster/directory.ts';
+import { decodeMessage, encodeRequest, type Verdict } from '../../src/cluster/messages.ts';
 import { openManagedMember } from '../../src/cluster/open-replica.ts';
 import { firstRecord, recordKey } from '../../src/cluster/record.ts';
 import { SYSTEM_GROUP } from '../../src/engine/ids.ts';
@@ -210,4 +211,32 @@ test('a leaving standby stays if an assignment in flight makes it a voter', asyn
   await cluster.run(Promise.all(stops));
   expect(await add(cluster, await one(cluster))).toBe(1);
   expect(cluster.lines.filter((line) => !line.startsWith('info'))).toEqual([]);
+});
+
+test('replicas become ready after a client has restarted the store from its seal', async () => {
+  const cluster = new ClusterWorld();
+  const single = { cluster: { voters: 1, standbys: 0 } };
+  const [voter] = await cluster.scaleUp(1, single);
+  const [client] = await cluster.scaleUp(1, single);
+  expect(client!.member).toBeUndefined();
+  client!.node.pause();
+  await cluster.run(cluster.stop(voter!));
+  client!.node.resume();
+  expect(await add(cluster, client!)).toBe(1);
+  expect(cluster.record).toMatchObject({ epoch: 2 });
+  expect(await add(cluster, (await cluster.scaleUp(1, single))[0]!)).toBe(2);
+});
+
+test('a replica is told only the real addresses of members that respond', async () => {
+  const cluster = new ClusterWorld();
+  const first = await one(cluster);
+  const { engine, manager, advertise, name } = first.member!;
+  const { state } = engine.system;
+  const [founder] = state.members;
+  const unheard = { ...founder!, id: 2, name: 'unheard', address: '10.9.9.9:1' };
+  const members = [{ ...founder!, address: '127.0.0.1:0' }, unheard];
+  const spy = vi.spyOn(engine.system, 'state', 'get').mockReturnValue({ ...state, members });
+  const response = manager!.answer(encodeRequest({ type: 'status' }).subarray(1));
+  spy.mockRestore();
+  expect(decodeMessage<Verdict>(await response).endpoints).toEqual([{ name, address: advertise }]);
 });
