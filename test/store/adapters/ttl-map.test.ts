@@ -1,5 +1,5 @@
 /** The expiring values behind the cache and session adapters. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { TtlMap } from '../../../src/store/adapters/ttl-map.ts';
 import { rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
@@ -75,4 +75,36 @@ it('keeps values that have an owner apart from those of older releases', async (
   expect(await all(t.map.entries())).toEqual([['a1', 'claimed']]);
   await t.map.clear();
   expect(await all(t.map.entries())).toEqual([]);
+});
+
+it("expires the adapters' values exactly, and skips small extensions", async () => {
+  const t = rig();
+  const map = new TtlMap<number>(t.store, 'm/', {});
+  const change = vi.fn((value: number) => value + 1);
+  await Promise.all([map.put('a', 0, 1_500), map.put('b', 0), map.put('c', 0), map.put('d', 0)]);
+  await Promise.all([map.put('c', 0, 0), map.touch('d', 0, change), map.touch('none', 1, change)]);
+  for (const ttlMs of [1_400, 1_550]) await map.touch('a', ttlMs, change);
+  expect(change).not.toHaveBeenCalled();
+  for (const ttlMs of [5_000, 100]) {
+    t.inject('write', (send) => new TtlMap(t.other, 'm/', {}).put('a', ttlMs, 1_500).then(send));
+    await map.touch('a', ttlMs, change);
+    t.seen.push(await map.get('a'));
+  }
+  await map.touch('a', 200, change);
+  expect([...t.seen, ...(await all(map.entries('a')))]).toEqual([5_000, 101, ['a', 102]]);
+  await t.pass(200);
+  await map.touch('a', 1_000, change);
+  expect(await all(map.entries())).toEqual([['b', 0]]);
+  await map.clear('c');
+  expect([await map.delete('a'), await map.delete('b'), await map.delete('b')]).toEqual([
+    false,
+    true,
+    false,
+  ]);
+  await Promise.all([map.put('e', 0, 1), map.put('f', 0), map.put('g', 0)]);
+  await map.touch('f', 1, change);
+  await t.pass(1_000);
+  expect(await keysOf(t.store)).toEqual(['m/g']);
+  await map.clear();
+  expect(await keysOf(t.store)).toEqual([]);
 });

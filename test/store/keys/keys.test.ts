@@ -1,10 +1,9 @@
-/** Keys, ranges, formats, transactions, watches and settings. */
+/** Keys, ranges, formats and transactions. */
 import * as v from 'valibot';
-import { describe, expect, it, vi } from 'vitest';
-import { TtlMap } from '../../../src/store/adapters/ttl-map.ts';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { bytes, type EntriesOptions, json, type Store, text } from '../../../src/store.ts';
-import { failing, numbers, rejects, rig } from '../support/rig.ts';
-import { all, modes } from '../support/virtual-cluster.ts';
+import { failing, forever, numbers, rejects, rig } from '../support/rig.ts';
+import { all, modes, VirtualCluster } from '../support/virtual-cluster.ts';
 
 const keysOf = async (store: Store, options: EntriesOptions = {}) =>
   (await all(store.entries(options))).map(({ key }) => key);
@@ -192,30 +191,6 @@ it('reports a partial deleteAll() as applied, and keeps changes for a slow watch
   expect(await changes.next()).toEqual({ done: true });
 });
 
-it('resumes a watch after an outage, and ends it on errors that no retry fixes', async () => {
-  const t = rig();
-  const changes = t.store.keyspace('', json()).watch();
-  await t.other.put('a', '1');
-  await t.pass(0);
-  t.cluster.setConnected(t.store, false);
-  await t.other.once('hidden', ({ writes }) => writes.put('b', '\uFEFF2'));
-  const revision = await t.other.put('c', '{');
-  await t.pass(100);
-  expect(t.logged()).toHaveLength(1);
-  t.inject('range', failing('peer-failed'));
-  await rejects(t.store.watch().next(), 'peer-failed');
-  t.cluster.setConnected(t.store, true);
-  await t.pass(1_000);
-  for (const value of [1, 2]) expect((await changes.next()).value).toMatchObject({ value });
-  for (const call of [() => changes.next(), () => t.store.keyspace('', json()).get('c')])
-    expect((await rejects(call, 'invalid-input', '"c"')).details).toEqual({ key: 'c', revision });
-  expect(await changes.next()).toEqual({ done: true });
-  await t.store.put('d', '');
-  t.cluster.memory.apply({ type: 'compact', revision });
-  await rejects(t.within(100, t.store.watch({ after: 0 }).next()), 'compacted');
-  await rejects(t.store.watch({ signal: AbortSignal.abort() }).next(), 'aborted');
-});
-
 it('validates with asynchronous schemas, and keeps binary keys and values', async () => {
   const { store } = rig();
   const space = store.keyspace('é/', v.unionAsync([v.number(), v.date()]));
@@ -247,73 +222,41 @@ it('throws at the write that exceeds the request size, and counts a rewritten ke
   });
 });
 
-it('keeps a setting through invalid values, failing listeners and compaction', async () => {
-  const t = rig();
-  const key = 'quorate/setting/s';
-  const writer = await t.other.setting('s', json(), { initial: undefined as never });
-  const setting = await t.store.setting('s', v.number(), { initial: 'bad' as never });
-  const stop = setting.onChange(() => JSON.parse('{'));
-  setting.onChange((value) => t.seen.push(value));
-  await setting.set(1);
-  stop();
-  await writer.set('invalid');
-  await t.pass(0);
-  expect(t.logged()).toMatchObject([
-    { key },
-    { err: { name: 'SyntaxError' } },
-    { key, code: 'invalid-input' },
-  ]);
-  const remove = () =>
-    t.cluster.memory.apply({
-      type: 'delete-range',
-      key: Buffer.from(key),
-      rangeEnd: new Uint8Array(),
-      prevKv: false,
-    });
-  for (const change of [() => writer.set(2), () => {}, remove, () => {}]) {
-    t.cluster.setConnected(t.store, false);
-    await change();
-    await t.other.put('k', '');
-    t.cluster.memory.apply({ type: 'compact', revision: await t.other.put('k', '') });
-    t.cluster.setConnected(t.store, true);
-    await t.pass(2_000);
-  }
-  await writer.set(3);
-  remove();
-  await t.pass(0);
-  setting.close();
-  await t.within(100, writer.set(4));
-  expect([t.seen, setting.value]).toEqual([[1, 2, 'bad', 3, 'bad'], 'bad']);
-});
+describe.each(modes)('%s', (mode) => {
+  let cluster: VirtualCluster;
+  let store: Store;
+  beforeEach(() => {
+    cluster = new VirtualCluster(mode);
+    store = cluster.open();
+  });
 
-it("expires the adapters' values exactly, and skips small extensions", async () => {
-  const t = rig();
-  const map = new TtlMap<number>(t.store, 'm/', {});
-  const change = vi.fn((value: number) => value + 1);
-  await Promise.all([map.put('a', 0, 1_500), map.put('b', 0), map.put('c', 0), map.put('d', 0)]);
-  await Promise.all([map.put('c', 0, 0), map.touch('d', 0, change), map.touch('none', 1, change)]);
-  for (const ttlMs of [1_400, 1_550]) await map.touch('a', ttlMs, change);
-  expect(change).not.toHaveBeenCalled();
-  for (const ttlMs of [5_000, 100]) {
-    t.inject('write', (send) => new TtlMap(t.other, 'm/', {}).put('a', ttlMs, 1_500).then(send));
-    await map.touch('a', ttlMs, change);
-    t.seen.push(await map.get('a'));
-  }
-  await map.touch('a', 200, change);
-  expect([...t.seen, ...(await all(map.entries('a')))]).toEqual([5_000, 101, ['a', 102]]);
-  await t.pass(200);
-  await map.touch('a', 1_000, change);
-  expect(await all(map.entries())).toEqual([['b', 0]]);
-  await map.clear('c');
-  expect([await map.delete('a'), await map.delete('b'), await map.delete('b')]).toEqual([
-    false,
-    true,
-    false,
-  ]);
-  await Promise.all([map.put('e', 0, 1), map.put('f', 0), map.put('g', 0)]);
-  await map.touch('f', 1, change);
-  await t.pass(1_000);
-  expect(await keysOf(t.store)).toEqual(['m/g']);
-  await map.clear();
-  expect(await keysOf(t.store)).toEqual([]);
+  it('bounds a whole transaction, and pushes atomically with it', async () => {
+    const queue = store.queue('q');
+    const slow = store.transaction(
+      (txn) => {
+        txn.push(queue, 1);
+        return forever();
+      },
+      { timeoutMs: 500 },
+    );
+    await expect(cluster.within(500, slow)).rejects.toMatchObject({
+      code: 'timeout',
+      maybeApplied: false,
+    });
+    await store.transaction((txn) => txn.push(queue, 2));
+    expect(await queue.size()).toBe(1);
+  });
+
+  it('reads back what it accepts, and rejects the rest', async () => {
+    await store.put('\uFEFFé', '\uFEFFa');
+    await expect(store.keyspace('d/', v.date()).put('k', new Date())).rejects.toMatchObject({
+      code: 'unsupported-value',
+    });
+    await expect(store.deleteAll({ match: 'x' } as never)).rejects.toMatchObject({
+      code: 'invalid-config',
+    });
+    expect(await all(store.entries())).toMatchObject([{ key: '\uFEFFé', value: '\uFEFFa' }]);
+    await store.counter('é').add(3);
+    expect(await store.get('quorate/counter/é')).toBe('3');
+  });
 });

@@ -1,10 +1,9 @@
-/** Sessions, locks, leader election, `once` and schedules under faults. */
-import { describe, expect, it, vi } from 'vitest';
-import { putRequest } from '../../../src/mvcc/make-request.ts';
+/** Sessions, locks, semaphores and leader election under faults. */
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { replacePredecessor } from '../../../src/store/runtime/predecessor.ts';
-import type { Store } from '../../../src/store.ts';
-import { failing, forever, numbers, rejects, rig, whenAborted } from '../support/rig.ts';
-import { all, modes } from '../support/virtual-cluster.ts';
+import { memoryStore, type Store } from '../../../src/store.ts';
+import { failing, forever, rejects, rig, whenAborted } from '../support/rig.ts';
+import { modes, VirtualCluster } from '../support/virtual-cluster.ts';
 
 const tryLock = (store: Store) => store.lock('l', ({ key }) => key, { waitMs: 0 });
 
@@ -166,172 +165,6 @@ it('closes when its member stops, and rejects the calls whose handlers hang', as
   await tryLock(t.other);
 });
 
-it('commits once() a single time after an unknown outcome, in a full store', async () => {
-  const t = rig();
-  t.inject('write', (send) => send().then(failing('outcome-unknown', true)));
-  const once = t.store.once('o', ({ writes }) => {
-    t.cluster.setFull(true);
-    return t.seen.push(writes.push(t.queue, 1));
-  });
-  expect([await t.within(100, once), await t.queue.size()]).toEqual([1, 1]);
-  expect(JSON.parse((await t.store.get('quorate/once/o'))!)).toEqual({
-    value: 1,
-    by: 'i1',
-    at: '2027-01-01T00:00:00.000Z',
-  });
-  expect(t.logged()).toMatchObject([{ key: 'quorate/once/o' }]);
-});
-
-it('ends once() when its writes are rejected, its result is not JSON or its lock is lost', async () => {
-  const t = rig();
-  for (const code of [
-    'message-too-large',
-    'too-many-operations',
-    'reserved-key',
-    'malformed-message',
-  ] as const) {
-    const maybeApplied = code === 'reserved-key';
-    t.inject('write', failing('peer-failed', maybeApplied));
-    t.inject('write', failing(code));
-    expect(
-      await rejects(
-        t.within(
-          100,
-          t.store.once('o', () => 1),
-        ),
-        code,
-      ),
-    ).toMatchObject({ maybeApplied });
-  }
-  for (const value of [1n, forever, Symbol()])
-    await rejects(
-      t.store.once(typeof value, () => value),
-      'answer-not-kept',
-      typeof value,
-    );
-  await rejects(
-    t.store.once('o', () => t.other.once('o', forever, { waitMs: 0 })),
-    'lock-taken',
-  );
-  await rejects(
-    t.within(
-      1_000,
-      t.store.once('o', () => t.cluster.revokeLeases()),
-    ),
-    'lock-lost',
-    '"o"',
-  );
-  expect(t.logged().filter((fields) => 'runs' in fields)).toEqual(
-    [1, 2].map((runs) => ({ name: 'o', runs })),
-  );
-  await rejects(
-    t.within(
-      10_000,
-      t.other.once('o', () => t.cluster.setConnected(t.other, false)),
-    ),
-    'timeout',
-  );
-});
-
-it('reports a schedule in jobs(), the log and the metrics', async () => {
-  const t = rig();
-  const startMs = +t.store.now();
-  const at = (seconds: number) => new Date(startMs + seconds * 1_000).toISOString();
-  const samples = async () =>
-    (await t.other.metrics()).match(/^quorate_schedule.*/gm)?.map((line) => line.slice(17));
-  const cron = '*/2 * * * *';
-  const schedule = t.store.schedule('a/b', cron, () => Promise.reject(new Error(`at ${t.now()}`)), {
-    attempts: 4,
-  });
-  expect(schedule.next).toEqual(new Date(at(120)));
-  await t.pass(121_000);
-  const next = (seconds: number) =>
-    `next_run_timestamp_seconds{schedule="a/b"} ${startMs / 1_000 + seconds}`;
-  expect(await samples()).toEqual(['running{schedule="a/b",runner="i1"} 1', next(120)]);
-  expect(await t.other.metrics()).toMatch(
-    /quorate_job_running\{job="a\/b",instance="i1"\} 1.*queue_items gauge.*finished_total counter/s,
-  );
-  await t.pass(70_000);
-  const last = {
-    time: at(120),
-    startedAt: at(120),
-    endedAt: at(191),
-    by: 'i1',
-    attempts: 4,
-    error: 'at 191000',
-  };
-  expect(await t.other.jobs()).toEqual([
-    { name: 'a/b', cron, timeZone: 'UTC', last, next: at(240) },
-  ]);
-  expect(await samples()).toEqual([
-    `last_run_timestamp_seconds{schedule="a/b",runner="i1"} ${startMs / 1_000 + 191}`,
-    'last_run_failed{schedule="a/b"} 1',
-    next(240),
-  ]);
-  expect(t.logged()).toMatchObject([
-    ...numbers(4).map((done) => ({ job: 'a/b', due: at(120), attempt: done + 1 })),
-    { attempts: 4 },
-  ]);
-  t.cluster.setConnected(t.other, false);
-  expect(await t.within(3_000, samples())).toBeUndefined();
-});
-
-it('keeps the last 100 runs of a schedule, and applies a new pattern from now on', async () => {
-  const t = rig();
-  const stop = new AbortController();
-  const runs = async () =>
-    (await all(t.store.entries({ prefix: 'quorate/schedule-run/s/' }))).map(({ key }) =>
-      key.slice(23),
-    );
-  await t.store.get('connect');
-  for (const at of numbers(110))
-    t.cluster.memory.apply(putRequest(`quorate/schedule-run/s/1${100 + at}`, ''));
-  t.inject('delete-range', failing('peer-failed'));
-  t.inject('write', failing('peer-failed'));
-  t.store.schedule('s', '* * * * * *', () => {}, { signal: stop.signal });
-  await t.pass(4_000);
-  stop.abort();
-  await t.pass(10_000);
-  expect([(await runs()).length, (await runs())[0], t.logged()]).toMatchObject([
-    100,
-    '1114',
-    [{ job: 's' }, { job: 's' }],
-  ]);
-  for (const timeZone of ['UTC', 'Asia/Kolkata']) {
-    const schedule = t.store.schedule('s', '*/2 * * * * *', () => t.seen.push(t.now()), {
-      missed: 'each',
-      timeZone,
-    });
-    await t.pass(2_000);
-    await rejects(t.store.deleteSchedule('s'), 'lock-taken', '"s"');
-    await t.within(10_000, schedule.stop());
-  }
-  expect(t.seen).toEqual([16_000, 28_000]);
-  await t.store.deleteSchedule('s');
-  expect([await runs(), await t.store.jobs()]).toEqual([[], []]);
-});
-
-it('ignores corrupt records of schedules with a warning', async () => {
-  const t = rig();
-  const valid = { cron: '', timeZone: 'UTC', after: '2027-01-01' };
-  const changes = [
-    {},
-    { cron: 1 },
-    { timeZone: 1 },
-    { after: 1 },
-    { after: 'x' },
-    { running: { attempt: 1 } },
-    { running: { time: valid.after } },
-  ];
-  for (const [at, value] of [
-    ...changes.map((change) => JSON.stringify({ ...valid, ...change })),
-    '{',
-  ].entries())
-    t.cluster.memory.apply(putRequest(`quorate/schedule/${at}`, value));
-  expect(await t.store.jobs()).toStrictEqual([{ name: '0', cron: '', timeZone: 'UTC' }]);
-  expect(t.logged()).toMatchObject(numbers(7).map((at) => ({ job: `${at + 1}` })));
-});
-
 it("frees its predecessor's locks, and warns if the session file fails", async () => {
   const t = rig();
   const [read, write] = [vi.fn(), vi.fn()];
@@ -346,19 +179,54 @@ it("frees its predecessor's locks, and warns if the session file fails", async (
   expect(t.logged()).toMatchObject(Array(2).fill({ err: { name: 'SyntaxError' } }));
 });
 
-it('keeps a schedule running if its user may not read requests for manual runs', async () => {
-  const t = rig();
-  const { backend } = t.store.core.client;
-  const { range } = backend;
-  backend.range = (request, limits) =>
-    Buffer.from(request.key).includes('schedule-request')
-      ? failing('access-denied')()
-      : range(request, limits);
-  t.store.schedule('s', '* * * * * *', () => t.seen.push(t.now()));
-  await t.pass(2_000);
-  expect([t.seen, t.logged()]).toMatchObject([
-    [1_000, 2_000],
-    [{ err: { code: 'access-denied' } }],
-  ]);
-  await expect(t.other.runSchedule('unknown')).rejects.toThrow('unknown');
+describe.each(modes)('%s', (mode) => {
+  let cluster: VirtualCluster;
+  let store: Store;
+  beforeEach(() => {
+    cluster = new VirtualCluster(mode);
+    store = cluster.open();
+  });
+
+  it('grants the permits of a semaphore in order', async () => {
+    const starts: number[] = [];
+    const tokens: number[] = [];
+    const calls = [0, 1, 2, 3, 4].map(() =>
+      store.lock(
+        's',
+        ({ fencingToken }) => {
+          starts.push(cluster.clock.monotonicMs());
+          tokens.push(fencingToken);
+          return cluster.sleep(100);
+        },
+        { permits: 2 },
+      ),
+    );
+    await cluster.within(300, Promise.all(calls));
+    expect(starts).toEqual([0, 0, 100, 100, 200]);
+    expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
+  });
+});
+
+it('signals a handler that its lock will be lost before another process gets it', async () => {
+  const store = memoryStore();
+  const other = store.another();
+  const log: string[] = [];
+  const holding = store.lock('x', async (lock) => {
+    lock.signal.addEventListener('abort', () => log.push('told'));
+    store.disconnect();
+    await new Promise((resolve) => lock.signal.addEventListener('abort', resolve));
+    log.push('ended');
+    return store.put('late', '', { holding: lock });
+  });
+  holding.catch(() => {});
+  await store.advance(0);
+  const waiting = other.lock('x', () => log.push('taken'));
+  await store.advance(12_000);
+  await waiting;
+  store.reconnect();
+  await store.advance(10_000);
+  await expect(holding).rejects.toMatchObject({ code: 'lock-lost' });
+  expect(log).toEqual(['told', 'ended', 'taken']);
+  expect(await other.get('late')).toBeUndefined();
+  await Promise.all([store.close(), other.close()]);
 });

@@ -1,7 +1,7 @@
 /** Native queues: limits, inspection, retention, cancellation and failed commands. */
 import { expect, it } from 'vitest';
 import { whenFinished } from '../../../src/primitives/queue/inspect.ts';
-import { json, PermanentError } from '../../../src/store.ts';
+import { json, PermanentError, type QueueOptions } from '../../../src/store.ts';
 import {
   fail,
   failing,
@@ -12,7 +12,7 @@ import {
   rig,
   whenAborted,
 } from '../support/rig.ts';
-import { all } from '../support/virtual-cluster.ts';
+import { all, VirtualCluster } from '../support/virtual-cluster.ts';
 
 it('keeps push order while the options of the queue are being stored', async () => {
   const t = rig('native', { concurrency: 1 });
@@ -381,4 +381,84 @@ it('wakes the polls of an unused queue when its totals restart', async () => {
   await t.within(1_000, t.queue.cancel(await t.queue.push(1)));
   const poll = executor.poll(whenFinished, { queue: 'q', known: 1 }, client.closed);
   expect(await t.within(86_399_001, poll)).toMatchObject({ value: 0 });
+});
+
+function setUp(options: QueueOptions = {}) {
+  const cluster = new VirtualCluster('native');
+  const store = cluster.open();
+  const [queue, other] = [store, cluster.open()].map((each) =>
+    each.queue('q', json<string>(), options),
+  );
+  return {
+    cluster,
+    clock: cluster.clock,
+    store,
+    queue: queue!,
+    other: other!,
+    seen: [] as unknown[],
+  };
+}
+
+it.each([
+  [{ concurrency: 2 }, [0, 0, 100, 100, 200]],
+  [{ groupConcurrency: 3 }, [0, 0, 0, 100, 100]],
+  [{ rateLimit: { points: 2, perMs: 300 } }, [0, 0, 300, 300, 600]],
+])('enforces %j across instances', async (options, starts) => {
+  const { cluster, clock, queue, other, seen } = setUp(options);
+  await queue.pushMany(starts.map(() => ({ value: '', group: 'g' })));
+  const work = (): Promise<void> => {
+    seen.push(clock.monotonicMs());
+    return cluster.sleep(100);
+  };
+  for (const each of [queue, other]) void each.work(work, { concurrency: 5 });
+  await clock.advance(1_000);
+  expect(seen).toEqual(starts);
+});
+
+it('keeps the order of a group across a retry, which jitter shortens', async () => {
+  const { clock, queue, seen } = setUp({ groupConcurrency: 1, jitter: 1 });
+  await queue.pushMany(['a', 'b'].map((value) => ({ value, group: 'g' })));
+  void queue.work(
+    (value) => {
+      if (seen.push(value) === 1) throw new Error('once');
+    },
+    { concurrency: 2 },
+  );
+  await clock.advance(999);
+  expect(seen).toEqual(['a', 'a', 'b']);
+});
+
+it('renews a claim by progress, and cancels a running item', async () => {
+  const { cluster, clock, store, queue, other, seen } = setUp({ visibilityMs: 150 });
+  const id = await queue.push('');
+  void queue.work(async (_, run) => {
+    for (let done = 0; !run.signal.aborted; await cluster.sleep(100)) await run.progress(done++);
+    seen.push(run.signal.reason.code);
+    run.writes.put('cancelled', '');
+  });
+  await clock.advance(550);
+  expect(await other.get(id)).toMatchObject({ state: 'running', attempts: 1, progress: 5 });
+  expect(await other.cancel(id)).toBe(true);
+  await clock.advance(100);
+  expect(seen).toEqual(['item-cancelled']);
+  expect(await store.get('cancelled')).toBeUndefined();
+  await expect(other.result(id)).rejects.toMatchObject({ code: 'item-cancelled' });
+});
+
+it('retains finished items by count and age', async () => {
+  const { clock, queue } = setUp({
+    attempts: 1,
+    keepCompleted: { count: 2, ageMs: 5_000 },
+    keepFailed: { ageMs: 5_000 },
+  });
+  await queue.pushMany(['1', '2', '3', 'x'].map((value) => ({ value, id: value })));
+  void queue.work((value) => JSON.parse(value));
+  await expect(queue.result('x')).rejects.toMatchObject({ code: 'item-failed' });
+  expect(await all(queue.list('completed', { reverse: true }))).toMatchObject([
+    { result: 3 },
+    { result: 2 },
+  ]);
+  await expect(queue.result('1')).rejects.toMatchObject({ code: 'item-not-found' });
+  await clock.advance(5_000);
+  expect(await queue.counts()).toMatchObject({ completed: 0, failed: 0 });
 });

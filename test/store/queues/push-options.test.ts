@@ -12,7 +12,7 @@ import {
   rig,
   whenAborted,
 } from '../support/rig.ts';
-import { all } from '../support/virtual-cluster.ts';
+import { all, VirtualCluster } from '../support/virtual-cluster.ts';
 
 const replace = { id: 'a', ifExists: 'replace' } as const;
 const unique = { id: 'a', ifExists: 'throw' } as const;
@@ -262,4 +262,10 @@ describe('purge', () => {
     await rejects(t.within(1, result), 'item-cancelled');
     expect([t.seen, await t.queue.get(id)]).toEqual([[id], undefined]);
   });
+});
+
+it('deduplicates by a numeric id', async () => {
+  const queue = new VirtualCluster('native').open().queue('q');
+  for (const id of ['42', '"42"']) expect(await queue.push(1, { id: JSON.parse(id) })).toBe('42');
+  expect(await queue.size()).toBe(1);
 });

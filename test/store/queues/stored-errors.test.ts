@@ -1,4 +1,4 @@
-/** What is kept of a thrown value, for a workflow's replays and for the readers of an item. */
+/** What is stored of a thrown value, for dead-lettered items and for a workflow's replays. */
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../src/base/errors.ts';
@@ -9,7 +9,7 @@ import {
 } from '../../../src/store/queues/error-details.ts';
 import { describeFailure } from '../../../src/store/queues/failure-text.ts';
 import { recordFailure, reviveFailure } from '../../../src/store/workflows/recorded-failure.ts';
-import { PermanentError } from '../../../src/store.ts';
+import { memoryStore, PermanentError } from '../../../src/store.ts';
 import { numbers } from '../support/rig.ts';
 
 const errorWith = (fields: object, message = 'bad') => Object.assign(new Error(message), fields);
@@ -155,4 +155,98 @@ it('lists inner errors under the stack, and uses the first three for an empty me
   });
   const { stack } = describeFailure({ message: 'm', code: 'E', errors: errors(30, 400) });
   expect(stack!.split('\n').map(({ length }) => length)).toEqual([1, 7, ...Array(19).fill(300)]);
+});
+
+const refused = () => Object.assign(new Error('connect failed'), { code: 'ECONNREFUSED' });
+
+it("stores an error's cause with the item", async () => {
+  const store = memoryStore();
+  const queue = store.queue('q', undefined, { attempts: 1 });
+  const id = await queue.push(0);
+  void queue.work(() => Promise.reject(new TypeError('fetch failed', { cause: refused() })));
+  await store.advance(1);
+  const { error, stack } = (await queue.get(id))!;
+  await store.close();
+  expect(error).toBe('fetch failed');
+  expect(stack).toMatch(
+    /^TypeError: fetch failed\n.*\nCaused by: \[ECONNREFUSED\] connect failed$/s,
+  );
+});
+
+it('describes an error without a message by its code and inner errors', () => {
+  const thrown = Object.assign(new AggregateError([refused()]), { code: 'ECONNREFUSED' });
+  expect(describeFailure(thrown).error).toBe(
+    'Code: ECONNREFUSED; Includes: [ECONNREFUSED] connect failed',
+  );
+});
+
+it('stays bounded for cycles, long chains and getters that throw', () => {
+  const cyclic = new Error('outer');
+  cyclic.cause = cyclic;
+  expect(describeFailure(cyclic).stack).toBe(cyclic.stack);
+  let chain = new Error('x'.repeat(10_000));
+  for (let depth = 0; depth < 100; depth++) chain = new Error(chain.message, { cause: chain });
+  expect(describeFailure(chain).stack!.length).toBeLessThan(16_384);
+  const hostile = Object.defineProperty(new Error('outer'), 'cause', {
+    get: () => JSON.parse('{'),
+  });
+  expect(describeFailure(hostile).stack).toContain('reading cause threw');
+});
+
+it.each([
+  ['a list that cannot be printed', () => [Object.create(null)]],
+  ['a revoked proxy', revoked],
+  [
+    'an unreadable message',
+    () => Object.defineProperty({}, 'message', { get: () => JSON.parse('{') }),
+  ],
+])('describes an error that holds %s', (_, inner) => {
+  for (const name of ['cause', 'errors']) {
+    const thrown = Object.assign(new Error('outer'), { [name]: inner() });
+    expect(describeFailure(thrown).error).toBe('outer');
+  }
+  expect(describeFailure(inner()).error).toBe('an object was thrown');
+});
+
+function revoked(): object {
+  const { proxy, revoke } = Proxy.revocable({}, {});
+  revoke();
+  return proxy;
+}
+
+const { proxy, revoke } = Proxy.revocable({}, {});
+revoke();
+function fail(): never {
+  throw proxy;
+}
+
+it.each(['lock', 'lead', 'once'] as const)('rejects %s() with it', async (method) => {
+  const store = memoryStore();
+  const isSame = store[method]('name', fail).catch((error: unknown) => error === proxy);
+  expect(await isSame).toBe(true);
+  await store.close();
+});
+
+it('fails items, steps and workflows', async () => {
+  const store = memoryStore();
+  const [plain, stepped, flow] = [store.queue('a'), store.queue('b'), store.workflow('c')];
+  void plain.work(fail);
+  void stepped.work((_, run) => run.step('step', fail));
+  void flow.work((_, run) => run.step('step', fail, { attempts: 1 }));
+  for (const queue of [plain, stepped, flow]) {
+    const id = await queue.push(1, { attempts: 1 });
+    await store.advance(1_000);
+    expect(await queue.get(id)).toMatchObject({ state: 'failed', error: 'an object was thrown' });
+  }
+  await store.close();
+});
+
+it('records a scheduled run as failed', async () => {
+  const store = memoryStore();
+  store.schedule('job', '* * * * *', fail);
+  await store.advance(130_000);
+  expect(await store.scheduleHistory('job')).toContainEqual(
+    expect.objectContaining({ error: 'an object was thrown' }),
+  );
+  await store.close();
 });

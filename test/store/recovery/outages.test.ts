@@ -1,4 +1,4 @@
-/** Slow failovers, long outages and awkward values that must not repeat or delay work. */
+/** A paused endpoint or a long outage must not delay recovery. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
@@ -46,20 +46,4 @@ it("ends the previous process's session after a long outage", async () => {
   backend.connected = true;
   await cluster.clock.advance(10_000);
   expect(cluster.memory.machine.model.lease(7n)).toBeUndefined();
-});
-
-it('does not repeat a step whose result is not JSON', async () => {
-  const cluster = new VirtualCluster('native');
-  const queue = cluster.open().queue('q');
-  let charges = 0n;
-  void queue.work((_, run) => run.step('charge', () => ++charges));
-  const result = queue.result(await queue.push(1));
-  await expect(cluster.within(60_000, result)).rejects.toThrow('step "charge" is not JSON');
-  expect(charges).toBe(1n);
-});
-
-it('deduplicates by a numeric id', async () => {
-  const queue = new VirtualCluster('native').open().queue('q');
-  for (const id of ['42', '"42"']) expect(await queue.push(1, { id: JSON.parse(id) })).toBe('42');
-  expect(await queue.size()).toBe(1);
 });

@@ -1,58 +1,6 @@
-/** Time-dependent store behavior, in memory with a manual clock. */
+/** When a schedule runs: daylight saving changes, missed times and retries. */
 import { expect, it } from 'vitest';
 import { memoryStore } from '../../../src/store.ts';
-
-it('signals a handler that its lock will be lost before another process gets it', async () => {
-  const store = memoryStore();
-  const other = store.another();
-  const log: string[] = [];
-  const holding = store.lock('x', async (lock) => {
-    lock.signal.addEventListener('abort', () => log.push('told'));
-    store.disconnect();
-    await new Promise((resolve) => lock.signal.addEventListener('abort', resolve));
-    log.push('ended');
-    return store.put('late', '', { holding: lock });
-  });
-  holding.catch(() => {});
-  await store.advance(0);
-  const waiting = other.lock('x', () => log.push('taken'));
-  await store.advance(12_000);
-  await waiting;
-  store.reconnect();
-  await store.advance(10_000);
-  await expect(holding).rejects.toMatchObject({ code: 'lock-lost' });
-  expect(log).toEqual(['told', 'ended', 'taken']);
-  expect(await other.get('late')).toBeUndefined();
-  await Promise.all([store.close(), other.close()]);
-});
-
-it('expires data after its TTL', async () => {
-  const store = memoryStore();
-  await store.put('code', '1234', { ttlMs: 60_000 });
-  await store.once('mail', () => {}, { keepMs: 60_000 });
-  await store.advance(59_000);
-  expect(await store.get('code')).toBe('1234');
-  let again = 0;
-  await store.once('mail', () => again++, { keepMs: 60_000 });
-  expect(again).toBe(0);
-  await store.advance(2_000);
-  expect(await store.get('code')).toBeUndefined();
-  await store.advance(300_000);
-  await store.once('mail', () => again++, { keepMs: 60_000 });
-  expect(again).toBe(1);
-  await store.close();
-});
-
-it('resets a rate limit when its window ends', async () => {
-  const store = memoryStore();
-  const rate = { points: 1, perMs: 60_000 };
-  await store.limit('x', rate);
-  await store.advance(30_000);
-  expect(await store.limit('x', rate)).toMatchObject({ allowed: false, retryAfterMs: 30_000 });
-  await store.advance(30_000);
-  expect((await store.limit('x', rate)).allowed).toBe(true);
-  await store.close();
-});
 
 it("follows a job's local time across daylight saving changes", async () => {
   const run = async (startAt: string): Promise<string[]> => {

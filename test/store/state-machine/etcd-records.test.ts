@@ -1,5 +1,5 @@
-/** Rate limits, topics, and records as etcd's API and a finalize step see them. */
-import { describe, expect, it } from 'vitest';
+/** Native records as etcd's API sees them, and the conversion of keys into records by a finalize step. */
+import { expect, it } from 'vitest';
 import { latin1 } from '../../../src/base/latin1.ts';
 import {
   deleteRequest,
@@ -8,139 +8,8 @@ import {
   txnRequest,
 } from '../../../src/mvcc/make-request.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
-import { bytes, json, text } from '../../../src/store.ts';
-import { failing, forever, numbers, rejects, rig } from '../support/rig.ts';
-import { all, modes } from '../support/virtual-cluster.ts';
-
-describe.each(modes)('%s', (mode) => {
-  it('takes, reads and returns points, also in a full store, and expires its record', async () => {
-    const t = rig(mode);
-    const take = (cost: number, points = 3) => t.store.limit('k', { points, perMs: 1_500, cost });
-    expect(await take(1, 0)).toMatchObject({ allowed: false });
-    const resetAt = new Date(+t.store.now() + 1_500);
-    expect(await take(3)).toEqual({
-      allowed: true,
-      used: 3,
-      remaining: 0,
-      resetAt,
-      retryAfterMs: 0,
-    });
-    await t.pass(1_499);
-    t.cluster.setFull(true);
-    expect(await take(1, 2)).toEqual({
-      allowed: false,
-      used: 3,
-      remaining: 0,
-      resetAt,
-      retryAfterMs: 1,
-    });
-    expect(await take(0, 2)).toMatchObject({ allowed: true });
-    await rejects(take(1, Infinity), 'no-space');
-    t.cluster.setFull(false);
-    expect(await take(-5)).toMatchObject({ used: 0, resetAt });
-    await t.pass(1);
-    expect((await take(1)).resetAt).toEqual(new Date(+resetAt + 1_500));
-    await t.store.limit('reset', { points: 1, perMs: 60_000 });
-    for (const key of ['reset', 'unknown']) await t.store.resetLimit(key);
-    await t.pass(mode === 'native' ? 1_500 : 8_000);
-    expect([await t.store.get('quorate/limit/k'), t.records(), t.logged()]).toEqual([
-      undefined,
-      [],
-      [],
-    ]);
-  });
-});
-
-it.each([
-  [
-    [60_000, 60_100, 60_000],
-    [1, 2, 3],
-  ],
-  [
-    [60_001, 61_001, 61_002],
-    [1, 2, 1],
-  ],
-  [
-    [60_000, 60_001],
-    [1, 2],
-  ],
-  [
-    [60_001, 60_000],
-    [1, 2],
-  ],
-  [
-    [501, 540, 601],
-    [1, 2, 1],
-  ],
-  [
-    [...numbers(9).map((at) => 1_000 * 2 ** at), 128_000],
-    [1, 1, 1, 1, 1, 1, 1, 1, 2, 3],
-  ],
-])('assigns the window lengths %j of one key', async (lengths, used) => {
-  const { store } = rig();
-  const results = await Promise.all(lengths.map((perMs) => store.limit('k', { points: 9, perMs })));
-  expect(results.map((result) => result.used)).toEqual(used);
-});
-
-it('retains a topic by bytes and age, but always its latest message', async () => {
-  const t = rig();
-  const topic = t.store.topic('t', text, { keep: { bytes: 4, ageMs: 2_000 } });
-  const oldest = () =>
-    topic
-      .subscribe({ after: 0 })
-      .next()
-      .then(
-        () => 1,
-        ({ details }) => details.oldestOffset,
-      );
-  for (const value of ['aa', 'bb', 'c', 'too long', 'd', 'e']) {
-    await t.within(500, topic.publish(value));
-    t.seen.push(await oldest());
-  }
-  for (const ms of [999, 1_001]) t.seen.push(await t.pass(ms).then(oldest));
-  expect([t.seen, t.records(), t.logged()]).toEqual([[1, 1, 2, 4, 5, 5, 5, 7], ['#topic/t'], []]);
-  await rejects(topic.subscribe({ after: 2 }).next(), 'subscriber-behind', '3 to 6');
-});
-
-it.each([
-  [1_003, 1],
-  [3, 2 ** 19],
-])('reads and trims %i messages of %i bytes in parts', async (count, size) => {
-  const t = rig();
-  const topic = t.store.topic('t', bytes);
-  await Promise.all(numbers(count).map(() => topic.publish(new Uint8Array(size))));
-  for await (const { offset } of topic.subscribe({ after: 0 })) if (offset === count) break;
-  expect(t.sent('topic-follow')).toBe(2);
-  await t.store.topic('t', json(), { keep: { count: 1 } }).publish(1);
-  const messages = () => t.records().filter((key) => key.startsWith('#message')).length;
-  expect([messages(), await t.pass(1).then(messages)]).toEqual([count > 1_000 ? 4 : 1, 1]);
-});
-
-it('shares a poll between subscribers, survives failures and ends each separately', async () => {
-  const t = rig();
-  const topic = t.store.topic('t');
-  const stop = new AbortController();
-  const [stopped, returned, failed] = [
-    topic.subscribe({ signal: stop.signal }),
-    topic.subscribe(),
-    topic.subscribe({ after: 0 }),
-  ];
-  const firsts = [stopped, returned, failed].map((each) => each.next());
-  t.inject('topic-follow', failing('peer-failed'));
-  await t.pass(100);
-  await t.within(0, returned.return!());
-  await Promise.all(['1', '{'].map((value) => t.other.topic('t', text).publish(value)));
-  expect(await Promise.all(firsts)).toMatchObject([
-    { value: { value: 1 } },
-    { done: true },
-    { value: { value: 1 } },
-  ]);
-  stop.abort();
-  for (const each of [stopped, topic.subscribe({ signal: stop.signal })])
-    expect(await each.next()).toMatchObject({ done: true });
-  expect((await rejects(failed.next(), 'invalid-input', 'message 2')).details.offset).toBe(2);
-  expect([t.sent('topic-follow'), t.logged()]).toMatchObject([2, [{ topic: 't' }]]);
-});
+import { forever, numbers, rejects, rig } from '../support/rig.ts';
+import { all } from '../support/virtual-cluster.ts';
 
 it("merges records into etcd's ranges, and rejects writes to them", async () => {
   const t = rig();

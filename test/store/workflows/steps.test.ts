@@ -1,7 +1,7 @@
 /** Durable steps: replay, races, suspension, interruption and limits. */
 import { expect, it } from 'vitest';
 import { forgetWarnings } from '../../../src/base/warnings.ts';
-import type { ItemRun, QueueOptions } from '../../../src/store.ts';
+import { type ItemRun, json, memoryStore, type QueueOptions } from '../../../src/store.ts';
 import {
   failing,
   forever,
@@ -11,6 +11,7 @@ import {
   rig,
   whenAborted,
 } from '../support/rig.ts';
+import { VirtualCluster } from '../support/virtual-cluster.ts';
 
 /** Starts a worker on the item `a`. */
 async function running(
@@ -324,4 +325,67 @@ it('allows 1,000 steps and 1,000 stored events', async () => {
   });
   await rejects(t.queue.result('a'), 'item-failed', 'excess');
   expect(t.seen).toEqual([]);
+});
+
+it('resumes steps after a crash, and suspends without an attempt or a finally', async () => {
+  const store = memoryStore();
+  const doomed = store.another();
+  const seen: string[] = [];
+  const order = async (_: unknown, run: ItemRun): Promise<unknown> => {
+    const date = await run.step('charge', ({ writes }) => {
+      writes.put('charges', String(seen.push('charge')));
+      return new Date(0);
+    });
+    if (run.attempt === 1) return doomed.crash();
+    try {
+      const events = [
+        await run.waitFor('early'),
+        await run.waitFor('late'),
+        await run.waitFor('none', { timeoutMs: 1_000 }),
+      ];
+      await run.sleep('cool-off', 5_000);
+      return [date, ...events, run.attempt];
+    } finally {
+      seen.push('finally');
+    }
+  };
+  const queue = store.queue('q');
+  const id = await queue.push(1);
+  await queue.send(id, 'early', 'a');
+  await doomed.queue('q').work(order);
+  void queue.work(order);
+  await store.advance(20_000);
+  await queue.send(id, 'late', 'b');
+  await store.advance(5_999);
+  expect(await queue.get(id)).toMatchObject({ state: 'sleeping' });
+  await store.advance(1);
+  expect(await queue.result(id)).toEqual([new Date(0).toISOString(), 'a', 'b', null, 2]);
+  expect(seen).toEqual(['charge', 'finally']);
+  expect(await store.get('charges')).toBe('1');
+});
+
+it('records running steps before it suspends, and rejects a result that is too large', async () => {
+  const cluster = new VirtualCluster('native');
+  const queue = cluster.open().queue('q', json<string>());
+  const seen: unknown[] = [];
+  const id = await queue.push('');
+  void queue.work(async (_, run) => {
+    await Promise.all([
+      run.sleep('nap', 500),
+      run.step('slow', () => cluster.sleep(seen.push('slow') * 100)),
+    ]);
+    await run.step('large', () => 'x'.repeat(300_000));
+  });
+  await expect(cluster.within(500, queue.result(id))).rejects.toThrow('the limit is 262144');
+  expect(seen).toEqual(['slow']);
+});
+
+it('does not repeat a step whose result is not JSON', async () => {
+  const cluster = new VirtualCluster('native');
+  const queue = cluster.open().queue('q');
+  let charges = 0n;
+  void queue.work((_, run) => run.step('charge', () => ++charges));
+  const result = queue.result(await queue.push(1));
+  await expect(cluster.within(60_000, result)).rejects.toThrow('step "charge" is not JSON');
+  expect(charges).toBe(1n);
 });
