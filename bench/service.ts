@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Order } from './service/worker.ts';
 import { flags, only } from './store/flags.ts';
 import { installLibraries } from './store/libraries.ts';
-import { type Processes, profiles, type Run, total, withFleet } from './store/processes.ts';
+import { type Processes, profiles, type Run, total, withProcesses } from './store/processes.ts';
 import type { Contender } from './store/protocol.ts';
 
 const durationMs = Number(flags.ms ?? 15_000);
@@ -27,7 +27,7 @@ function warmedUp<Result>(
   contender: Contender,
   use: (run: Run<Order>, processes: Processes) => Promise<Result>,
 ): Promise<Result> {
-  return withFleet(worker, { contender }, async (run: Run<Order>, processes) => {
+  return withProcesses(worker, { contender }, async (run: Run<Order>, processes) => {
     await run((at) => ({ kind: 'fill', count: Math.floor((stored + at) / 3) }));
     await run(traffic(1_800, 6_000));
     return use(run, processes);

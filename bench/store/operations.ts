@@ -1,7 +1,7 @@
 /** The table of single operations against Redis. */
 
 import { durationMs, only } from './flags.ts';
-import { type Run, rateOf, withFleet } from './processes.ts';
+import { type Run, rateOf, withProcesses } from './processes.ts';
 import type { Contender } from './protocol.ts';
 import type { Order, Row } from './worker.ts';
 
@@ -26,13 +26,15 @@ const roundMs = durationMs / 3;
 const median = (values: readonly number[]): number =>
   values.toSorted((a, b) => a - b)[values.length >> 1]!;
 
-function withFleets<Result>(
+function withContenders<Result>(
   [contender, ...others]: readonly Contender[],
   use: (runs: readonly Run<Order>[]) => Promise<Result>,
 ): Promise<Result> {
   if (contender === undefined) return use([]);
-  return withFleet<Order, Result>(new URL('./worker.js', import.meta.url), { contender }, (run) =>
-    withFleets(others, (runs) => use([run, ...runs])),
+  return withProcesses<Order, Result>(
+    new URL('./worker.js', import.meta.url),
+    { contender },
+    (run) => withContenders(others, (runs) => use([run, ...runs])),
   );
 }
 
@@ -98,7 +100,7 @@ export async function printOperations(): Promise<void> {
   console.log(
     '| Operations per second | Quorate | with `thread` | Synced Redis | Default Redis | × synced (range) | × default | Target |\n|---|--:|--:|--:|--:|--:|--:|--:|',
   );
-  await withFleets(contenders, async (runs) => {
+  await withContenders(contenders, async (runs) => {
     for (const row of rows) print(await throughput(runs, row));
     if (rows.includes('rate limit, one key')) print(await latency(runs));
   });

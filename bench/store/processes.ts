@@ -34,7 +34,7 @@ export function rateOf(replies: readonly Reply[], field: 'count' | 'cpuMs' = 'co
   return (1000 * total(replies, field)) / Math.max(...replies.map(({ elapsedMs }) => elapsedMs));
 }
 
-export async function withFleet<Order, Result>(
+export async function withProcesses<Order, Result>(
   worker: URL,
   { contender, build }: Subject,
   use: (run: Run<Order>, processes: Processes) => Promise<Result>,

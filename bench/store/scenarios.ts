@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { releasedCheckout } from '../../test/compat/released.ts';
 import { durationMs, only, scale } from './flags.ts';
-import { type Run, rateOf, type Subject, total, withFleet } from './processes.ts';
+import { type Run, rateOf, type Subject, total, withProcesses } from './processes.ts';
 import type { Order } from './scenario-worker.ts';
 
 const quorate: Subject = { contender: 'quorate' };
@@ -19,7 +19,7 @@ const fill = (run: Run<Order>, count: number, grouped = false) =>
   run((at) => ['fill', Math.floor((count + at) / 3), grouped]);
 
 function on<Result>(subject: Subject, use: (run: Run<Order>) => Promise<Result>): Promise<Result> {
-  return withFleet(new URL('./scenario-worker.js', import.meta.url), subject, use);
+  return withProcesses(new URL('./scenario-worker.js', import.meta.url), subject, use);
 }
 
 /** Warms up, then measures. */

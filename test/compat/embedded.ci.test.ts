@@ -4,12 +4,12 @@
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import * as doors from '../../src/index.ts';
+import * as quorate from '../../src/index.ts';
 import { freePorts } from '../processes/ports.ts';
-import { type Fixture, fixtures } from './opened.ts';
-import { Sum, smallFiles, stated, values } from './stated.mjs';
+import { type Fixture, fixtures } from './fixtures.ts';
+import { defineMachines, Sum, smallFiles, values } from './machines.mjs';
 
-const machines = stated(doors);
+const machines = defineMachines(quorate);
 
 /** The state that the commands of write-embedded.mjs produce. */
 const inventory = {
@@ -19,7 +19,7 @@ const inventory = {
     by: 'n2',
     tags: ['new', ...Array.from({ length: 12 }, (_, i) => `${i + 1}`.padEnd(3, '.'))],
   },
-  things: new Map(values.slice(0, -1) as [doors.Key, unknown][]),
+  things: new Map(values.slice(0, -1) as [quorate.Key, unknown][]),
   byDay: Array.from({ length: 12 }, (_, i) => [i + 1, `${i + 1}`.padEnd(500, '.')]),
   names: ['n0', 'n1', 'n2', 'n3', 'n4'],
   queue: Array.from({ length: 11 }, (_, i) => ({ day: i + 2, name: `n${(i + 2) % 5}` })),
@@ -27,7 +27,7 @@ const inventory = {
 
 type Opened = Awaited<ReturnType<typeof openGroups>>;
 
-async function openGroups(member: doors.Member) {
+async function openGroups(member: quorate.Member) {
   return {
     memory: await member.group('memory', machines.memory),
     disk: await member.group('disk', machines.disk),
@@ -36,8 +36,8 @@ async function openGroups(member: doors.Member) {
   };
 }
 
-async function open(options: doors.MemberOptions): Promise<doors.Member> {
-  const member = await doors.openMember({ tickMs: 20, requestTimeoutMs: 60_000, ...options });
+async function open(options: quorate.MemberOptions): Promise<quorate.Member> {
+  const member = await quorate.openMember({ tickMs: 20, requestTimeoutMs: 60_000, ...options });
   onTestFinished(() => member.close());
   return member;
 }
@@ -89,21 +89,21 @@ describe.each(fixtures)('$release', (fixture) => {
   test.each(['member', 'directory'])(
     'restores the backup of a %s as a new cluster',
     async (kind) => {
-      const from = doors.backupFile(path.join(unpacked('backups'), `${kind}.backup`));
+      const from = quorate.backupFile(path.join(unpacked('backups'), `${kind}.backup`));
       const dataDir = path.join(unpacked('gossip'), 'restored');
-      await doors.restoreMember({ from, name: 'new', dataDir });
+      await quorate.restoreMember({ from, name: 'new', dataDir });
       await expectWhole(fixture, await openGroups(await open({ name: 'new', dataDir })));
     },
   );
 
   test("restores a group's backup, and exports it as JSON lines", async () => {
     const folder = unpacked('backups');
-    const from = doors.backupFile(path.join(folder, 'group.backup'));
+    const from = quorate.backupFile(path.join(folder, 'group.backup'));
     const member = await open({ name: 'new', dataDir: path.join(folder, 'new') });
     const group = await member.restoreGroup('later', machines.memory, from);
     expect(await group.queries.all()).toEqual(inventory);
     const lines: string[] = [];
-    for await (const line of doors.exportBackup(from)) lines.push(`${line}\n`);
+    for await (const line of quorate.exportBackup(from)) lines.push(`${line}\n`);
     expect(lines.join('')).toBe(readFileSync(path.join(folder, 'memory.jsonl'), 'utf8'));
   });
 });

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { decodeSnapshot, encodeSnapshot } from '../../src/gossip/snapshot.ts';
 import { openGossip } from '../../src/gossip.ts';
 import { until } from '../processes/waiting.ts';
-import { fixtures } from './opened.ts';
+import { fixtures } from './fixtures.ts';
 import { keys } from './write-gossip.mjs';
 
 test.each(fixtures)('$release: rejoins its cluster with the rotated key', async ({ unpacked }) => {

@@ -1,21 +1,21 @@
 /**
- * Runs a member of any release with the machines of stated.mjs: `CHECKOUT VERSION OPTIONS`. VERSION
+ * Runs a member of any release with the machines of machines.mjs: `CHECKOUT VERSION OPTIONS`. VERSION
  * is the version of the tickets machine.
  */
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { smallFiles, stated } from './stated.mjs';
+import { defineMachines, smallFiles } from './machines.mjs';
 
 const [, , checkout = '', version, options = ''] = process.argv;
 /** @type {typeof import('quorate')} */
-const doors = await import(pathToFileURL(path.join(checkout, 'dist/src/index.js')).href);
-const member = await doors.openMember({ ...smallFiles, ...JSON.parse(options) });
+const quorate = await import(pathToFileURL(path.join(checkout, 'dist/src/index.js')).href);
+const member = await quorate.openMember({ ...smallFiles, ...JSON.parse(options) });
 process.once('SIGTERM', () => void member.close());
 void member.closed.then((error) => {
   if (error !== null) console.log(`ended ${error.code}`);
   process.exitCode = error === null ? 0 : 3;
 });
-const { memory, disk, tickets } = stated(doors);
+const { memory, disk, tickets } = defineMachines(quorate);
 const patient = { timeoutMs: 600_000 };
 const book = await member.group('memory', memory, patient);
 await member.group('disk', disk, patient);

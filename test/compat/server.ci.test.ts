@@ -6,7 +6,7 @@ import path from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { openServer, readServerSettings, restoreSnapshot } from '../../src/server.ts';
 import { freePorts } from '../processes/ports.ts';
-import { fixtures } from './opened.ts';
+import { fixtures } from './fixtures.ts';
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 

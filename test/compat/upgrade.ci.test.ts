@@ -9,14 +9,14 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/client.ts';
-import * as doors from '../../src/index.ts';
+import * as quorate from '../../src/index.ts';
 import { freePorts } from '../processes/ports.ts';
 import { Program } from '../processes/program.ts';
 import { until } from '../processes/waiting.ts';
 import { Load } from './load.ts';
+import { defineMachines, values } from './machines.mjs';
 import { releasedCheckout, releases } from './released.ts';
 import { rollout } from './rollout.ts';
-import { stated, values } from './stated.mjs';
 
 const names = ['a', 'b', 'c'];
 
@@ -42,7 +42,7 @@ describe.each(releases)('an upgrade from %s', (release) => {
     const members = names.map((name) => start(name, released, 1));
     await Promise.all(members.map((member) => member.ready()));
 
-    const { memory, disk, tickets } = stated(doors);
+    const { memory, disk, tickets } = defineMachines(quorate);
     const machines = { memory, disk, tickets: tickets.second };
     const clientOf = (endpoints: readonly string[]) => {
       const client = connect({ endpoints, machines, requestTimeoutMs: 60_000 });

@@ -4,22 +4,22 @@ import { createServer } from 'node:net';
 import path from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { Sum, smallFiles, stated, values } from './stated.mjs';
+import { defineMachines, Sum, smallFiles, values } from './machines.mjs';
 
-/** @typedef {import('quorate').TypedGroup<ReturnType<typeof stated>['memory']>} Inventory */
+/** @typedef {import('quorate').TypedGroup<ReturnType<typeof defineMachines>['memory']>} Inventory */
 
-/** @param {typeof import('quorate')} doors @param {string} folder */
-export async function writeEmbedded(doors, folder) {
+/** @param {typeof import('quorate')} quorate @param {string} folder */
+export async function writeEmbedded(quorate, folder) {
   const names = ['a', 'b', 'c'];
   const ports = await freePorts(names.length);
   const peers = names.map((name, i) => ({ name, address: `127.0.0.1:${ports[i]}` }));
   const members = await Promise.all(
     names.map((name) => {
       const dataDir = path.join(folder, 'embedded', name);
-      return doors.openMember({ ...smallFiles, name, dataDir, peers, tags: { of: name } });
+      return quorate.openMember({ ...smallFiles, name, dataDir, peers, tags: { of: name } });
     }),
   );
-  const machines = stated(doors);
+  const machines = defineMachines(quorate);
   const opened = await Promise.all(
     members.map(async (member) => ({
       memory: await member.group('memory', machines.memory),
@@ -41,9 +41,9 @@ export async function writeEmbedded(doors, folder) {
   mkdirSync(backups);
   const [member] = members;
   if (member !== undefined) {
-    await doors.backupFile(path.join(backups, 'member.backup')).write(member.backup());
+    await quorate.backupFile(path.join(backups, 'member.backup')).write(member.backup());
   }
-  await doors.backupFile(path.join(backups, 'group.backup')).write(await first.memory.backup());
+  await quorate.backupFile(path.join(backups, 'group.backup')).write(await first.memory.backup());
   const lines = [];
   for await (const line of await first.memory.export()) lines.push(`${line}\n`);
   writeFileSync(path.join(backups, 'memory.jsonl'), lines.join(''));
@@ -53,7 +53,7 @@ export async function writeEmbedded(doors, folder) {
     return [name, { id, hash }];
   });
   await Promise.all(members.map((each) => each.close()));
-  const source = doors.backupDirectory({ dataDir: path.join(folder, 'embedded/b') });
+  const source = quorate.backupDirectory({ dataDir: path.join(folder, 'embedded/b') });
   await pipeline(Readable.from(source), createWriteStream(path.join(backups, 'directory.backup')));
   return { embedded: { groups: Object.fromEntries(groups) } };
 }
@@ -72,7 +72,7 @@ async function fill({ commands }) {
 
 /** Version 1 sells and closes; then version 2 becomes active, and the first release resets `seats`. */
 async function sellOut(
-  /** @type {import('quorate').TypedGroup<ReturnType<typeof stated>['tickets']['second']>} */ group,
+  /** @type {import('quorate').TypedGroup<ReturnType<typeof defineMachines>['tickets']['second']>} */ group,
 ) {
   await group.commands.sell(3);
   await group.commands.close(undefined);

@@ -4,8 +4,8 @@ import path from 'node:path';
 
 export const keys = ['AAECAwQFBgcICQoLDA0ODw==', 'EBESExQVFhcYGRobHB0eHw=='];
 
-/** @param {typeof import('quorate/gossip')} doors @param {string} folder */
-export async function writeGossip(doors, folder) {
+/** @param {typeof import('quorate/gossip')} quorate @param {string} folder */
+export async function writeGossip(quorate, folder) {
   const target = path.join(folder, 'gossip');
   mkdirSync(target);
   const common = {
@@ -13,9 +13,9 @@ export async function writeGossip(doors, folder) {
     key: keys[0] ?? '',
     preset: /** @type {const} */ ('local'),
   };
-  const other = await doors.openGossip({ ...common, name: 'other' });
+  const other = await quorate.openGossip({ ...common, name: 'other' });
   const { host, port } = other.address;
-  const gossip = await doors.openGossip({
+  const gossip = await quorate.openGossip({
     ...common,
     name: 'keeper',
     join: [`${host}:${port}`],

@@ -7,17 +7,17 @@ import { freePorts } from './write-embedded.mjs';
 
 const base64 = (/** @type {string} */ text) => Buffer.from(text).toString('base64');
 
-/** @param {typeof import('quorate/server')} doors @param {string} folder */
-export async function writeServer(doors, folder) {
+/** @param {typeof import('quorate/server')} quorate @param {string} folder */
+export async function writeServer(quorate, folder) {
   const [port, peer] = await freePorts(2);
   const [clientUrl, peerUrl] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${peer}`];
-  const settings = await doors.readServerSettings([
+  const settings = await quorate.readServerSettings([
     ...['--name', 'own', '--data-dir', path.join(folder, 'server/data'), '--log-level', 'error'],
     ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],
     ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
     ...['--initial-cluster', `own=${peerUrl}`, '--bcrypt-cost', '4'],
   ]);
-  const server = await doors.openServer(settings);
+  const server = await quorate.openServer(settings);
   let token = '';
   const post = async (/** @type {string} */ route, /** @type {object} */ body) => {
     const headers = token === '' ? {} : { authorization: token };
@@ -54,13 +54,16 @@ export async function writeServer(doors, folder) {
   ({ token } = await post('/v3/auth/authenticate', { name: 'root', password: 'top' }));
   const { hash } = await post('/v3/maintenance/hashkv', { revision });
   const { header } = await post('/v3/maintenance/status', {});
-  await doors.saveSnapshot(path.join(folder, 'server/etcd.snapshot'), {
+  await quorate.saveSnapshot(path.join(folder, 'server/etcd.snapshot'), {
     url: clientUrl,
     user: { name: 'root', password: 'top' },
   });
   await server.close();
   const dataDir = path.join(folder, 'server/restored');
-  await doors.restoreSnapshot(path.join(folder, 'server/etcd.snapshot'), { ...settings, dataDir });
+  await quorate.restoreSnapshot(path.join(folder, 'server/etcd.snapshot'), {
+    ...settings,
+    dataDir,
+  });
   const { cluster_id: clusterId, member_id: memberId } = header;
   return { server: { clusterId, memberId, revision, hash } };
 }

@@ -21,14 +21,14 @@ import { writeServer } from './write-server.mjs';
  * @param {string} target
  */
 export async function writeAll(checkout, target) {
-  const door = (/** @type {string} */ name) =>
+  const entryPoint = (/** @type {string} */ name) =>
     import(pathToFileURL(path.join(checkout, `dist/src/${name}.js`)).href);
   const folder = mkdtempSync(path.join(tmpdir(), 'quorate-compat-'));
   mkdirSync(target, { recursive: true });
   try {
-    const embedded = await writeEmbedded(await door('index'), folder);
-    const server = await writeServer(await door('server'), folder);
-    await writeGossip(await door('gossip'), folder);
+    const embedded = await writeEmbedded(await entryPoint('index'), folder);
+    const server = await writeServer(await entryPoint('server'), folder);
+    await writeGossip(await entryPoint('gossip'), folder);
     for (const name of ['embedded', 'backups', 'server', 'gossip']) {
       pack(path.join(folder, name), path.join(target, `${name}.packed`));
     }

@@ -68,7 +68,7 @@ describe('installed in a project with tools', () => {
     project.npm('install', '--no-audit', '--no-fund', '--prefer-offline', tarball, ...tools);
   });
 
-  const doors = (): string[] => {
+  const entryPoints = (): string[] => {
     const manifest = readFileSync(project.tool('quorate', 'package.json'), 'utf8');
     const { exports } = JSON.parse(manifest) as { exports: object };
     return Object.keys(exports)
@@ -77,21 +77,23 @@ describe('installed in a project with tools', () => {
   };
 
   it('exposes every entry point to CommonJS', () => {
-    const program = doors().map((door) => `console.log(Object.keys(require('${door}')).length);`);
-    const counts = project.runFile('doors.cjs', program.join('\n')).trim().split('\n');
-    expect(counts).toHaveLength(doors().length);
+    const program = entryPoints().map(
+      (entryPoint) => `console.log(Object.keys(require('${entryPoint}')).length);`,
+    );
+    const counts = project.runFile('entry-points.cjs', program.join('\n')).trim().split('\n');
+    expect(counts).toHaveLength(entryPoints().length);
     for (const count of counts) expect(Number(count)).toBeGreaterThan(0);
   });
 
   it.each(settings)('has types for an old compiler with module %s', (module, moduleResolution) => {
-    const uses = doors().map(
-      (door, at) => `import * as d${at} from '${door}'; console.log(d${at});`,
+    const uses = entryPoints().map(
+      (entryPoint, at) => `import * as d${at} from '${entryPoint}'; console.log(d${at});`,
     );
-    writeFileSync(join(project.folder, 'doors.mts'), uses.join('\n'));
+    writeFileSync(join(project.folder, 'entry-points.mts'), uses.join('\n'));
     const how = ['--module', module, '--moduleResolution', moduleResolution, '--types', 'node'];
     const strict = ['--strict', '--noEmit', '--target', 'es2022', '--skipLibCheck', 'false'];
     const tsc = project.tool('typescript', 'bin', 'tsc');
-    project.run(process.execPath, [tsc, 'doors.mts', ...strict, ...how]);
+    project.run(process.execPath, [tsc, 'entry-points.mts', ...strict, ...how]);
   });
 
   it.each(['esm', 'cjs'])('is bundled by esbuild as %s', async (format) => {

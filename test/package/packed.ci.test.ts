@@ -12,7 +12,7 @@ import { NewProject } from './new-project.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as Manifest;
-const doors = Object.keys(manifest.exports ?? {}).filter((name) => !name.endsWith('.json'));
+const entryPoints = Object.keys(manifest.exports ?? {}).filter((name) => !name.endsWith('.json'));
 
 const project = new NewProject();
 const { folder } = project;
@@ -59,7 +59,7 @@ describe('the package', () => {
   });
 
   it("compiles and runs in a user's project through every entry point", () => {
-    expect(doors.length).toBeGreaterThan(0);
+    expect(entryPoints.length).toBeGreaterThan(0);
     const user = join(folder, 'user');
     mkdirSync(join(user, 'node_modules', 'quorate'), { recursive: true });
     run('tar', [
@@ -76,11 +76,11 @@ describe('the package', () => {
       symlinkSync(tool(name), place, 'junction');
     }
     writeFileSync(join(user, 'package.json'), '{ "type": "module" }');
-    const imports = doors.map(
-      (name, index) => `import * as door${index} from 'quorate${name.slice(1)}';`,
+    const imports = entryPoints.map(
+      (name, index) => `import * as entryPoint${index} from 'quorate${name.slice(1)}';`,
     );
-    const uses = doors.map(
-      (_, index) => `if (Object.keys(door${index}).length === 0) throw new Error();`,
+    const uses = entryPoints.map(
+      (_, index) => `if (Object.keys(entryPoint${index}).length === 0) throw new Error();`,
     );
     writeFileSync(join(user, 'main.ts'), [...imports, ...uses].join('\n'));
     const tsc = tool('typescript', 'bin', 'tsc');

@@ -5,9 +5,9 @@
  */
 import { register } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import { answerOf } from './answer-of.ts';
 import { plantedBugs } from './catalogue.ts';
 import type { PlantedBug } from './planted-bug.ts';
+import { runHunt } from './run-hunt.ts';
 
 /** Each bug is caught this many times, unless its CPU budget runs out first. */
 const catchesMax = 8;
@@ -54,7 +54,7 @@ async function table(word = '', firstSeed = '1'): Promise<void> {
   const logs: number[] = [];
   console.log(`${'bug'.padEnd(54)} CPU until caught  caught in runs`);
   for (const bug of plantedBugs.filter((each) => isOrdinary(each) && each.name.includes(word))) {
-    const { runs, caught, cpuMs } = await answerOf<Cost>(script, ['--hunt', bug.name, firstSeed]);
+    const { runs, caught, cpuMs } = await runHunt<Cost>(script, ['--hunt', bug.name, firstSeed]);
     // A bug that was never caught counts as caught just after the budget ran out.
     const seconds = cpuMs / 1000 / Math.max(1, caught);
     logs.push(Math.log(seconds));

@@ -3,9 +3,9 @@
  */
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import { answerOf } from './answer-of.ts';
 import { plantedBugs } from './catalogue.ts';
 import type { Hunt } from './hunt.ts';
+import { runHunt } from './run-hunt.ts';
 
 const script = fileURLToPath(new URL('./hunt.js', import.meta.url));
 
@@ -16,7 +16,7 @@ let missed = 0;
 console.log(`${'bug'.padEnd(52)} ${'caught by'.padEnd(20)} seed  needed  allowed`);
 const worker = async (): Promise<void> => {
   for (let bug = waiting.shift(); bug !== undefined; bug = waiting.shift()) {
-    const { seed, rule } = await answerOf<Hunt>(script, [bug.name]);
+    const { seed, rule } = await runHunt<Hunt>(script, [bug.name]);
     if (seed === undefined) missed++;
     const caught = (rule ?? 'NOT CAUGHT').padEnd(20);
     const needed = seed === undefined ? '-' : String(seed - (bug.firstSeed ?? 1) + 1);

@@ -1,5 +1,5 @@
 /**
- * The layers ("rooms") of src/ and their allowed dependencies, as summarized in ARCHITECTURE.md.
+ * The layers of src/ and their allowed dependencies, as summarized in ARCHITECTURE.md.
  * Each layer lists the other layers that it may import.
  */
 const ports = ['base'];
@@ -19,12 +19,12 @@ const cli = [
   'operator',
   'gossip',
   'sim',
-  'doors',
+  'entry-points',
 ];
 const sim = [...services, 'client', 'gossip', 'recording'];
 
 /**
- * What each layer may import besides its own files. `doors` are the entry points directly in src/.
+ * What each layer may import besides its own files. `entry-points` are the files directly in src/.
  */
 export const mayImport: Readonly<Record<string, readonly string[]>> = {
   base: [],
@@ -58,7 +58,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   // It implements the ports, and does not depend on their users.
   platform: [...cores, 'http2'],
   // Only its own entry point may import `sim`; the `direction` rule enforces that.
-  doors: [
+  'entry-points': [
     ...services,
     'console',
     'server',
@@ -69,12 +69,12 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'operator',
     'gossip',
     'platform',
-    'doors',
+    'entry-points',
   ],
 };
 
 /** Layers without I/O, in which the same input always gives the same output. */
-export const pureRooms: ReadonlySet<string> = new Set([
+export const pureLayers: ReadonlySet<string> = new Set([
   'base',
   'raft',
   'swim',
@@ -91,8 +91,8 @@ export const pureRooms: ReadonlySet<string> = new Set([
 export const underConstruction: Readonly<Record<string, readonly string[]>> = {};
 
 /** The layer of a file in src/; undefined for any other file. */
-export function roomOf(path: string): string | undefined {
+export function layerOf(path: string): string | undefined {
   const parts = path.split('/');
   if (parts[0] !== 'src') return undefined;
-  return parts.length === 2 ? 'doors' : parts[1];
+  return parts.length === 2 ? 'entry-points' : parts[1];
 }

@@ -4,8 +4,8 @@ import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
 import { programs } from '../../scripts/programs.mjs';
 import { isSource, readProject } from './project.ts';
-import { direction, outsideImports, systemsUseDoors } from './rules/direction.ts';
-import { doorsAreDocumented, doorsAreExported } from './rules/entry-points.ts';
+import { direction, outsideImports, systemsUseEntryPoints } from './rules/direction.ts';
+import { entryPointsAreDocumented, entryPointsAreExported } from './rules/entry-points.ts';
 import {
   assertionTexts,
   fileLengths,
@@ -29,12 +29,12 @@ it('reads the tree', () => {
 
 it.each([
   ['imports point downwards', direction],
-  ['the outside enters by platform/ and dependencies only', outsideImports],
-  ['systems use public doors only', systemsUseDoors],
-  ['pure rooms know no clock, chance, timer, promise or platform', purity],
+  ['only platform/ imports Node modules, and packages are declared', outsideImports],
+  ['systems use only public entry points', systemsUseEntryPoints],
+  ['pure layers use no clock, randomness, timer, promise or platform', purity],
   ['replicated code does not depend on its host', hostIndependence],
-  ['no module imports itself by way of others', noCycles],
-  ['every import leads somewhere', importsResolve],
+  ['there are no import cycles', noCycles],
+  ['every import resolves', importsResolve],
   ['no file is dead', noDeadFiles],
   ['files and folders are named in kebab-case after their subject', fileNames],
   ['no file is too long without a reason', fileLengths],
@@ -43,8 +43,8 @@ it.each([
   ['comments give the reason in place', reasonsInPlace],
   ['no text of an assertion is made before it fails', assertionTexts],
   ['no forbidden words', forbiddenWords],
-  ['package.json exports the doors', doorsAreExported],
-  ['what a door gives out is documented', doorsAreDocumented],
+  ['package.json exports the entry points', entryPointsAreExported],
+  ['the exports of entry points are documented', entryPointsAreDocumented],
 ])('%s', (_, rule) => {
   expect(rule(project).join('\n')).toBe('');
 });

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from 'vitest';
 import type { Manifest, Project } from './project.ts';
-import { direction, outsideImports, systemsUseDoors } from './rules/direction.ts';
-import { doorsAreDocumented, doorsAreExported } from './rules/entry-points.ts';
+import { direction, outsideImports, systemsUseEntryPoints } from './rules/direction.ts';
+import { entryPointsAreDocumented, entryPointsAreExported } from './rules/entry-points.ts';
 import { assertionTexts, fileLengths, fileNames, forbiddenWords, openings } from './rules/files.ts';
 import { purity } from './rules/purity.ts';
 import { importsResolve, noCycles, noDeadFiles } from './rules/reach.ts';
@@ -40,8 +40,8 @@ describe('direction', () => {
     ['src/kv/a.ts', '../sim/b.ts', 'src/sim/b.ts', 'kv may not import sim'],
     ['src/cli/a.ts', '../platform/b.ts', 'src/platform/b.ts', 'cli may not import platform'],
     ['src/member/a.ts', '../platform/b.ts', 'src/platform/b.ts', 'member may not import platform'],
-    ['src/index.ts', './sim/b.ts', 'src/sim/b.ts', 'doors may not import sim'],
-    ['src/member/a.ts', '../index.ts', 'src/index.ts', 'member may not import doors'],
+    ['src/index.ts', './sim/b.ts', 'src/sim/b.ts', 'entry-points may not import sim'],
+    ['src/member/a.ts', '../index.ts', 'src/index.ts', 'member may not import entry-points'],
     ['src/raft/a.ts', './a.test.ts', 'src/raft/a.test.ts', 'product code imports a test'],
     ['src/raft/a.ts', '../../test/b.ts', 'test/b.ts', 'outside'],
   ])('rejects %s importing %s', (from, specifier, to, problem) => {
@@ -86,7 +86,7 @@ describe('direction', () => {
 
   it('rejects a folder that is not a known layer', () => {
     expect(direction(project({ 'src/attic/a.ts': '' }))).toEqual([
-      'src/attic/a.ts:1 "attic" is no room of the house',
+      'src/attic/a.ts:1 "attic" is not a known layer',
     ]);
   });
 });
@@ -112,10 +112,10 @@ describe('outsideImports', () => {
   });
 });
 
-describe('systemsUseDoors', () => {
+describe('systemsUseEntryPoints', () => {
   const manifest = { exports: { '.': { default: './dist/src/index.js' } } };
   const found = (specifier: string) =>
-    systemsUseDoors(
+    systemsUseEntryPoints(
       project(
         { 'systems/kv/main.ts': `import '${specifier}';`, 'src/index.ts': '', 'src/raft/a.ts': '' },
         manifest,
@@ -128,7 +128,7 @@ describe('systemsUseDoors', () => {
   });
 
   it.each(['../../src/index.ts', '../../src/raft/a.ts'])('rejects %s', (specifier) => {
-    expect(found(specifier)[0]).toContain('behind the doors');
+    expect(found(specifier)[0]).toContain('bypasses the entry points');
   });
 });
 
@@ -155,8 +155,8 @@ describe('purity', () => {
     "import { readFileSync } from 'node:fs';\nreadFileSync('x');",
     "import { pack } from 'msgpackr';\npack(1);",
   ])('rejects %s', (line) => {
-    for (const room of ['raft', 'swim', 'mvcc', 'engine', 'base']) {
-      expect(purity(project({ [`src/${room}/a.ts`]: line }))).not.toEqual([]);
+    for (const layer of ['raft', 'swim', 'mvcc', 'engine', 'base']) {
+      expect(purity(project({ [`src/${layer}/a.ts`]: line }))).not.toEqual([]);
     }
   });
 
@@ -202,13 +202,13 @@ describe('hostIndependence', () => {
 
 describe('noCycles', () => {
   it('finds a cycle, including one through type imports', () => {
-    const circle = project({
+    const cycle = project({
       'src/raft/a.ts': "import { b } from './b.ts';",
       'src/raft/b.ts': "import type { C } from './c.ts';",
       'src/raft/c.ts': "export * from './a.ts';",
     });
-    expect(noCycles(circle)).toEqual([
-      'src/raft/a.ts:1 a circle: src/raft/a.ts → src/raft/b.ts → src/raft/c.ts',
+    expect(noCycles(cycle)).toEqual([
+      'src/raft/a.ts:1 a cycle: src/raft/a.ts → src/raft/b.ts → src/raft/c.ts',
     ]);
   });
 
@@ -351,14 +351,14 @@ describe('forbiddenWords', () => {
   });
 });
 
-describe('doorsAreExported', () => {
+describe('entryPointsAreExported', () => {
   const entry = (name: string) => ({ default: `./dist/src/${name}.js` });
 
   it('finds an entry point that is not exported, and an export that is not an entry point', () => {
-    const doors = project({ 'src/raft.ts': '' }, { exports: { '.': entry('index') } });
-    expect(doorsAreExported(doors)).toEqual([
+    const entryPoints = project({ 'src/raft.ts': '' }, { exports: { '.': entry('index') } });
+    expect(entryPointsAreExported(entryPoints)).toEqual([
       'src/raft.ts:1 package.json does not export it as "./raft"',
-      'package.json:1 exports ".", which is not built from its door',
+      'package.json:1 exports ".", which is not built from its entry point',
     ]);
   });
 
@@ -369,12 +369,12 @@ describe('doorsAreExported', () => {
       './package.json': './package.json',
     };
     expect(
-      doorsAreExported(project({ 'src/raft.ts': '', 'src/index.ts': '' }, { exports })),
+      entryPointsAreExported(project({ 'src/raft.ts': '', 'src/index.ts': '' }, { exports })),
     ).toEqual([]);
   });
 });
 
-describe('doorsAreDocumented', () => {
+describe('entryPointsAreDocumented', () => {
   const documented = '/** A log. */\nexport class Log {}\n';
   const bare = 'export const size = 1;\nexport type Size = number;\n';
 
@@ -386,10 +386,10 @@ describe('doorsAreDocumented', () => {
     ["export * from './raft/again.ts';", 2],
     ['export function open() {}', 1],
     ['/** Opens. */\nexport function open() {}', 0],
-  ])('%s: %i without docstring', (door, count) => {
-    const found = doorsAreDocumented(
+  ])('%s: %i without docstring', (entryPoint, count) => {
+    const found = entryPointsAreDocumented(
       project({
-        'src/raft.ts': door,
+        'src/raft.ts': entryPoint,
         'src/raft/log.ts': documented + bare,
         'src/raft/again.ts': "export * from './log.ts';",
       }),
@@ -402,7 +402,7 @@ describe('doorsAreDocumented', () => {
       'src/raft.ts': "export * from './raft/log.ts';",
       'src/raft/log.ts': `\n${bare}`,
     };
-    expect(doorsAreDocumented(project(files))).toEqual([
+    expect(entryPointsAreDocumented(project(files))).toEqual([
       'src/raft/log.ts:2 size is public without docstring',
       'src/raft/log.ts:3 Size is public without docstring',
     ]);

@@ -1,8 +1,11 @@
 /** The expiring values behind the cache and session adapters. */
 import { expect, it, vi } from 'vitest';
 import { TtlMap } from '../../../src/store/adapters/ttl-map.ts';
+import type { Store } from '../../../src/store.ts';
 import { rig } from '../support/rig.ts';
 import { all } from '../support/virtual-cluster.ts';
+
+const keysOf = async (store: Store) => (await all(store.entries())).map(({ key }) => key);
 
 function maps() {
   const t = rig();

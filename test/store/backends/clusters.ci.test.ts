@@ -8,13 +8,13 @@ import { EtcdProcess } from '../../etcd/etcd-process.ts';
 import { Etcdctl } from '../../etcd/etcdctl.ts';
 import { startServer } from '../../etcd/in-process-server.ts';
 import { freePorts } from '../../processes/ports.ts';
-import type { Fleet } from '../support/suites/instances.ts';
+import type { Instances } from '../support/suites/instances.ts';
 import { storeSuite } from '../support/suites/store-suite.ts';
 
-async function fleetOn(
+async function instancesOn(
   server: { endpoint: string; stop(): Promise<void> },
   strict: boolean,
-): Promise<Fleet> {
+): Promise<Instances> {
   const options = { endpoints: [`http://${server.endpoint}`], logger: silentLogger, strict };
   const stores = [connectStore(options), connectStore(options)];
   return {
@@ -28,7 +28,7 @@ async function fleetOn(
 }
 
 /** Each has its own data directory, as the instances of a service do. */
-async function threeMembers({ strict }: { strict: boolean }): Promise<Fleet> {
+async function threeMembers({ strict }: { strict: boolean }): Promise<Instances> {
   const directory = await temporaryDirectory();
   const ports = await freePorts(3);
   const peers = ports.map((port, at) => ({ name: `m${at}`, address: `127.0.0.1:${port}` }));
@@ -49,10 +49,10 @@ async function threeMembers({ strict }: { strict: boolean }): Promise<Fleet> {
 }
 
 storeSuite('three members', threeMembers);
-storeSuite('an etcd', async ({ strict }) => fleetOn(await EtcdProcess.start(), strict), {
+storeSuite('an etcd', async ({ strict }) => instancesOn(await EtcdProcess.start(), strict), {
   isNative: false,
 });
-storeSuite('a server of Quorate', async ({ strict }) => fleetOn(await startServer(), strict));
+storeSuite('a server of Quorate', async ({ strict }) => instancesOn(await startServer(), strict));
 
 it.each([
   ['an etcd', () => EtcdProcess.start()],

@@ -5,7 +5,7 @@ import { deleteRequest, putRequest } from '../../../src/mvcc/make-request.ts';
 import type { AppliedBatch } from '../../../src/primitives/native/batch-runner.ts';
 import { encodeMessage, messageKinds } from '../../../src/primitives/native/protocol.ts';
 import { durationMsMax } from '../../../src/primitives/shape.ts';
-import { spoil } from './malform.ts';
+import { malform } from './malform.ts';
 
 type Call = [name: string, args: unknown, blobs: number];
 type Maker = () => [args: unknown, blobs?: number];
@@ -108,7 +108,7 @@ export class EntryGenerator {
     ];
     return calls.map(([name, args]) => [
       name,
-      JSON.parse(JSON.stringify(this.#chance(0.1) ? spoil(args, this.#random) : args)),
+      JSON.parse(JSON.stringify(this.#chance(0.1) ? malform(args, this.#random) : args)),
       0,
     ]);
   }
@@ -131,8 +131,12 @@ export class EntryGenerator {
       const [name, make] = this.#pick(this.#makers);
       const [args, count = 0] = make();
       const repeats = amplifies ? 999 : this.#chance(0.05) ? this.below(70) : 0;
-      const spoils = !amplifies && this.#chance(0.08);
-      calls.push([name, spoils ? spoil(args, this.#random) : args, spoils ? this.below(3) : count]);
+      const isMalformed = !amplifies && this.#chance(0.08);
+      calls.push([
+        name,
+        isMalformed ? malform(args, this.#random) : args,
+        isMalformed ? this.below(3) : count,
+      ]);
       for (let at = 0; at < repeats; at++) calls.push(0);
       for (let at = 0; at < count * (repeats + 1); at++)
         blobs.push(new Uint8Array(amplifies ? 1 : this.#pick([0, 3, 3, 40, 1_500])).fill(at + 10));
@@ -150,7 +154,7 @@ export class EntryGenerator {
       sinceMs: this.nowMs - this.#pick([0, 0, 0, 0, 0, 0, 0, 900_000, -900_000]),
       calls,
     };
-    const json = JSON.stringify(this.#chance(0.02) ? spoil(header, this.#random) : header);
+    const json = JSON.stringify(this.#chance(0.02) ? malform(header, this.#random) : header);
     const batch = encodeMessage(messageKinds.commands, json, blobs);
     this.#sent.splice(0, this.#sent.push(batch) - 3);
     return batch;

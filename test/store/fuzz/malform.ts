@@ -7,7 +7,7 @@ const junk: readonly unknown[] = [
 ];
 
 /** Replaces, removes or adds one value somewhere inside. */
-export function spoil(value: unknown, random: SeededRandom): unknown {
+export function malform(value: unknown, random: SeededRandom): unknown {
   const below = (count: number): number => Math.floor(random.fraction() * count);
   const pick = <Value>(values: readonly Value[]): Value => values[below(values.length)]!;
   if (typeof value !== 'object' || value === null || random.fraction() < 0.2) return pick(junk);
@@ -15,6 +15,6 @@ export function spoil(value: unknown, random: SeededRandom): unknown {
   const at = below(entries.length + 1);
   if (at === entries.length) entries.push([pick(['extra', 'toJSON']), pick(junk)]);
   else if (random.fraction() < 0.2) entries.splice(at, 1);
-  else entries[at]![1] = spoil(entries[at]![1], random);
+  else entries[at]![1] = malform(entries[at]![1], random);
   return Array.isArray(value) ? entries.map(([, item]) => item) : Object.fromEntries(entries);
 }

@@ -12,7 +12,7 @@ import { freePorts } from '../../processes/ports.ts';
 import { until } from '../../processes/waiting.ts';
 import { optionalFields } from '../support/optional-fields.ts';
 import { stateDigest } from '../support/state-digest.mjs';
-import type { Fleet } from '../support/suites/instances.ts';
+import type { Instances } from '../support/suites/instances.ts';
 import { storeSuite } from '../support/suites/store-suite.ts';
 
 function startExtended(options: object, names: readonly string[]) {
@@ -43,7 +43,7 @@ function startExtended(options: object, names: readonly string[]) {
 
 let lead: () => Promise<void>;
 
-async function fleetLedByExtended(names: readonly string[]): Promise<Fleet> {
+async function instancesLedByExtended(names: readonly string[]): Promise<Instances> {
   const directory = await temporaryDirectory();
   const ports = await freePorts(3);
   const peers = ['a', 'b', 'extended'].map((name, at) => ({
@@ -90,6 +90,6 @@ const fieldNames = [
 ].filter((name) => name !== 'signal');
 
 beforeEach(() => lead());
-storeSuite('led by a member with extended prototypes', () => fleetLedByExtended(fieldNames), {
+storeSuite('led by a member with extended prototypes', () => instancesLedByExtended(fieldNames), {
   opensTwice: false,
 });

@@ -1,12 +1,12 @@
-/** A fleet's shared state under crashes, pauses longer than a lease, clock skew and partitions. */
+/** A service's shared state under crashes, pauses longer than a lease, clock skew and partitions. */
 import { describe, expect, it } from 'vitest';
 import { Faults } from '../../member-world/faults.ts';
 import { seedsOr } from '../../member-world/run.ts';
-import { FleetWorld } from '../support/simulation/embedded-world.ts';
+import { EmbeddedWorld } from '../support/simulation/embedded-world.ts';
 
-describe('a fleet under faults', () => {
+describe('instances under faults', () => {
   it.each(seedsOr([1, 2, 3, 4]))('upholds its invariants, seed %i', async (seed) => {
-    const world = new FleetWorld(seed);
+    const world = new EmbeddedWorld(seed);
     const faults = new Faults(world);
     try {
       await world.pass(4_000);
@@ -23,6 +23,6 @@ describe('a fleet under faults', () => {
     const kinds = ['lock', 'lead', 'once', 'count', 'transfer', 'limit', 'push'];
     for (const kind of kinds) expect(world.counts[kind], kind).toBeGreaterThan(10);
     // The connected instance does work like the embedded ones.
-    expect([...world.promises.pushed].join()).toContain('visitor-');
+    expect([...world.invariants.pushed].join()).toContain('visitor-');
   });
 });

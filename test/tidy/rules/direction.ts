@@ -1,22 +1,22 @@
 /** Import rules: the order of the layers, and where external modules may be imported. */
 import { edgesOf } from '../graph.ts';
-import { mayImport, roomOf } from '../layers.ts';
+import { layerOf, mayImport } from '../layers.ts';
 import { isSource, isTest, type Project, syntaxOf } from '../project.ts';
 
 /** A layer may import only lower layers. */
 export function direction(project: Project): string[] {
   return [...project.files.keys()].filter(isSource).flatMap((path) => {
-    const room = roomOf(path) ?? '';
-    const allowed = mayImport[room];
-    if (allowed === undefined) return [`${path}:1 "${room}" is no room of the house`];
+    const layer = layerOf(path) ?? '';
+    const allowed = mayImport[layer];
+    if (allowed === undefined) return [`${path}:1 "${layer}" is not a known layer`];
     return edgesOf(project, path).flatMap(({ to, line }) => {
-      const other = roomOf(to);
+      const other = layerOf(to);
       if (other === undefined) return [`${path}:${line} src/ imports ${to}, which is outside it`];
       if (!project.files.has(to)) return [`${path}:${line} there is no ${to}`];
       if (isTest(to)) return [`${path}:${line} product code imports a test, ${to}`];
-      const isDoorOfSim = path === 'src/sim.ts' && other === 'sim';
-      if (other === room || allowed.includes(other) || isDoorOfSim) return [];
-      return [`${path}:${line} ${room} may not import ${other} (${to})`];
+      const isSimEntryPoint = path === 'src/sim.ts' && other === 'sim';
+      if (other === layer || allowed.includes(other) || isSimEntryPoint) return [];
+      return [`${path}:${line} ${layer} may not import ${other} (${to})`];
     });
   });
 }
@@ -36,7 +36,7 @@ export function outsideImports(project: Project): string[] {
     syntaxOf(project, path).imports.flatMap(({ specifier, line }) => {
       if (specifier.startsWith('.')) return [];
       if (specifier.startsWith('node:')) {
-        if (roomOf(path) === 'platform') return [];
+        if (layerOf(path) === 'platform') return [];
         return [`${path}:${line} ${specifier} may be imported in src/platform/ only`];
       }
       const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/');
@@ -48,7 +48,7 @@ export function outsideImports(project: Project): string[] {
 }
 
 /** The programs in systems/ import only public entry points, by the package's name. */
-export function systemsUseDoors(project: Project): string[] {
+export function systemsUseEntryPoints(project: Project): string[] {
   return [...project.files.keys()]
     .filter((path) => path.startsWith('systems/') && path.endsWith('.ts'))
     .flatMap((path) =>
@@ -57,7 +57,7 @@ export function systemsUseDoors(project: Project): string[] {
           (each) => each.line === line && each.specifier.startsWith('quorate'),
         );
         const inside = to.startsWith('systems/') || (isTest(path) && to.startsWith('test/'));
-        return named || inside ? [] : [`${path}:${line} reaches behind the doors, to ${to}`];
+        return named || inside ? [] : [`${path}:${line} bypasses the entry points to import ${to}`];
       }),
     );
 }

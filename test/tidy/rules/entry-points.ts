@@ -1,37 +1,37 @@
 /** Rules for entry points: package.json exports exactly them, and their exports are documented. */
 import { posix } from 'node:path';
 import { sourcesOf } from '../graph.ts';
-import { roomOf } from '../layers.ts';
+import { layerOf } from '../layers.ts';
 import { isSource, type Project, syntaxOf } from '../project.ts';
 
 /** `src/raft.ts` ↔ `"./raft"` in package.json's exports, and `src/index.ts` ↔ `"."`. */
-export function doorsAreExported(project: Project): string[] {
-  const doors = [...project.files.keys()].filter(
-    (path) => isSource(path) && roomOf(path) === 'doors',
+export function entryPointsAreExported(project: Project): string[] {
+  const entryPoints = [...project.files.keys()].filter(
+    (path) => isSource(path) && layerOf(path) === 'entry-points',
   );
   const exported = Object.entries(project.manifest.exports ?? {}).filter(
     ([name]) => name !== './package.json',
   );
-  const wanted = new Map(doors.map((path) => [entryOf(path), path]));
+  const wanted = new Map(entryPoints.map((path) => [entryOf(path), path]));
   return [
     ...[...wanted]
       .filter(([name]) => !exported.some(([other]) => other === name))
       .map(([name, path]) => `${path}:1 package.json does not export it as "${name}"`),
     ...exported
       .filter(([name, target]) => sourcesOf(target).join() !== wanted.get(name))
-      .map(([name]) => `package.json:1 exports "${name}", which is not built from its door`),
+      .map(([name]) => `package.json:1 exports "${name}", which is not built from its entry point`),
   ];
 }
 
-function entryOf(door: string): string {
-  const name = posix.basename(door, '.ts');
+function entryOf(entryPoint: string): string {
+  const name = posix.basename(entryPoint, '.ts');
   return name === 'index' ? '.' : `./${name}`;
 }
 
 /** Every name that an entry point exports has a docstring at its declaration. */
-export function doorsAreDocumented(project: Project): string[] {
+export function entryPointsAreDocumented(project: Project): string[] {
   return [...project.files.keys()]
-    .filter((path) => isSource(path) && roomOf(path) === 'doors')
+    .filter((path) => isSource(path) && layerOf(path) === 'entry-points')
     .flatMap((path) => undocumented(project, path, undefined, new Set()));
 }
 

@@ -3,7 +3,7 @@
  * their behavior.
  */
 
-import { pureRooms, roomOf } from '../layers.ts';
+import { layerOf, pureLayers } from '../layers.ts';
 import { isSource, type Project, syntaxOf } from '../project.ts';
 
 /** Globals with side effects or nondeterminism, grouped by the reason they are forbidden. */
@@ -32,17 +32,17 @@ const whatIsWrong = new Map(
 
 export function purity(project: Project): string[] {
   return [...project.files.keys()]
-    .filter((path) => isSource(path) && pureRooms.has(roomOf(path) ?? ''))
+    .filter((path) => isSource(path) && pureLayers.has(layerOf(path) ?? ''))
     .flatMap((path) => {
       const { imports, uses, waits } = syntaxOf(project, path);
       return [
         ...imports
           .filter(({ specifier }) => !specifier.startsWith('.'))
-          .map(({ specifier, line }) => `${path}:${line} a pure room imports ${specifier}`),
+          .map(({ specifier, line }) => `${path}:${line} a pure layer imports ${specifier}`),
         ...uses
           .filter(({ name }) => whatIsWrong.has(name))
           .map(({ name, line }) => `${path}:${line} ${name} is ${whatIsWrong.get(name)}`),
-        ...waits.map(({ name, line }) => `${path}:${line} a pure room waits for nothing: ${name}`),
+        ...waits.map(({ name, line }) => `${path}:${line} a pure layer may not wait: ${name}`),
       ];
     });
 }

@@ -1,6 +1,6 @@
 /** Rules against import cycles and unused files. */
 import { cycles, edgesOf, reachable, sourcesOf } from '../graph.ts';
-import { roomOf, underConstruction } from '../layers.ts';
+import { layerOf, underConstruction } from '../layers.ts';
 import { isModule, isSource, isTest, type Project } from '../project.ts';
 
 /** The browser entry points, which ship bundled with everything they import. */
@@ -9,7 +9,7 @@ const pages = ['web/main.tsx', 'web/lab/main.tsx'];
 /** No import cycles. Type imports count, because a cycle of types is one concept split in two. */
 export function noCycles(project: Project): string[] {
   const paths = [...project.files.keys()].filter(isModule);
-  return cycles(project, paths).map((circle) => `${circle[0]}:1 a circle: ${circle.join(' → ')}`);
+  return cycles(project, paths).map((cycle) => `${cycle[0]}:1 a cycle: ${cycle.join(' → ')}`);
 }
 
 /**
@@ -22,9 +22,9 @@ export function noDeadFiles(
   exceptions: Readonly<Record<string, readonly string[]>> = underConstruction,
 ): string[] {
   const paths = [...project.files.keys()].filter(isModule);
-  const { exports: doors = {}, bin = {}, scripts = {} } = project.manifest;
+  const { exports: entryPoints = {}, bin = {}, scripts = {} } = project.manifest;
   const shipped = [
-    ...Object.values(doors).flatMap(sourcesOf),
+    ...Object.values(entryPoints).flatMap(sourcesOf),
     ...Object.values(bin).flatMap(sourcesOf),
     ...project.programs.filter((path) => path.startsWith('src/')),
     ...pages.filter((path) => project.files.has(path)),
@@ -51,15 +51,22 @@ export function noDeadFiles(
   const dead = paths.filter((path) =>
     isSource(path) ? !alive.has(path) : !aliveOutside.has(path),
   );
-  const doorsMissing = Object.keys(exceptions).filter((door) => !project.files.has(door));
-  const roomsExcepted = new Set(doorsMissing.flatMap((door) => exceptions[door] ?? []));
+  const missingEntryPoints = Object.keys(exceptions).filter(
+    (entryPoint) => !project.files.has(entryPoint),
+  );
+  const exemptLayers = new Set(
+    missingEntryPoints.flatMap((entryPoint) => exceptions[entryPoint] ?? []),
+  );
   return [
     ...dead
-      .filter((path) => !roomsExcepted.has(roomOf(path) ?? ''))
+      .filter((path) => !exemptLayers.has(layerOf(path) ?? ''))
       .map((path) => `${path}:1 ${deadBecause(path, aliveOutside)}`),
     ...Object.keys(exceptions)
-      .filter((door) => project.files.has(door))
-      .map((door) => `test/tidy/layers.ts:1 ${door} is there: its line under construction can go`),
+      .filter((entryPoint) => project.files.has(entryPoint))
+      .map(
+        (entryPoint) =>
+          `test/tidy/layers.ts:1 ${entryPoint} exists: remove it from underConstruction`,
+      ),
   ];
 }
 

@@ -13,7 +13,7 @@ import { openStoreOn } from '../../../../src/store/open.ts';
 import type { Store } from '../../../../src/store.ts';
 import { SimulatedCluster } from '../../../member-world/simulated-cluster.ts';
 import { Invariants } from './invariants.ts';
-import { type Life, type WorkloadHost, works } from './workloads.ts';
+import { type Incarnation, type WorkloadHost, workloads } from './workloads.ts';
 
 const port = 7000;
 const members = ['a', 'b', 'c'];
@@ -26,19 +26,19 @@ const tuning: Tuning = {
 interface Process {
   readonly name: string;
   readonly number: number;
-  life: Life | undefined;
+  incarnation: Incarnation | undefined;
   ended: boolean;
 }
 
-export class FleetWorld extends SimulatedCluster implements WorkloadHost {
+export class EmbeddedWorld extends SimulatedCluster implements WorkloadHost {
   override readonly names: readonly string[] = [...members, 'visitor'];
   protected override readonly settling = { eventsPerSettling: 50 };
-  readonly promises = new Invariants();
+  readonly invariants = new Invariants();
   /** How often each kind of work was done. */
   readonly counts: Record<string, number> = {};
   readonly random: SeededRandom;
   readonly #processes = new Map<string, Process>();
-  readonly #harmedMs = new Map<string, number>();
+  readonly #lastFaultMs = new Map<string, number>();
   #underWay = 0;
   #active = true;
 
@@ -58,7 +58,7 @@ export class FleetWorld extends SimulatedCluster implements WorkloadHost {
   }
 
   protected violations(): readonly string[] {
-    return this.promises.wrong;
+    return this.invariants.violations;
   }
 
   protected hasEnded(name: string): boolean {
@@ -70,7 +70,7 @@ export class FleetWorld extends SimulatedCluster implements WorkloadHost {
   }
 
   /** Whether the process that started an operation is still running. */
-  isAlive({ name, number }: Pick<Life, 'name' | 'number'>): boolean {
+  isAlive({ name, number }: Pick<Incarnation, 'name' | 'number'>): boolean {
     const node = this.node(name);
     const process = this.#processes.get(name);
     const isPresent = node.running && node.starts === number && process?.number === number;
@@ -81,16 +81,19 @@ export class FleetWorld extends SimulatedCluster implements WorkloadHost {
    * Whether the process could not have known that it lost a lock: it was just paused, or clocks
    * drifted more than leases allow.
    */
-  isExcused(life: Life): boolean {
+  isExcused(incarnation: Incarnation): boolean {
     this.#look();
-    return this.world.nowMs - (this.#harmedMs.get(life.name) ?? Number.NEGATIVE_INFINITY) < 20_000;
+    return (
+      this.world.nowMs - (this.#lastFaultMs.get(incarnation.name) ?? Number.NEGATIVE_INFINITY) <
+      20_000
+    );
   }
 
   #look(): void {
     const apart = this.names.some((name) => this.node(name).clocks.rate !== 1);
     for (const name of this.names) {
       if (apart || this.node(name).process?.paused === true) {
-        this.#harmedMs.set(name, this.world.nowMs);
+        this.#lastFaultMs.set(name, this.world.nowMs);
       }
     }
   }
@@ -100,45 +103,51 @@ export class FleetWorld extends SimulatedCluster implements WorkloadHost {
    */
   async finish(): Promise<void> {
     const all = (): Process[] => this.names.map((name) => this.#processes.get(name)!);
-    const ready = (each: Process): boolean => this.isAlive(each) && each.life !== undefined;
+    const ready = (each: Process): boolean => this.isAlive(each) && each.incarnation !== undefined;
     await this.until(() => all().every(ready), 60_000);
     await this.pass(5_000);
     this.#active = false;
     await this.until(() => this.#underWay === 0, 60_000);
     let checked = false;
-    const { store } = all()[0]!.life!;
-    void this.promises.check(store).then(() => {
+    const { store } = all()[0]!.incarnation!;
+    void this.invariants.check(store).then(() => {
       checked = true;
     });
     await this.until(() => checked, 60_000);
     let closed = 0;
-    for (const { life } of all()) void life!.store.close().then(() => closed++);
+    for (const { incarnation } of all()) void incarnation!.store.close().then(() => closed++);
     await this.until(() => closed === this.names.length, 60_000);
   }
 
   async #live(name: string, ports: Ports): Promise<void> {
     const { starts: number } = this.node(name);
-    const process: Process = { name, number, life: undefined, ended: false };
+    const process: Process = { name, number, incarnation: undefined, ended: false };
     this.#processes.set(name, process);
     try {
       const store = await storeOf(name, ports);
-      const life = { name, number, clock: ports.clock, store };
-      process.life = life;
+      const incarnation = { name, number, clock: ports.clock, store };
+      process.incarnation = incarnation;
       void store.closed.then(() => {
         process.ended = true;
       });
-      for (const [kind, work] of Object.entries(works)) void this.#repeat(life, kind, work);
+      for (const [kind, work] of Object.entries(workloads))
+        void this.#repeat(incarnation, kind, work);
     } catch (error) {
       process.ended = true;
-      if (!(error instanceof QuorateError)) this.promises.wrong.push(`${name}: ${String(error)}`);
+      if (!(error instanceof QuorateError))
+        this.invariants.violations.push(`${name}: ${String(error)}`);
     }
   }
 
   /** Repeats one kind of work for as long as its process runs. */
-  async #repeat(life: Life, kind: string, work: (typeof works)[string]): Promise<void> {
-    while (this.isAlive(life)) {
+  async #repeat(
+    incarnation: Incarnation,
+    kind: string,
+    work: (typeof workloads)[string],
+  ): Promise<void> {
+    while (this.isAlive(incarnation)) {
       await new Promise<void>((resolve) => {
-        life.clock.after(500 * this.random.fraction(), resolve);
+        incarnation.clock.after(500 * this.random.fraction(), resolve);
       });
       if (!this.#active) return;
       this.#underWay++;
@@ -147,14 +156,14 @@ export class FleetWorld extends SimulatedCluster implements WorkloadHost {
         if (mine) this.#underWay--;
         mine = false;
       };
-      this.#whenGone(life, settle);
+      this.#whenGone(incarnation, settle);
       try {
-        await work({ world: this, life, isActive: () => this.#active });
+        await work({ world: this, incarnation, isActive: () => this.#active });
         this.counts[kind] = (this.counts[kind] ?? 0) + 1;
       } catch (error) {
         if (!(error instanceof QuorateError)) {
           const text = error instanceof Error ? error.stack : String(error);
-          this.promises.wrong.push(`${kind} on ${life.name}: ${text}`);
+          this.invariants.violations.push(`${kind} on ${incarnation.name}: ${text}`);
         }
       }
       settle();
@@ -162,9 +171,9 @@ export class FleetWorld extends SimulatedCluster implements WorkloadHost {
   }
 
   /** A crashed process never responds, so its work ends when the crash is detected. */
-  #whenGone(life: Life, then: () => void): void {
+  #whenGone(incarnation: Incarnation, then: () => void): void {
     const look = (): void => {
-      if (!this.isAlive(life)) then();
+      if (!this.isAlive(incarnation)) then();
       else this.world.after(500, 'look whether a process is gone', look);
     };
     look();

@@ -1,4 +1,4 @@
-/** Records what a fleet did, and checks it against the store's guarantees. */
+/** Records what the instances did, and checks it against the store's guarantees. */
 import { json, type Store } from '../../../../src/store.ts';
 
 /** A handler that believes it holds a lock. */
@@ -10,13 +10,13 @@ export interface Holder {
 }
 
 export class Invariants {
-  readonly wrong: string[] = [];
+  readonly violations: string[] = [];
   readonly #holders = new Map<string, Holder>();
   readonly #results = new Map<string, string>();
   readonly counter = { added: 0, unsure: 0 };
   readonly pushed = new Set<string>();
   /** The changes that each listener received, as `revision key`. */
-  readonly told = new Map<string, { next: number; readonly changes: string[] }>();
+  readonly watchers = new Map<string, { next: number; readonly changes: string[] }>();
   /** Points that were taken, by the end of their window. */
   readonly #windows = new Map<string, number>();
 
@@ -24,10 +24,10 @@ export class Invariants {
   held(name: string, holder: Holder): void {
     const before = this.#holders.get(name);
     if (before !== undefined && before.fencingToken >= holder.fencingToken) {
-      this.wrong.push(`${name}: token ${holder.fencingToken} after ${before.fencingToken}`);
+      this.violations.push(`${name}: token ${holder.fencingToken} after ${before.fencingToken}`);
     }
     if (before !== undefined && !before.excused()) {
-      this.wrong.push(`${name}: ${holder.who} holds it, and ${before.who} was not told`);
+      this.violations.push(`${name}: ${holder.who} holds it, and ${before.who} was not told`);
     }
     this.#holders.set(name, holder);
   }
@@ -41,7 +41,7 @@ export class Invariants {
   /** Records the result that a caller of `once` received. */
   result(name: string, result: string): void {
     const before = this.#results.get(name) ?? result;
-    if (before !== result) this.wrong.push(`${name} came to ${before}, and to ${result}`);
+    if (before !== result) this.violations.push(`${name} came to ${before}, and to ${result}`);
     this.#results.set(name, result);
   }
 
@@ -49,7 +49,7 @@ export class Invariants {
     const key = resetAt.toISOString();
     const taken = (this.#windows.get(key) ?? 0) + 1;
     this.#windows.set(key, taken);
-    if (taken > points) this.wrong.push(`${taken} points were taken until ${key}`);
+    if (taken > points) this.violations.push(`${taken} points were taken until ${key}`);
   }
 
   /** Call it after all work has ended. */
@@ -59,16 +59,16 @@ export class Invariants {
       const sum = await store.counter('count').get();
       const { added, unsure } = this.counter;
       if (sum < added || sum > added + unsure) {
-        this.wrong.push(`the count is ${sum}: ${added} were added, and perhaps ${unsure}`);
+        this.violations.push(`the count is ${sum}: ${added} were added, and perhaps ${unsure}`);
       }
       let total = 0;
       for await (const { value } of store.keyspace('accounts/', json<number>()).entries()) {
         total += value;
       }
-      if (total !== 0) this.wrong.push(`the accounts sum up to ${total}`);
+      if (total !== 0) this.violations.push(`the accounts sum up to ${total}`);
       await this.#checkTold(store);
     } catch (error) {
-      this.wrong.push(`the last checks failed: ${String(error)}`);
+      this.violations.push(`the last checks failed: ${String(error)}`);
     }
   }
 
@@ -78,15 +78,16 @@ export class Invariants {
       const done = new Set<string>();
       for await (const { key, value, revision, createRevision } of store.entries({ prefix })) {
         done.add(key);
-        if (revision !== createRevision) this.wrong.push(`${key} was written twice`);
+        if (revision !== createRevision) this.violations.push(`${key} was written twice`);
         const result = this.#results.get(key);
         if (result !== undefined && result !== value) {
-          this.wrong.push(`${key} is ${value}, and was told to be ${result}`);
+          this.violations.push(`${key} is ${value}, and was told to be ${result}`);
         }
       }
       if (prefix !== 'items/') continue;
       for (const item of this.pushed) {
-        if (!done.has(`items/${item}`)) this.wrong.push(`item ${item} was pushed, and not done`);
+        if (!done.has(`items/${item}`))
+          this.violations.push(`item ${item} was pushed, and not done`);
       }
     }
   }
@@ -94,12 +95,12 @@ export class Invariants {
   /** All listeners received the same changes, except for those still in flight. */
   async #checkTold(store: Store): Promise<void> {
     const all = new Map<string, string>();
-    for (const [who, { changes }] of this.told) {
+    for (const [who, { changes }] of this.watchers) {
       for (const [at, change] of changes.entries()) {
         const before = all.get(String(at)) ?? change;
         all.set(String(at), before);
         if (before !== change) {
-          this.wrong.push(`${who} was told ${change} in the place of ${before}`);
+          this.violations.push(`${who} was told ${change} in the place of ${before}`);
           return;
         }
       }
@@ -107,10 +108,10 @@ export class Invariants {
     let last = 0;
     for await (const { revision, value } of store.entries({ prefix: 'guard/' })) {
       last = Math.max(last, revision);
-      if (!/^\d+$/.test(value)) this.wrong.push(`a guard is ${value}`);
+      if (!/^\d+$/.test(value)) this.violations.push(`a guard is ${value}`);
     }
     const latest = all.get(String(all.size - 1)) ?? '0';
     if (Number(latest.split(' ')[0]) > last)
-      this.wrong.push(`${latest} was told, and is not there`);
+      this.violations.push(`${latest} was told, and is not there`);
   }
 }

@@ -10,15 +10,15 @@ import { MemoryCluster } from '../../../../src/store/backends/memory-cluster.ts'
 import { Store } from '../../../../src/store/store.ts';
 import { faultyBackend } from './faulty-backend.ts';
 import { Invariants } from './invariants.ts';
-import { type Life, type WorkloadHost, works } from './workloads.ts';
+import { type Incarnation, type WorkloadHost, workloads } from './workloads.ts';
 
-interface Instance extends Life {
+interface Instance extends Incarnation {
   readonly backend: MemoryBackend;
   ended: boolean;
 }
 
 export class MemoryWorld implements WorkloadHost {
-  readonly promises = new Invariants();
+  readonly invariants = new Invariants();
   readonly random: SeededRandom;
   readonly counts: Record<string, number> = {};
   readonly #clock = new ManualClock(Date.UTC(2026, 0, 1));
@@ -38,8 +38,10 @@ export class MemoryWorld implements WorkloadHost {
     return this.#clock.monotonicMs();
   }
 
-  isAlive(life: Life): boolean {
-    return this.#instances.get(life.name) === life && !(life as Instance).ended;
+  isAlive(incarnation: Incarnation): boolean {
+    return (
+      this.#instances.get(incarnation.name) === incarnation && !(incarnation as Instance).ended
+    );
   }
 
   isExcused(): boolean {
@@ -73,16 +75,18 @@ export class MemoryWorld implements WorkloadHost {
     }
     const [{ store }] = [...this.#instances.values()] as [Instance];
     let checked = false;
-    void this.promises.check(store).then(() => {
+    void this.invariants.check(store).then(() => {
       checked = true;
     });
     while (!checked) await this.#pass(100);
-    if (this.promises.wrong.length > 0) throw new Error(this.promises.wrong.slice(0, 5).join('\n'));
+    if (this.invariants.violations.length > 0)
+      throw new Error(this.invariants.violations.slice(0, 5).join('\n'));
   }
 
   async #pass(durationMs: number): Promise<void> {
     await this.#clock.advance(durationMs);
-    if (this.promises.wrong.length > 0) throw new Error(this.promises.wrong.slice(0, 5).join('\n'));
+    if (this.invariants.violations.length > 0)
+      throw new Error(this.invariants.violations.slice(0, 5).join('\n'));
   }
 
   #start(name: string): void {
@@ -92,23 +96,23 @@ export class MemoryWorld implements WorkloadHost {
     const store = new Store(faulty, { instance: name, sessionTtlMs: 4_000 });
     const instance = { name, number, backend, store, clock: this.#clock, ended: false };
     this.#instances.set(name, instance);
-    for (const kind of Object.keys(works)) void this.#repeat(instance, kind);
+    for (const kind of Object.keys(workloads)) void this.#repeat(instance, kind);
   }
 
-  async #repeat(life: Instance, kind: string): Promise<void> {
-    while (this.isAlive(life)) {
+  async #repeat(incarnation: Instance, kind: string): Promise<void> {
+    while (this.isAlive(incarnation)) {
       await new Promise<void>((resolve) => {
         this.#clock.after(1_500 * this.random.fraction(), resolve);
       });
       if (!this.#active) return;
       this.#underWay++;
       try {
-        await works[kind]!({ world: this, life, isActive: () => this.#active });
+        await workloads[kind]!({ world: this, incarnation, isActive: () => this.#active });
         this.counts[kind] = (this.counts[kind] ?? 0) + 1;
       } catch (error) {
         if (!(error instanceof QuorateError)) {
           const text = error instanceof Error ? error.stack : String(error);
-          this.promises.wrong.push(`${kind} on ${life.name}: ${text}`);
+          this.invariants.violations.push(`${kind} on ${incarnation.name}: ${text}`);
         }
       }
       this.#underWay--;

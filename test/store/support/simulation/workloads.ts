@@ -1,4 +1,4 @@
-/** The continuous workload of a simulated fleet's instances, each on its own store. */
+/** The continuous workload of a simulated service's instances, each on its own store. */
 import { QuorateError } from '../../../../src/base/errors.ts';
 import type { SeededRandom } from '../../../../src/base/seeded-random.ts';
 import type { Clock } from '../../../../src/ports/clock.ts';
@@ -6,7 +6,7 @@ import { type Held, json, type Store } from '../../../../src/store.ts';
 import type { Invariants } from './invariants.ts';
 
 /** One process of an instance. */
-export interface Life {
+export interface Incarnation {
   readonly name: string;
   readonly number: number;
   readonly clock: Clock;
@@ -17,64 +17,71 @@ export interface Life {
 export interface WorkloadHost {
   readonly nowMs: number;
   readonly random: SeededRandom;
-  readonly promises: Invariants;
-  isAlive(life: Life): boolean;
+  readonly invariants: Invariants;
+  isAlive(incarnation: Incarnation): boolean;
   /**
    * Whether the process could not have known that it lost a lock, for example because it was
    * paused.
    */
-  isExcused(life: Life): boolean;
+  isExcused(incarnation: Incarnation): boolean;
 }
 
-interface Ground {
+interface WorkloadContext {
   readonly world: WorkloadHost;
-  readonly life: Life;
+  readonly incarnation: Incarnation;
   isActive(): boolean;
 }
 
-type Work = (ground: Ground) => Promise<unknown>;
+type Work = (context: WorkloadContext) => Promise<unknown>;
 
 const limit = { points: 5, perMs: 3_000 };
 
 /** Works under a lock, and makes a fenced write of its token. */
-async function alone({ world, life }: Ground, name: string, held: Held): Promise<void> {
+async function holdExclusively(
+  { world, incarnation }: WorkloadContext,
+  name: string,
+  held: Held,
+): Promise<void> {
   const { signal, fencingToken } = held;
-  const { promises } = world;
-  promises.held(name, {
-    who: `${life.name} ${life.number}`,
+  const { invariants } = world;
+  invariants.held(name, {
+    who: `${incarnation.name} ${incarnation.number}`,
     fencingToken,
-    excused: () => signal.aborted || !world.isAlive(life) || world.isExcused(life),
+    excused: () => signal.aborted || !world.isAlive(incarnation) || world.isExcused(incarnation),
   });
   for (let i = 0; i < 3 && !signal.aborted; i++) {
-    await life.store.put(`guard/${name}`, String(fencingToken), { holding: held });
+    await incarnation.store.put(`guard/${name}`, String(fencingToken), { holding: held });
     await new Promise<void>((resolve) => {
-      life.clock.after(150 * world.random.fraction(), resolve);
+      incarnation.clock.after(150 * world.random.fraction(), resolve);
     });
   }
-  promises.released(name, fencingToken);
+  invariants.released(name, fencingToken);
 }
 
-export const works: Readonly<Record<string, Work>> = {
-  lock: (ground) => {
-    const name = `lock ${ground.world.random.below(2)}`;
-    return ground.life.store.lock(name, (held) => alone(ground, name, held), { waitMs: 3_000 });
+export const workloads: Readonly<Record<string, Work>> = {
+  lock: (context) => {
+    const name = `lock ${context.world.random.below(2)}`;
+    return context.incarnation.store.lock(name, (held) => holdExclusively(context, name, held), {
+      waitMs: 3_000,
+    });
   },
 
-  lead: (ground) => ground.life.store.lead('first', (held) => alone(ground, 'lead', held)),
+  lead: (context) =>
+    context.incarnation.store.lead('first', (held) => holdExclusively(context, 'lead', held)),
 
-  async once({ world, life }) {
-    const { store } = life;
+  async once({ world, incarnation }) {
+    const { store } = incarnation;
     const name = `effects/${Math.floor(world.nowMs / 1_500)}`;
-    const run = `${life.name} ${life.number} ${world.random.uint32()}`;
+    const run = `${incarnation.name} ${incarnation.number} ${world.random.uint32()}`;
     const result = await store.once(name, ({ writes }) => {
       writes.put(name, run);
       return run;
     });
-    world.promises.result(name, result);
+    world.invariants.result(name, result);
   },
 
-  async count({ world, life: { store } }) {
-    const { counter } = world.promises;
+  async count({ world, incarnation: { store } }) {
+    const { counter } = world.invariants;
     counter.unsure++;
     try {
       await store.counter('count').add();
@@ -86,7 +93,7 @@ export const works: Readonly<Record<string, Work>> = {
     }
   },
 
-  async transfer({ world, life: { store } }) {
+  async transfer({ world, incarnation: { store } }) {
     const [from, to] = [world.random.below(3), world.random.below(3)].map(String);
     await store.keyspace('accounts/', json<number>()).transaction(async (txn) => {
       txn.put(from!, ((await txn.get(from!)) ?? 0) - 1);
@@ -94,66 +101,69 @@ export const works: Readonly<Record<string, Work>> = {
     });
   },
 
-  async limit({ world, life: { store } }) {
+  async limit({ world, incarnation: { store } }) {
     const { allowed, resetAt } = await store.limit('all', limit);
-    if (allowed) world.promises.allowed(resetAt, limit.points);
+    if (allowed) world.invariants.allowed(resetAt, limit.points);
   },
 
-  async push({ world, life }) {
-    const { store } = life;
-    const item = `${life.name}-${life.number}-${world.random.uint32()}`;
+  async push({ world, incarnation }) {
+    const { store } = incarnation;
+    const item = `${incarnation.name}-${incarnation.number}-${world.random.uint32()}`;
     await store.queue('items', json<string>()).push(item);
-    world.promises.pushed.add(item);
+    world.invariants.pushed.add(item);
   },
 
-  async queue({ world, life, isActive }) {
-    const { store } = life;
+  async queue({ world, incarnation, isActive }) {
+    const { store } = incarnation;
     const controller = new AbortController();
     const options = { attempts: 1_000, retryMs: 100, visibilityMs: 5_000 };
     const queue = store.queue('items', json<string>(), options);
-    const working = queue.work((item, { writes }) => writes.put(`items/${item}`, life.name), {
-      signal: controller.signal,
-      concurrency: 2,
-    });
+    const working = queue.work(
+      (item, { writes }) => writes.put(`items/${item}`, incarnation.name),
+      {
+        signal: controller.signal,
+        concurrency: 2,
+      },
+    );
     // Runs until the workload is stopped.
     const look = async (): Promise<void> => {
       while (isActive() || (await queue.size().catch(() => 1)) > 0) {
-        await new Promise<void>((resolve) => void life.clock.after(500, resolve));
-        if (!world.isAlive(life)) return;
+        await new Promise<void>((resolve) => void incarnation.clock.after(500, resolve));
+        if (!world.isAlive(incarnation)) return;
       }
       controller.abort();
     };
     await Promise.all([working, look()]);
   },
 
-  async schedule({ life, isActive }) {
-    const { store } = life;
+  async schedule({ incarnation, isActive }) {
+    const { store } = incarnation;
     const schedule = store.schedule('tick', '* * * * * *', ({ time, writes }) => {
-      writes.put(`ticks/${time.toISOString()}`, life.name);
+      writes.put(`ticks/${time.toISOString()}`, incarnation.name);
     });
     while (isActive()) {
-      await new Promise<void>((resolve) => void life.clock.after(500, resolve));
+      await new Promise<void>((resolve) => void incarnation.clock.after(500, resolve));
     }
     await schedule.stop();
   },
 
-  async listen({ world, life, isActive }) {
-    const { store } = life;
-    const { told } = world.promises;
-    const mine = told.get(life.name) ?? { next: 0, changes: [] };
-    told.set(life.name, mine);
+  async listen({ world, incarnation, isActive }) {
+    const { store } = incarnation;
+    const { watchers } = world.invariants;
+    const mine = watchers.get(incarnation.name) ?? { next: 0, changes: [] };
+    watchers.set(incarnation.name, mine);
     const controller = new AbortController();
     const options = { prefix: 'guard/', after: mine.next, signal: controller.signal };
     const look = (): void => {
-      if (isActive()) life.clock.after(500, look);
+      if (isActive()) incarnation.clock.after(500, look);
       else controller.abort();
     };
     look();
     for await (const { revision, key } of store.watch(options)) {
       // A killed instance can still be running here, concurrently with its successor.
-      if (!world.isAlive(life)) return;
+      if (!world.isAlive(incarnation)) return;
       if (revision <= mine.next)
-        world.promises.wrong.push(`${life.name} was told twice of ${revision}`);
+        world.invariants.violations.push(`${incarnation.name} was told twice of ${revision}`);
       mine.next = revision;
       mine.changes.push(`${revision} ${key}`);
     }

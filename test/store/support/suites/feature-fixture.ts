@@ -2,10 +2,10 @@
 import { onTestFinished } from 'vitest';
 import { type ItemRun, json, type QueueOptions } from '../../../../src/store.ts';
 import { Limit, patienceMs } from '../../../processes/waiting.ts';
-import type { Fleet } from './instances.ts';
+import type { Instances } from './instances.ts';
 
 /** The current test's own queue, on two instances. */
-export function setUp({ stores, pass }: Fleet, name: string, options: QueueOptions) {
+export function setUp({ stores, pass }: Instances, name: string, options: QueueOptions) {
   const [a, b] = [stores[0]!, stores[1]!];
   const open = (store: typeof a) =>
     store.queue(name, json<number>(), { visibilityMs: 600_000, ...options });

@@ -4,13 +4,13 @@ import { type ItemRun, json, PermanentError } from '../../../../src/store.ts';
 import { numbers, rejects, whenAborted } from '../rig.ts';
 import { all } from '../virtual-cluster.ts';
 import { type Define, setUp } from './feature-fixture.ts';
-import type { Fleet } from './instances.ts';
+import type { Instances } from './instances.ts';
 import { queueControlErrors, queueControls } from './queue-control-suite.ts';
 import { workerControls } from './worker-control-suite.ts';
 
-export function featureSuite(fleet: () => Fleet, isNative: boolean): void {
+export function featureSuite(instances: () => Instances, isNative: boolean): void {
   const define: Define = (name, options, test) =>
-    it(name, () => test(setUp(fleet(), name, options)));
+    it(name, () => test(setUp(instances(), name, options)));
   const groups = isNative
     ? [scheduling, management, stepsAndTopics, queueControls]
     : [namedErrors, queueControlErrors];

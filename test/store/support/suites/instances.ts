@@ -2,11 +2,11 @@
 import type { Store } from '../../../../src/store.ts';
 
 /** Two or more stores that share a backend, as the instances of a service do. */
-export interface Fleet {
+export interface Instances {
   readonly stores: readonly Store[];
   /** Lets real or virtual time pass. */
   pass(durationMs: number): Promise<void>;
   close(): Promise<void>;
 }
 
-export type OpenFleet = (options: { readonly strict: boolean }) => Promise<Fleet>;
+export type OpenInstances = (options: { readonly strict: boolean }) => Promise<Instances>;

@@ -1,13 +1,13 @@
 /**
- * The store's entire interface, as it must work on every backend. One fleet serves all tests of a
- * backend, so each test uses its own names and keys.
+ * The store's entire interface, as it must work on every backend. The same instances serve all
+ * tests of a backend, so each test uses its own names and keys.
  */
 import * as v from 'valibot';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { bytes, type ItemRun, json, type Store, text } from '../../../../src/store.ts';
 import { featureSuite } from './feature-suite.ts';
-import type { Fleet, OpenFleet } from './instances.ts';
-import { ownFleetSuite } from './worker-control-suite.ts';
+import type { Instances, OpenInstances } from './instances.ts';
+import { ownInstancesSuite } from './worker-control-suite.ts';
 import { writesSuite } from './writes-suite.ts';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
@@ -20,24 +20,24 @@ async function take<T>(from: AsyncIterable<T>, count: number): Promise<T[]> {
 
 export function storeSuite(
   backend: string,
-  open: OpenFleet,
+  open: OpenInstances,
   { isNative = true, opensTwice = true } = {},
 ): void {
   describe(`a store on the backend ${backend}`, () => {
-    let fleet: Fleet;
+    let instances: Instances;
     let a: Store;
     let b: Store;
 
     beforeAll(async () => {
-      fleet = await open({ strict: false });
-      [a, b] = fleet.stores as [Store, Store];
+      instances = await open({ strict: false });
+      [a, b] = instances.stores as [Store, Store];
     });
 
-    afterAll(() => fleet.close());
+    afterAll(() => instances.close());
 
-    featureSuite(() => fleet, isNative);
-    writesSuite(() => fleet, isNative);
-    if (opensTwice) ownFleetSuite(open);
+    featureSuite(() => instances, isNative);
+    writesSuite(() => instances, isNative);
+    if (opensTwice) ownInstancesSuite(open);
 
     it('stores text, JSON and bytes', async () => {
       expect(await b.get('greeting')).toBeUndefined();
@@ -72,10 +72,10 @@ export function storeSuite(
         },
         { signal: stop.signal },
       );
-      while ((await queue.size()) > 0) await fleet.pass(10);
+      while ((await queue.size()) > 0) await instances.pass(10);
       expect(await take(queue.failed(), 1)).toMatchObject([{ id }]);
       expect(await queue.retry(id)).toBe(true);
-      while ((await queue.size()) > 0) await fleet.pass(10);
+      while ((await queue.size()) > 0) await instances.pass(10);
       stop.abort();
       await working;
       expect(seen).toEqual([id, id, id]);
@@ -213,7 +213,7 @@ export function storeSuite(
         await expect(b.lock('busy', () => {}, { waitMs: 0 })).rejects.toMatchObject(refused);
         const waiting = b.lock('busy', () => {}, { waitMs: 50 });
         waiting.catch(() => {});
-        await fleet.pass(60);
+        await instances.pass(60);
         await expect(waiting).rejects.toMatchObject(refused);
         const controller = new AbortController();
         const aborted = b.lock('busy', () => {}, { signal: controller.signal });
@@ -242,9 +242,9 @@ export function storeSuite(
           end = resolve;
         });
       });
-      while (log.length === 0) await fleet.pass(1);
+      while (log.length === 0) await instances.pass(1);
       const second = b.lead('mail', () => log.push('b leads'));
-      await fleet.pass(5);
+      await instances.pass(5);
       expect(log).toEqual(['a leads']);
       end();
       await Promise.all([first, second]);
@@ -327,7 +327,7 @@ export function storeSuite(
       };
       const working = queues.map((queue) => queue.work(work, { concurrency: 2, signal }));
       for (let i = 0; i < 10; i++) await queues[i % 2]!.push(i);
-      for (let left = 1; left > 0; left = await queues[0]!.size()) await fleet.pass(5);
+      for (let left = 1; left > 0; left = await queues[0]!.size()) await instances.pass(5);
       controller.abort();
       await Promise.all(working);
       expect(done.sort()).toEqual([0, 1, 2, 3, 4, 5, 6, 8, 9]);
@@ -348,7 +348,7 @@ export function storeSuite(
           writes.put('last-run', time.toISOString());
         }),
       );
-      while (times.length < 2) await fleet.pass(50);
+      while (times.length < 2) await instances.pass(50);
       await Promise.all(schedules.map((schedule) => schedule.stop()));
       expect(new Set(times).size).toBe(times.length);
       const job = (await b.jobs()).find(({ name }) => name === 'every second')!;
@@ -360,9 +360,9 @@ export function storeSuite(
 
     it('runs a job on request, and keeps its history', async () => {
       const schedule = a.schedule('on request', '0 0 29 2 *', () => {});
-      while (!(await b.jobs()).some(({ name }) => name === 'on request')) await fleet.pass(20);
+      while (!(await b.jobs()).some(({ name }) => name === 'on request')) await instances.pass(20);
       await b.runSchedule('on request');
-      while ((await b.scheduleHistory('on request')).length === 0) await fleet.pass(20);
+      while ((await b.scheduleHistory('on request')).length === 0) await instances.pass(20);
       await schedule.stop();
       expect(await b.scheduleHistory('on request')).toMatchObject([{ manual: true, attempts: 1 }]);
       await expect(b.runSchedule('unknown')).rejects.toMatchObject({ code: 'job-not-scheduled' });

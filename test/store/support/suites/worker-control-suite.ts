@@ -5,7 +5,7 @@ import { HitCounts } from '../../../../src/store/adapters/hit-counts.ts';
 import { json } from '../../../../src/store.ts';
 import { forever, items, rejects, whenAborted } from '../rig.ts';
 import { type Define, setUp } from './feature-fixture.ts';
-import type { OpenFleet } from './instances.ts';
+import type { OpenInstances } from './instances.ts';
 
 export function workerControls(test: Define): void {
   test('drains one worker, and signals what outlasts the drain', {}, async (t) => {
@@ -71,12 +71,12 @@ export function workerControls(test: Define): void {
   });
 }
 
-/** These need stores with other options and close them, so they open a fleet of their own. */
-export function ownFleetSuite(open: OpenFleet): void {
+/** These need stores with other options and close them, so they open their own instances. */
+export function ownInstancesSuite(open: OpenInstances): void {
   it('rejects wrong options if it is strict, and drains when it closes', async () => {
-    const fleet = await open({ strict: true });
-    onTestFinished(() => fleet.close());
-    const t = setUp(fleet, 'closing', {});
+    const instances = await open({ strict: true });
+    onTestFinished(() => instances.close());
+    const t = setUp(instances, 'closing', {});
     await rejects(t.queue.push(0, { delay: 5 } as never), 'invalid-config', 'delay');
     await rejects(t.queue.push(0, { priority: 0.5 }), 'invalid-config', 'priority');
     await rejects(() => t.a.queue('q', json(), { concurrency: 0 }), 'invalid-config');

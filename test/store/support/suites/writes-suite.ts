@@ -1,23 +1,23 @@
 /** TTLs, messages and events in writes that commit together, on every backend. */
 import { expect, it } from 'vitest';
 import type { Store } from '../../../../src/store.ts';
-import type { Fleet } from './instances.ts';
+import type { Instances } from './instances.ts';
 
-export function writesSuite(fleet: () => Fleet, isNative: boolean): void {
+export function writesSuite(instances: () => Instances, isNative: boolean): void {
   it('expires a key that a transaction put with a TTL', async () => {
-    const [a, b] = fleet().stores as [Store, Store];
+    const [a, b] = instances().stores as [Store, Store];
     await a.transaction((txn) => {
       txn.put('lasting', '1', { ttlMs: 1_000 });
       txn.put('brief', '1', { ttlMs: 1_000 });
       txn.put('lasting', '2');
     });
     for (let tries = 0; tries < 600 && (await b.get('brief')) !== undefined; tries++)
-      await fleet().pass(100);
+      await instances().pass(100);
     expect([await b.get('brief'), await b.get('lasting')]).toEqual([undefined, '2']);
   });
 
   it('commits a message and an event with the other writes, or nothing', async () => {
-    const [a, b] = fleet().stores as [Store, Store];
+    const [a, b] = instances().stores as [Store, Store];
     const approvals = a.queue('approvals');
     const committed = a.transaction((txn) => {
       txn.put('approved', 'yes');

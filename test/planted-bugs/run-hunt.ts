@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 
 /** @param args the script's arguments, starting with the bug's name */
-export function answerOf<Answer>(script: string, args: readonly string[]): Promise<Answer> {
+export function runHunt<Answer>(script: string, args: readonly string[]): Promise<Answer> {
   const stdio = ['ignore', 'pipe', 'inherit'] as const;
   const child = spawn(process.execPath, [script, ...args], { stdio: [...stdio] });
   let text = '';

@@ -3,10 +3,10 @@
  * are passed in, so that both that release and the current one can run them.
  */
 
-/** @typedef {typeof import('quorate')} Doors */
+/** @typedef {typeof import('quorate')} Quorate */
 /** @typedef {import('quorate').Key} Key */
 
-/** A machine with a part of every kind. @param {Doors} doors @param {import('quorate').PartOptions} on */
+/** A machine with a part of every kind. @param {Quorate} quorate @param {import('quorate').PartOptions} on */
 function inventory({ machine, map, orderedMap, set, list, cell }, on) {
   return machine({
     state: {
@@ -57,7 +57,7 @@ function inventory({ machine, map, orderedMap, set, list, cell }, on) {
 }
 
 /** A machine with two versions. The first release reset `seats` when it activated the second. */
-function tickets(/** @type {Doors} */ { machine, cell }) {
+function tickets(/** @type {Quorate} */ { machine, cell }) {
   const first = machine({
     state: { seats: 100, sold: cell(0) },
     commands: {
@@ -123,12 +123,12 @@ export class Sum {
   }
 }
 
-/** @param {Doors} doors */
-export function stated(doors) {
+/** @param {Quorate} quorate */
+export function defineMachines(quorate) {
   return {
-    memory: inventory(doors, {}),
-    disk: inventory(doors, { on: 'disk' }),
-    tickets: tickets(doors),
+    memory: inventory(quorate, {}),
+    disk: inventory(quorate, { on: 'disk' }),
+    tickets: tickets(quorate),
   };
 }
 
