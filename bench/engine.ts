@@ -61,7 +61,7 @@ class MemoryDisk {
       case 'write': {
         let at = task.position;
         for (const buffer of task.buffers) {
-          this.#roomFor(task.path, at + buffer.length).set(buffer, at);
+          this.#capacityFor(task.path, at + buffer.length).set(buffer, at);
           at += buffer.length;
         }
         return null;
@@ -82,7 +82,7 @@ class MemoryDisk {
     }
   }
 
-  #roomFor(path: string, bytes: number): Uint8Array {
+  #capacityFor(path: string, bytes: number): Uint8Array {
     const file = this.#files.get(path) ?? new Uint8Array(0);
     if (file.length >= bytes) return file;
     const larger = new Uint8Array(bytes);

@@ -13,10 +13,10 @@ import { runTrio } from './start/trio.mjs';
  * @type {Map<string, { does: string, start: (folder?: string) => Promise<void> }>}
  */
 const starts = new Map([
-  ['server', { does: 'a three-member etcd v3-compatible cluster', start: orSay(runServers) }],
+  ['server', { does: 'a three-member etcd v3-compatible cluster', start: orReport(runServers) }],
   [
     'kv-rest',
-    { does: 'three members of a key-value database with an HTTP API', start: orSay(runKvRest) },
+    { does: 'three members of a key-value database with an HTTP API', start: orReport(runKvRest) },
   ],
   [
     'one-value',
@@ -74,7 +74,7 @@ if (help || chosen === undefined) {
  * @param {(options: { folder?: string }) => Promise<void>} run
  * @returns {(folder?: string) => Promise<void>}
  */
-function orSay(run) {
+function orReport(run) {
   return async (folder) => {
     try {
       await run(folder === undefined ? {} : { folder });

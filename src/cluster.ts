@@ -4,11 +4,11 @@ import { QuorateError } from './base/errors.ts';
 import { checkOptions, type NamesOf, wrongValue } from './base/known-options.ts';
 import { isAuthenticated } from './cluster/addresses.ts';
 import { BucketAccess } from './cluster/bucket-access.ts';
+import type { Access } from './cluster/cluster-connection.ts';
 import { readIdentity, requestBootstrap } from './cluster/directory.ts';
-import type { Access } from './cluster/guest.ts';
 import { type ClusterRestore, planRestore, type RestoreInit } from './cluster/operator-restore.ts';
 import { encryptionKeys } from './cluster/options.ts';
-import { noRecordError, RecordStore } from './cluster/record.ts';
+import { noRecordError, RecordRepository } from './cluster/record.ts';
 import { directoryBackup } from './member/backup/directory-backup.ts';
 import type { LinkTls } from './member/drivers/link-driver.ts';
 import { nodePorts } from './platform/node-ports.ts';
@@ -116,7 +116,7 @@ async function locate(options: ClusterLocation) {
     ...(secret === undefined ? {} : { secret }),
     ...(options.tls === undefined ? {} : { tls: options.tls }),
   };
-  return { ports, access, records: new RecordStore(bucket) };
+  return { ports, access, records: new RecordRepository(bucket) };
 }
 
 async function stoppedReplica(dataDir: string): Promise<RestoreInit['directory']> {

@@ -14,7 +14,7 @@ import { jsonLogger } from './platform/logging/json-logger.ts';
 import { NodePackets } from './platform/net/node-packets.ts';
 import { NodeStreams } from './platform/net/node-streams.ts';
 import { NodeClock } from './platform/node-clock.ts';
-import { hostName, runtimeFacts } from './platform/process/process-facts.ts';
+import { hostName, runtimeInfo } from './platform/process/process-info.ts';
 import { re2Patterns } from './platform/re2-patterns.ts';
 import type { Logger } from './ports/logger.ts';
 import { lanSettings } from './swim/presets.ts';
@@ -116,7 +116,7 @@ export function openGossip(options: OpenGossipOptions = {}): Promise<Gossip> {
     logger,
     place: filePlace,
     hostName: hostName(),
-    runtime: runtimeFacts(),
+    runtime: runtimeInfo(),
   };
   return openGossipOn(host, config);
 }

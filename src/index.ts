@@ -33,7 +33,7 @@ import {
 import { NodeCrypto } from './platform/crypto/node-crypto.ts';
 import { readWhole, writeWhole } from './platform/files/backup-file.ts';
 import { holdsMember, readSmallFile } from './platform/files/data-directory.ts';
-import { makeDirectoryWhole } from './platform/files/snapshot-file.ts';
+import { makeDirectoryAtomically } from './platform/files/snapshot-file.ts';
 import { temporaryDirectory } from './platform/files/temporary-directory.ts';
 import { nodePorts } from './platform/node-ports.ts';
 
@@ -268,7 +268,7 @@ export async function restoreMember(
   options = readOptions(options, { ...restoreMemberOptionNames, dataDir: true }, ['groups']);
   // Loaded on demand: nothing else in this entry point needs the key-value model.
   const { bumpRevision } = await import('./kv/revision-bump.ts');
-  return makeDirectoryWhole(options.dataDir, (dataDir) =>
+  return makeDirectoryAtomically(options.dataDir, (dataDir) =>
     restoreMemberOn(nodePorts({ dataDir }), options, bumpRevision),
   );
 }

@@ -19,16 +19,16 @@ import { NodeSigning } from './platform/crypto/node-signing.ts';
 import { holdsMember, isEtcdDirectory } from './platform/files/data-directory.ts';
 import { NodeTextFiles } from './platform/files/node-text-files.ts';
 import {
-  makeDirectoryWhole,
+  makeDirectoryAtomically,
   SnapshotFile,
-  writeFileWhole,
+  writeFileAtomically,
 } from './platform/files/snapshot-file.ts';
 import { readConsolePage } from './platform/http/console-page.ts';
 import { NodeHttp } from './platform/http/node-http.ts';
 import { zapLogger } from './platform/logging/zap-logger.ts';
 import { NodeCompression } from './platform/node-compression.ts';
 import { nodePorts } from './platform/node-ports.ts';
-import { processFigures } from './platform/process/process-facts.ts';
+import { processStats } from './platform/process/process-info.ts';
 import { notifyServiceManager } from './platform/process/service-manager.ts';
 import { clientCertificate, peerCertificate } from './platform/tls/automatic-tls.ts';
 import type { Logger } from './ports/logger.ts';
@@ -130,7 +130,7 @@ export async function openServer(
     signing: new NodeSigning(),
     bcrypt: new NodeBcrypt(),
     readConsolePage,
-    processFigures,
+    processStats,
   };
   return openServerOn(ports, await withCertificates(settings), options);
 }
@@ -208,7 +208,7 @@ export async function restoreSnapshot(
   const changes = { bumpRevision, markCompacted, withoutAuth, skipHashCheck };
   const source = new SnapshotFile(file);
   try {
-    return await makeDirectoryWhole(dataDir, (path) =>
+    return await makeDirectoryAtomically(dataDir, (path) =>
       restoreSnapshotOn(nodePorts({ dataDir: path }), source, {
         ...changes,
         name,
@@ -271,7 +271,7 @@ export async function saveSnapshot(
     http: new NodeHttp(),
     compression: new NodeCompression(),
   };
-  return writeFileWhole(file, (write) => streamSnapshotFrom(ports, source, write));
+  return writeFileAtomically(file, (write) => streamSnapshotFrom(ports, source, write));
 }
 
 /**

@@ -22,7 +22,7 @@ import { NodeCompression } from './platform/node-compression.ts';
 import { AsyncLocalStorage } from './platform/process/async-context.ts';
 import { runCommand } from './platform/process/child-command.ts';
 import { nextTurn } from './platform/process/next-turn.ts';
-import { heapLimitBytes, hostName, isUnderPm2 } from './platform/process/process-facts.ts';
+import { heapLimitBytes, hostName, isUnderPm2 } from './platform/process/process-info.ts';
 import { checkEnforceable } from './platform/tls/tls-options.ts';
 import type { Logger } from './ports/logger.ts';
 import type { Backend } from './store/backends/backend.ts';

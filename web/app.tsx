@@ -3,7 +3,7 @@ import { Confirmation } from './parts/action.tsx';
 import { AppearanceChoices } from './parts/appearance.tsx';
 import { Notice } from './parts/basics.tsx';
 import { Mark } from './parts/mark.tsx';
-import { Said } from './parts/said.tsx';
+import { Toast } from './parts/toast.tsx';
 import { hasMember, isManaged, offline } from './state/live.ts';
 import { linkTo, route, type View, views } from './state/route.ts';
 import { loginNeeded, logout, refused, session } from './state/session.ts';
@@ -56,7 +56,7 @@ export function App() {
           </>
         )}
       </main>
-      <Said />
+      <Toast />
     </>
   );
 }

@@ -19,7 +19,7 @@ const lines = {
   createCpuMs: 'the store meanwhile, CPU ms',
 } as const;
 
-type Figures = Readonly<Record<keyof typeof lines, number>>;
+type Results = Readonly<Record<keyof typeof lines, number>>;
 
 export async function measureKubernetes(
   contenders: readonly Contender[],
@@ -32,13 +32,13 @@ export async function measureKubernetes(
   const middles = await inTurns(contenders, rounds, (each) => measure(each, folder));
   const names = contenders.map(({ name }) => name);
   console.log(heading(`${stdout.trim()}, one member`, names, oneColumn));
-  for (const figure of Object.keys(lines) as (keyof Figures)[]) {
+  for (const figure of Object.keys(lines) as (keyof Results)[]) {
     const cells = middles.map((each) => oneCell(each[figure]));
     console.log(line(lines[figure], cells, ''));
   }
 }
 
-async function measure(contender: Contender, folder: string): Promise<Figures> {
+async function measure(contender: Contender, folder: string): Promise<Results> {
   const cluster = await Cluster.start(contender, 1);
   const begunMs = performance.now();
   const server = await ApiServer.start(cluster.ports[0]!, folder);

@@ -7,7 +7,7 @@ import { goProgram } from './go-programs.ts';
 import { percentile } from './unary.ts';
 
 /** The parameters of the many-keys client. */
-export interface LoadAsked {
+export interface LoadRequest {
   readonly port: number;
   readonly kind: 'put' | 'txn' | 'range' | 'serializable';
   readonly connections: number;
@@ -19,7 +19,7 @@ export interface LoadAsked {
 /**
  * The parameters of the watch client. Watchers are spread over `streams` streams per connection.
  */
-export interface WatchAsked extends Omit<LoadAsked, 'kind'> {
+export interface WatchRequest extends Omit<LoadRequest, 'kind'> {
   readonly watchers: number;
 }
 
@@ -79,7 +79,7 @@ export const worker = fileURLToPath(new URL('./worker.js', import.meta.url));
 /** Runs a client. Calls `begun` after its warm-up and `done` after its measurement. */
 export async function clientLoad(
   client: 'many-keys' | 'watchers' | 'go',
-  asked: LoadAsked | WatchAsked,
+  asked: LoadRequest | WatchRequest,
   { begun, done }: { readonly begun: () => void; readonly done: () => void },
 ): Promise<LoadFound> {
   let found: LoadFound | undefined;

@@ -3,13 +3,13 @@
  * callers sends its next request as soon as it has a response. It checks every status and measures
  * latency itself. It signals the end of its warm-up, then reports its results.
  */
-import type { LoadAsked, LoadFound } from './load.ts';
+import type { LoadFound, LoadRequest } from './load.ts';
 import { keyOf, manyKeys, paths, putOf, rangeOf, txnOf } from './requests.ts';
 import { Connection, percentile } from './unary.ts';
 
-export async function manyKeysLoad(asked: LoadAsked, begun: () => void): Promise<LoadFound> {
+export async function manyKeysLoad(asked: LoadRequest, begun: () => void): Promise<LoadFound> {
   const path = paths[asked.kind === 'serializable' ? 'range' : asked.kind];
-  const bodyOf: Record<LoadAsked['kind'], (key: string) => Buffer> = {
+  const bodyOf: Record<LoadRequest['kind'], (key: string) => Buffer> = {
     put: putOf,
     txn: txnOf,
     range: (key) => rangeOf(key),

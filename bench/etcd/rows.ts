@@ -2,7 +2,7 @@
  * The measured workloads and their targets. A row is named after its request and the number of
  * requests in flight.
  */
-import type { LoadAsked } from './load.ts';
+import type { LoadRequest } from './load.ts';
 import { keyOf, paths, putOf, rangeOf, thousandKeys } from './requests.ts';
 
 /** One line of a table. */
@@ -16,7 +16,7 @@ export interface Row {
   readonly streams: number;
   readonly load:
     | { readonly by: 'h2load'; readonly path: string; readonly body: Buffer }
-    | { readonly by: 'many-keys' | 'go'; readonly kind: LoadAsked['kind'] }
+    | { readonly by: 'many-keys' | 'go'; readonly kind: LoadRequest['kind'] }
     | { readonly by: 'watchers'; readonly watchers: number };
 }
 
@@ -33,7 +33,7 @@ export const put = { by: 'h2load', path: paths.put, body: putOf(oneKey) } as con
 export const range = { by: 'h2load', path: paths.range, body: rangeOf(oneKey) } as const;
 const local = { by: 'h2load', path: paths.range, body: rangeOf(oneKey, true) } as const;
 const thousand = { by: 'h2load', path: paths.range, body: thousandKeys } as const;
-const many = (kind: LoadAsked['kind']) => ({ by: 'many-keys', kind }) as const;
+const many = (kind: LoadRequest['kind']) => ({ by: 'many-keys', kind }) as const;
 const go = (kind: 'put' | 'txn' | 'range') => ({ by: 'go', kind }) as const;
 const watchers = { by: 'watchers', watchers: 1000 } as const;
 

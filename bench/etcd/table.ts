@@ -31,23 +31,23 @@ export function median(values: readonly number[]): number {
 }
 
 /** The median of each metric over several rounds. */
-function middle<Figures extends object>(
-  rounds: readonly Figures[],
-): { [Name in keyof Figures]: number } {
-  const names = Object.keys(rounds[0]!) as (keyof Figures)[];
+function middle<Results extends object>(
+  rounds: readonly Results[],
+): { [Name in keyof Results]: number } {
+  const names = Object.keys(rounds[0]!) as (keyof Results)[];
   const middles = names.map((name) => [name, median(rounds.map((each) => Number(each[name])))]);
-  return Object.fromEntries(middles) as { [Name in keyof Figures]: number };
+  return Object.fromEntries(middles) as { [Name in keyof Results]: number };
 }
 
 /**
  * Measures each item once per round, reversing the order each time. Returns each item's medians.
  */
-export async function inTurns<Each, Figures extends object>(
+export async function inTurns<Each, Results extends object>(
   all: readonly Each[],
   rounds: number,
-  measure: (each: Each) => Promise<Figures>,
-): Promise<{ [Name in keyof Figures]: number }[]> {
-  const found = all.map((): Figures[] => []);
+  measure: (each: Each) => Promise<Results>,
+): Promise<{ [Name in keyof Results]: number }[]> {
+  const found = all.map((): Results[] => []);
   const order = [...all.keys()];
   for (let round = 0; round < rounds; round++, order.reverse()) {
     for (const at of order) found[at]!.push(await measure(all[at]!));

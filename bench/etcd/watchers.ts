@@ -3,11 +3,11 @@
  * the previous event. Latency runs from sending a put to each event's arrival. It signals the end
  * of its warm-up, then reports its results.
  */
-import type { LoadFound, WatchAsked } from './load.ts';
+import type { LoadFound, WatchRequest } from './load.ts';
 import { keyOf, paths, putOf, watchOf } from './requests.ts';
 import { Connection, percentile } from './unary.ts';
 
-export async function watchersLoad(asked: WatchAsked, begun: () => void): Promise<LoadFound> {
+export async function watchersLoad(asked: WatchRequest, begun: () => void): Promise<LoadFound> {
   const key = keyOf('w', 0);
   const create = watchOf(key);
   const put = putOf(key);

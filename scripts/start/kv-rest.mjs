@@ -8,7 +8,7 @@ import { LocalMember } from './local-member.mjs';
 import { choosePorts } from './ports.mjs';
 import { shell } from './shell.mjs';
 
-const lookEveryMs = 250;
+const pollEveryMs = 250;
 /** How long the other members wait for the first one to bootstrap the cluster. */
 const firstAloneMs = 5000;
 
@@ -75,7 +75,7 @@ async function watch({ members, urls, data, stopped, say }) {
       led = leader;
       say(`member ${leader} is the leader`);
     }
-    await pause(lookEveryMs, undefined, { signal: stopped }).catch(() => {});
+    await pause(pollEveryMs, undefined, { signal: stopped }).catch(() => {});
   }
 }
 

@@ -8,7 +8,7 @@ import { LocalMember } from './local-member.mjs';
 import { choosePorts } from './ports.mjs';
 import { shell } from './shell.mjs';
 
-const lookEveryMs = 250;
+const pollEveryMs = 250;
 
 /**
  * Runs until Ctrl-C. Data persists across runs in the same folder.
@@ -76,7 +76,7 @@ async function watch({ members, urls, data, stopped, say }) {
       led = name;
       say(`${name} is the leader`);
     }
-    await pause(lookEveryMs, undefined, { signal: stopped }).catch(() => {});
+    await pause(pollEveryMs, undefined, { signal: stopped }).catch(() => {});
   }
 }
 

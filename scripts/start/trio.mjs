@@ -7,7 +7,7 @@ import { LocalMember } from './local-member.mjs';
 import { choosePorts } from './ports.mjs';
 import { shell } from './shell.mjs';
 
-const lookEveryMs = 250;
+const pollEveryMs = 250;
 
 /**
  * @typedef {object} System
@@ -64,7 +64,7 @@ export async function runTrio(system, folder = join(root, '.cache', system.name)
   ${shell.kill(members[0]?.pid)}
 Ctrl-C stops all members. Data is kept for the next start. More: systems/${system.name}/README.md\n`);
     }
-    await pause(lookEveryMs, undefined, { signal: stopped.signal }).catch(() => {});
+    await pause(pollEveryMs, undefined, { signal: stopped.signal }).catch(() => {});
   }
   await Promise.all(members.map((member) => member.stop()));
   console.log('All members stopped.');

@@ -17,25 +17,25 @@ import { root } from '../set-up/root.mjs';
 
 export default class ResultsReporter {
   /** Test files that are still running. */
-  #underWay = new Set();
+  #running = new Set();
   /** @type {VitestOutcome} */
   #soFar = emptyOutcome(true);
 
   /** @param {import('vitest/node').TestModule} module */
   onTestModuleStart(module) {
-    this.#underWay.add(pathOf(module));
+    this.#running.add(pathOf(module));
     this.#writeSoFar();
   }
 
   /** @param {import('vitest/node').TestModule} module */
   onTestModuleEnd(module) {
-    this.#underWay.delete(pathOf(module));
+    this.#running.delete(pathOf(module));
     collect(module, this.#soFar);
     this.#writeSoFar();
   }
 
   #writeSoFar() {
-    const unended = [...this.#underWay].map((test) => ({ test, text: 'It was still under way.' }));
+    const unended = [...this.#running].map((test) => ({ test, text: 'It was still under way.' }));
     write({ ...this.#soFar, failures: [...this.#soFar.failures, ...unended] });
   }
 

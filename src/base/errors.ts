@@ -434,7 +434,7 @@ export const refusalCodes = {
 export type ErrorCode = keyof typeof errorCodes;
 
 /** Optional properties of an error, besides its code and message. */
-export interface ErrorFacts {
+export interface ErrorProperties {
   /** True if the operation may have taken effect despite the error. */
   readonly maybeApplied?: boolean;
   /** Machine-readable details, such as the leader's id, the exceeded limit or an offset. */
@@ -466,11 +466,11 @@ export class QuorateError extends Error {
   readonly maybeApplied: boolean;
   readonly details: Readonly<Record<string, unknown>>;
 
-  constructor(code: ErrorCode, message: string, facts: ErrorFacts = {}) {
-    super(message, facts.cause === undefined ? undefined : { cause: facts.cause });
+  constructor(code: ErrorCode, message: string, properties: ErrorProperties = {}) {
+    super(message, properties.cause === undefined ? undefined : { cause: properties.cause });
     this.code = code;
     this.retryable = errorCodes[code].retryable;
-    this.maybeApplied = facts.maybeApplied ?? false;
-    this.details = (Object.hasOwn(facts, 'details') ? facts.details : undefined) ?? {};
+    this.maybeApplied = properties.maybeApplied ?? false;
+    this.details = (Object.hasOwn(properties, 'details') ? properties.details : undefined) ?? {};
   }
 }

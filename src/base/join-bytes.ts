@@ -6,11 +6,11 @@ const nothing = new Uint8Array(0);
 export function joinBytes(parts: readonly Uint8Array[]): Uint8Array {
   const [first = nothing] = parts;
   if (parts.length < 2) return first;
-  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
+  const joined = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
   for (const part of parts) {
-    whole.set(part, at);
+    joined.set(part, at);
     at += part.length;
   }
-  return whole;
+  return joined;
 }

@@ -4,7 +4,7 @@
  */
 
 /** A consumer of the budget. */
-export interface RoomHolder {
+export interface BudgetHolder {
   /** Called on eviction. The holder's bytes are no longer counted. */
   onEvicted(): void;
 }
@@ -12,7 +12,7 @@ export interface RoomHolder {
 export class MemoryBudget {
   readonly #bytesMax: number;
   /** Ordered by last progress, oldest first. */
-  readonly #held = new Map<RoomHolder, number>();
+  readonly #held = new Map<BudgetHolder, number>();
   #bytes = 0;
 
   constructor(bytesMax: number) {
@@ -25,7 +25,7 @@ export class MemoryBudget {
   }
 
   /** Updates a holder's usage, which counts as progress. A sole holder may exceed the budget. */
-  hold(holder: RoomHolder, bytes: number): void {
+  hold(holder: BudgetHolder, bytes: number): void {
     this.release(holder);
     if (bytes === 0) return;
     this.#held.set(holder, bytes);
@@ -37,7 +37,7 @@ export class MemoryBudget {
     }
   }
 
-  release(holder: RoomHolder): void {
+  release(holder: BudgetHolder): void {
     const bytes = this.#held.get(holder);
     if (bytes === undefined) return;
     this.#held.delete(holder);

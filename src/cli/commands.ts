@@ -58,11 +58,11 @@ export const commands: Readonly<Record<string, () => Promise<Command>>> = {
     return { usage, run };
   },
   async lock() {
-    const { lockUsage: usage, lockCommand: run } = await import('./holding.ts');
+    const { lockUsage: usage, lockCommand: run } = await import('./lock.ts');
     return { usage, run };
   },
   async elect() {
-    const { electUsage: usage, electCommand: run } = await import('./holding.ts');
+    const { electUsage: usage, electCommand: run } = await import('./lock.ts');
     return { usage, run };
   },
   async gossip() {

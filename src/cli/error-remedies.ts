@@ -11,7 +11,7 @@ const noMajority =
   'Retry after a delay. If the error persists, check that a majority of the members is up.';
 const slower = 'Retry with backoff, and reduce the number of concurrent requests.';
 const byAdmin = 'Ask an administrator for the permission, or log in as a user that has it.';
-const mendDisk = 'Check the disk and the system log, then restart the member.';
+const fixDisk = 'Check the disk and the system log, then restart the member.';
 const replaceMember =
   'Remove the member from the cluster, and add it again with an empty directory.';
 const looseConfiguration = 'Fix the configuration of the rejected member.';
@@ -191,8 +191,8 @@ export const errorRemedies: Readonly<
   'reserved-key': 'Choose another key.',
   'unsupported-platform':
     'Install dependencies on the target platform, including optional ones. Linux needs glibc 2.34 or newer, or musl.',
-  'disk-failed': mendDisk,
-  'disk-sync-failed': mendDisk,
+  'disk-failed': fixDisk,
+  'disk-sync-failed': fixDisk,
   'disk-full': 'Free disk space, and restart the member if it has stopped.',
   'short-write': 'Free disk space, and restart the member.',
   'file-not-found': 'Check the path.',

@@ -94,7 +94,7 @@ export function watchCommand(args: readonly string[]): Promise<number> {
     const options = { ...range, ...after, signal: stopping.signal };
     try {
       for await (const change of store.keyspace('', bytes).watch(options)) {
-        await sayChange(change, flags.json);
+        await printChange(change, flags.json);
       }
     } catch (error) {
       if (!stopping.signal.aborted) throw error;
@@ -103,7 +103,7 @@ export function watchCommand(args: readonly string[]): Promise<number> {
   });
 }
 
-async function sayChange(change: Change<Uint8Array>, json: boolean): Promise<void> {
+async function printChange(change: Change<Uint8Array>, json: boolean): Promise<void> {
   const { type, key } = change;
   if (json) return say(JSON.stringify(type === 'put' ? { type, ...shown(change) } : change));
   return type === 'put' ? say(`put\t${key}\t`, change.value) : say(`delete\t${key}`);
@@ -147,15 +147,15 @@ function inOrder(
 
 /** Converts an entry for JSON output. A value that is not text is encoded as base64. */
 function shown({ key, value, revision, createRevision }: Entry<Uint8Array>, isBare = false) {
-  const facts = { key, revision, createRevision };
-  if (isBare) return facts;
+  const fields = { key, revision, createRevision };
+  if (isBare) return fields;
   try {
     return {
-      ...facts,
+      ...fields,
       value: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(value),
     };
   } catch {
-    return { ...facts, base64: Buffer.from(value).toString('base64') };
+    return { ...fields, base64: Buffer.from(value).toString('base64') };
   }
 }
 

@@ -39,14 +39,14 @@ export function statusCommand(args: readonly string[]): Promise<number> {
 
 /** Members as `status` and `members` show them. */
 export function memberTable(members: readonly OperatedMember[], cluster?: ManagedStatus): string {
-  const rows = members.map(({ id, name, role, leader, reachable, addresses, ...facts }) => [
+  const rows = members.map(({ id, name, role, leader, reachable, addresses, ...fields }) => [
     name === '' ? '-' : name,
     id,
     leader ? 'leader' : (cluster?.roles.find((each) => each.name === name)?.role ?? role),
     role === 'announced' ? 'unstarted' : reachable ? 'online' : 'unreachable',
     addresses.join(),
-    facts.sizeBytes === undefined ? '' : sizeText(facts.sizeBytes),
-    facts.problems.join('; '),
+    fields.sizeBytes === undefined ? '' : sizeText(fields.sizeBytes),
+    fields.problems.join('; '),
   ]);
   return table([['NAME', 'ID', 'ROLE', 'STATE', 'ADDRESS', 'SIZE', ''], ...rows]);
 }

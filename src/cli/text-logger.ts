@@ -7,8 +7,8 @@ const labels = { debug: 'DEBUG', info: 'INFO', warn: 'WARN', error: 'ERR' } as c
 
 /** A logger that writes JSON lines. */
 export function jsonLineLogger(least: LineLevel, write: (line: string) => void): Logger {
-  return levelledLogger(least, (level, facts, message) => {
-    const told = Object.entries(facts).map(([fact, value]) => [
+  return levelledLogger(least, (level, fields, message) => {
+    const told = Object.entries(fields).map(([fact, value]) => [
       fact,
       value instanceof Error ? value.message : value,
     ]);
@@ -19,9 +19,9 @@ export function jsonLineLogger(least: LineLevel, write: (line: string) => void):
 
 /** Prints lines with `write`, which gets them without a line feed. */
 export function textLogger(least: LineLevel, write: (line: string) => void): Logger {
-  return levelledLogger(least, (level, facts, message) => {
+  return levelledLogger(least, (level, fields, message) => {
     const time = new Date().toISOString().slice(0, 19).replaceAll('-', '/').replace('T', ' ');
-    const rest = Object.entries(facts)
+    const rest = Object.entries(fields)
       .map(([fact, value]) => ` ${fact}=${value instanceof Error ? value.message : value}`)
       .join('');
     write(`${time} [${labels[level]}] ${printable(`${message}${rest}`)}`);

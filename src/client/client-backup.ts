@@ -29,10 +29,10 @@ export class ClientBackup implements AsyncIterable<Uint8Array> {
   /** Use `Client.backup`. */
   static async begin(
     requests: ClientRequests,
-    { signal, timeoutMs = timeoutMsDefault, ...asked }: BackupAsked & RequestOptions,
+    { signal, timeoutMs = timeoutMsDefault, ...backupOptions }: BackupAsked & RequestOptions,
   ): Promise<ClientBackup> {
     const options = { timeoutMs, ...(signal === undefined ? {} : { signal }) };
-    const call: BackupCall = { type: 'begin', timeoutMs, ...asked };
+    const call: BackupCall = { type: 'begin', timeoutMs, ...backupOptions };
     const answer = await ask(requests, options, call);
     const begun = JSON.parse(new TextDecoder().decode(answer)) as {
       readonly name: string;
@@ -55,5 +55,5 @@ export class ClientBackup implements AsyncIterable<Uint8Array> {
 
 function ask(requests: ClientRequests, options: RequestOptions, call: BackupCall) {
   const bytes = encodeJson(call);
-  return requests.run(options, (request) => request.ask('backup', { group: '', bytes }));
+  return requests.run(options, (request) => request.request('backup', { group: '', bytes }));
 }

@@ -3,9 +3,9 @@
 import { QuorateError } from '../base/errors.ts';
 import { checkBytes } from '../base/known-options.ts';
 import { readOptions } from '../base/lenient-options.ts';
-import { decodeOutcome } from '../engine/group/answers.ts';
 import type { SessionMark } from '../engine/group/envelope.ts';
 import type { Machine, Outcome } from '../engine/group/machine.ts';
+import { decodeOutcome } from '../engine/group/outcome-codec.ts';
 import { callsFor, encodeCommand, encodeQuery } from '../machine/call-wire.ts';
 import type { CommandCalls, QueryCalls } from '../machine/calls.ts';
 import type { AnyDefinition } from '../machine/definition.ts';
@@ -65,12 +65,12 @@ export class ClientGroup {
     const given = sessionOf(options);
     const bytes = command.slice();
     return this.#host.requests.run(options, async (request) => {
-      if (given !== undefined) return this.#ask(request, bytes, given);
+      if (given !== undefined) return this.#request(request, bytes, given);
       for (;;) {
         const { session, mark } = await this.#enter(request);
         let answered = false;
         try {
-          const answer = await this.#ask(request, bytes, mark, () => {
+          const answer = await this.#request(request, bytes, mark, () => {
             answered = true;
           });
           return answer;
@@ -78,7 +78,7 @@ export class ClientGroup {
           // If the only attempt was rejected, it had no effect and can be retried in a new session.
           const isExpired = error instanceof QuorateError && error.code === 'session-expired';
           if (answered || !isExpired) throw error;
-          session.giveUp();
+          session.expire();
           if (request.attempts > 1) throw error;
         } finally {
           session.leave(mark, answered);
@@ -94,16 +94,16 @@ export class ClientGroup {
    * @throws QuorateError the state machine's rejection; `timeout`, `aborted`, `closing`,
    *   `unknown-group`, `unknown-command`, `wrong-secret`, `over-quota`
    */
-  query(question: Uint8Array, options: QueryOptions = {}): Promise<unknown> {
-    checkBytes('a query', question);
+  query(incoming: Uint8Array, options: QueryOptions = {}): Promise<unknown> {
+    checkBytes('a query', incoming);
     options = readOptions(options, queryOptionNames);
     const call = {
       group: this.name,
-      bytes: question.slice(),
+      bytes: incoming.slice(),
       local: options.consistency === 'local',
     };
     return this.#host.requests.run(options, async (request) =>
-      this.#value(await request.ask('query', call)),
+      this.#value(await request.request('query', call)),
     );
   }
 
@@ -115,7 +115,7 @@ export class ClientGroup {
     checkBytes('a query', payload);
     options = readOptions(options, requestOptionNames);
     const call = { group: this.name, bytes: payload.slice() };
-    return this.#host.requests.run(options, (request) => request.ask('leader', call));
+    return this.#host.requests.run(options, (request) => request.request('leader', call));
   }
 
   async #enter(request: Request): Promise<{ session: ClientSession; mark: SessionMark }> {
@@ -128,13 +128,13 @@ export class ClientGroup {
     }
   }
 
-  async #ask(
+  async #request(
     request: Request,
     bytes: Uint8Array,
     session: SessionMark,
     answered?: () => void,
   ): Promise<unknown> {
-    const answer = await request.ask('propose', { group: this.name, bytes, session });
+    const answer = await request.request('propose', { group: this.name, bytes, session });
     answered?.();
     return this.#value(answer);
   }

@@ -165,7 +165,7 @@ export class Connection {
     else await new Promise<void>((resolve) => slots.queue.push(resolve));
     try {
       if (this.#closed) throw new QuorateError('closing', 'the client has closed');
-      return await (lane === 'poll' ? this.call(type, call) : this.#ask(type, call));
+      return await (lane === 'poll' ? this.call(type, call) : this.#request(type, call));
     } finally {
       // The slot passes directly to the next call, so that a new one cannot take it in between.
       const next = slots.queue.shift();
@@ -185,13 +185,13 @@ export class Connection {
     return new Promise((resolve) => this.#driver.close(() => resolve()));
   }
 
-  #ask(type: ClientCallType, call: ClientCall): Promise<Uint8Array> {
+  #request(type: ClientCallType, call: ClientCall): Promise<Uint8Array> {
     const endpoint = this.#endpoints[this.#at]!;
     const link = this.#linkTo(endpoint);
     const deadlineMs = this.#init.ports.clock.monotonicMs() + call.timeoutMs + GRACE_MS;
-    const question = { kind: clientKinds[type], payload: encodeClientCall(type, call), deadlineMs };
+    const request = { kind: clientKinds[type], payload: encodeClientCall(type, call), deadlineMs };
     return new Promise((resolve, reject) => {
-      this.#peers.callLink(link, question, (result) => {
+      this.#peers.callLink(link, request, (result) => {
         if (result.ok) return resolve(result.value.slice());
         this.#failed(endpoint, link, result.error);
         reject(result.error);
@@ -248,7 +248,7 @@ const isFull: ReadonlySet<string> = new Set(['too-many-calls', 'over-quota', 'me
 function handlerFor(logger: Logger): PeerHandler {
   const nothing = (): void => {};
   return {
-    call: (_question, answer: (result: CallResult) => void) =>
+    call: (_request, answer: (result: CallResult) => void) =>
       answer({
         ok: false,
         error: new QuorateError(

@@ -79,7 +79,7 @@ export class Request {
   #reject: (error: Error) => void = () => {};
   #over: QuorateError | undefined;
   /** Whether an attempt is in flight, and whether an earlier attempt's outcome is unknown. */
-  #isUnderWay = false;
+  #isInFlight = false;
   #isUnknown = false;
   #lastError: QuorateError | undefined;
 
@@ -110,7 +110,7 @@ export class Request {
 
   /** Rejects all current and future waits of this request. */
   end(why: (maybeApplied: boolean) => QuorateError): void {
-    this.#over ??= why(this.#isUnderWay || this.#isUnknown);
+    this.#over ??= why(this.#isInFlight || this.#isUnknown);
     this.#reject(this.#over);
   }
 
@@ -130,7 +130,7 @@ export class Request {
    *   process is still starting.
    * @param isIdempotent the call may be sent again whatever became of an earlier attempt
    */
-  async ask(
+  async request(
     type: ClientCallType,
     call: Omit<ClientCall, 'timeoutMs'>,
     namesMember = false,
@@ -144,7 +144,7 @@ export class Request {
       const leftMs = Math.max(1, this.#deadlineMs - this.#ports.clock.monotonicMs());
       const timeoutMs = Math.min(leftMs, ATTEMPT_MS_MAX);
       this.attempts++;
-      this.#isUnderWay = !changesNothing;
+      this.#isInFlight = !changesNothing;
       try {
         return await this.within(this.#connection.call(type, { ...call, timeoutMs }, this.#lane));
       } catch (error) {
@@ -156,7 +156,7 @@ export class Request {
         if (type === 'operator' && finalOfOperator.has(error.code))
           throw this.#afterEarlierAttempts(error);
         if (type === 'backup' && finalOfBackup.has(error.code)) throw error;
-        this.#isUnderWay = false;
+        this.#isInFlight = false;
         this.#isUnknown ||= error.maybeApplied && !changesNothing;
         this.#lastError = error;
       }

@@ -32,8 +32,8 @@ export class ClientSession {
   /** Returns the mark for a new command, or undefined if it must wait or the session has ended. */
   enter(): SessionMark | undefined {
     const [oldest = this.#next] = this.#open;
-    const hasRoom = this.#begun ? this.#next - oldest < WINDOW : this.#open.size === 0;
-    if (this.#isOver || !hasRoom) return undefined;
+    const hasCapacity = this.#begun ? this.#next - oldest < WINDOW : this.#open.size === 0;
+    if (this.#isOver || !hasCapacity) return undefined;
     const sequence = this.#next++;
     this.#open.add(sequence);
     return { client: this.#client, sequence };
@@ -53,7 +53,7 @@ export class ClientSession {
   }
 
   /** Ends the session after the group has expired it. */
-  giveUp(): void {
+  expire(): void {
     this.#isOver = true;
     this.#wake();
   }

@@ -4,7 +4,7 @@
  */
 import type { CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
-import { foundingState } from '../engine/cluster/founding.ts';
+import { bootstrapState } from '../engine/cluster/initial-state.ts';
 import { bumpRevision } from '../kv/revision-bump.ts';
 import { placeAnchor } from '../kv/store/clock-anchor.ts';
 import { readArchive } from '../member/archive/read-archive.ts';
@@ -13,13 +13,13 @@ import { restoreMemberOn } from '../member/backup/restored-directory.ts';
 import { foundRestoredMember } from '../member/backup/restored-member.ts';
 import type { Ports } from '../ports/ports.ts';
 import type { LocalState, ReplicaDirectory } from './directory.ts';
-import { type ClusterRecord, firstRecord, type RecordStore } from './record.ts';
+import { type ClusterRecord, firstRecord, type RecordRepository } from './record.ts';
 import { isRunning } from './takeover.ts';
 
 export interface ClaimHost {
   readonly ports: Ports;
   readonly directory: ReplicaDirectory;
-  readonly records: RecordStore;
+  readonly records: RecordRepository;
   readonly keys: readonly string[];
   readonly stop: CancelSignal;
 }
@@ -32,7 +32,7 @@ const termsPerRestore = 1e6;
 export function foundEmptyCluster(ports: Ports, name: string): Promise<void> {
   const { random } = ports;
   const clusterId = 1 + random.below(2 ** 20) * 2 ** 32 + random.uint32();
-  const state = foundingState([{ name, address: '127.0.0.1:0' }], clusterId);
+  const state = bootstrapState([{ name, address: '127.0.0.1:0' }], clusterId);
   return foundRestoredMember(ports, name, { state });
 }
 

@@ -269,9 +269,9 @@ export class Coordinator {
       ({ id, isVoter, state }) =>
         isVoter && !voters.includes(id) && (state === 'silent' || state === 'faulty'),
     );
-    const facts = { voters: names(({ id }) => voters.includes(id)), failed };
-    if (failed.length > 0) member.logger.warn(facts, 'took the vote from a failed member');
-    else member.logger.info(facts, 'assigned the voters');
+    const fields = { voters: names(({ id }) => voters.includes(id)), failed };
+    if (failed.length > 0) member.logger.warn(fields, 'took the vote from a failed member');
+    else member.logger.info(fields, 'assigned the voters');
   }
 
   /** The next member to remove: one that is leaving, long dead or not needed. */
@@ -329,11 +329,11 @@ export class Coordinator {
         (members.length > 1 && !member.engine.knows('assigned-voters'));
       return isAdopting ? undefined : 'the voters have not been assigned yet';
     }
-    for (const { isVoter, name, state, askedMs } of members) {
+    for (const { isVoter, name, state, requestedMs } of members) {
       if (!isVoter) continue;
       if (state === 'leaving') return `the voter ${name} is leaving`;
       const isFailed = state === 'silent' || state === 'faulty';
-      if (isFailed ? expectsMember : askedMs < sinceMs)
+      if (isFailed ? expectsMember : requestedMs < sinceMs)
         return `the voter ${name} is not responding`;
     }
     if (!isSame(next, voters) || this.#isActing) return 'the voters are being changed';

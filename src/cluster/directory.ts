@@ -20,7 +20,7 @@ import { logDirectory } from '../engine/log/segment-format.ts';
 import { votePath } from '../engine/log/vote-format.ts';
 import { storeAnchorPath } from '../kv/store/clock-anchor.ts';
 import type { Answer } from '../ports/callbacks.ts';
-import type { DirectoryLock, FileFacts } from '../ports/disk.ts';
+import type { DirectoryLock, FileInfo } from '../ports/disk.ts';
 import type { Ports } from '../ports/ports.ts';
 
 /** What is known about the member in the directory. Empty for one that has only just adopted `cluster`. */
@@ -136,9 +136,9 @@ export class ReplicaDirectory {
 
   async #removeTree(path: string): Promise<void> {
     const { disk } = this.#ports;
-    const facts = await unlessMissing(settled<FileFacts>((done) => disk.stat(path, done)));
-    if (facts === undefined) return;
-    if (facts.kind === 'directory') {
+    const stats = await unlessMissing(settled<FileInfo>((done) => disk.stat(path, done)));
+    if (stats === undefined) return;
+    if (stats.kind === 'directory') {
       const names = await settled<readonly string[]>((done) => disk.list(path, done));
       for (const name of names) await this.#removeTree(`${path}/${name}`);
     }
@@ -151,7 +151,7 @@ export class ReplicaDirectory {
  * @throws QuorateError `file-exists` if the directory has held a member
  */
 export async function requestBootstrap({ disk }: Pick<Ports, 'disk'>): Promise<void> {
-  if (await unlessMissing(settled<FileFacts>((done) => disk.stat(identityPath, done)))) {
+  if (await unlessMissing(settled<FileInfo>((done) => disk.stat(identityPath, done)))) {
     const text =
       'the directory holds the data of a cluster, which a new one would replace: start its other members, or use an empty directory';
     throw new QuorateError('file-exists', text);

@@ -6,11 +6,11 @@ import type { Logger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
 import { configuredEndpoints, mergeEndpoints, resolveDns } from './addresses.ts';
 import { applyEveryMs } from './applicants.ts';
-import { type Access, Guest } from './guest.ts';
+import { type Access, ClusterConnection } from './cluster-connection.ts';
 import type { Application, Verdict } from './messages.ts';
 import type { ClusterMemberOptions, ClusterSettings } from './options.ts';
 import { sleep } from './pacer.ts';
-import type { Endpoint, RecordStore } from './record.ts';
+import type { Endpoint, RecordRepository } from './record.ts';
 
 export interface FinderInit {
   readonly ports: Ports;
@@ -19,11 +19,13 @@ export interface FinderInit {
   readonly settings: ClusterSettings;
   readonly access: Access;
   /** Undefined without a bucket. */
-  readonly records: RecordStore | undefined;
+  readonly records: RecordRepository | undefined;
   /** Ends the search, but doesn't close a member that it has led to. */
   readonly stop: CancelSignal;
   /** Set if the replica can work as a client. Called with each verdict, and when a guest is dropped. */
-  readonly onGuest: ((guest: Guest | undefined, isReady: boolean) => void) | undefined;
+  readonly onConnection:
+    | ((connection: ClusterConnection | undefined, isReady: boolean) => void)
+    | undefined;
 }
 
 const findMsMax = 250;
@@ -33,7 +35,7 @@ const withdrawMsMax = 250;
 const restMs = 10_000;
 
 export class Finder {
-  guest: Guest | undefined;
+  connection: ClusterConnection | undefined;
   /** Whether the latest application got a verdict. */
   isConnected = false;
   /** The members that the coordinator named last. */
@@ -71,38 +73,39 @@ export class Finder {
    */
   async apply(clusterId: number): Promise<Verdict | QuorateError> {
     await this.#holding;
-    if (this.guest !== undefined && this.guest.clusterId !== clusterId) await this.dropGuest();
+    if (this.connection !== undefined && this.connection.clusterId !== clusterId)
+      await this.dropConnection();
     if (!this.isConnected) await this.resolve();
     const { ports, logger, access } = this.#init;
     const { endpoints } = this;
     if (endpoints.length === 0)
       return new QuorateError('unreachable', 'there is no address to try');
-    this.guest ??= new Guest({ ...ports, logger }, access, clusterId, endpoints);
+    this.connection ??= new ClusterConnection({ ...ports, logger }, access, clusterId, endpoints);
     if (!this.isConnected) {
-      this.guest.use(endpoints);
-      await this.guest.client.findLive(findMsMax);
+      this.connection.use(endpoints);
+      await this.connection.client.findLive(findMsMax);
     }
-    return this.#send(this.guest, undefined);
+    return this.#send(this.connection, undefined);
   }
 
   /** Whether some member accepts a connection, which shows that a cluster exists. */
   async reachesMember(): Promise<boolean> {
-    return (await this.guest?.client.findLive(findMsMax)) === true;
+    return (await this.connection?.client.findLive(findMsMax)) === true;
   }
 
   /**
    * Keeps the seat and the addresses current until `joining` fires. Fires it if the cluster is gone.
    */
-  holdSeat(name: string, joining: CancelController): void {
+  holdReservation(name: string, joining: CancelController): void {
     const { ports, stop } = this.#init;
     const untilMs = ports.clock.monotonicMs() + joinMsMax;
-    const guest = this.guest!;
+    const connection = this.connection!;
     const hold = async (): Promise<void> => {
       do await sleep(ports.clock, applyEveryMs, [joining, stop]);
       while (
         !joining.aborted &&
         ports.clock.monotonicMs() < untilMs &&
-        !((await this.#send(guest, name)) instanceof QuorateError)
+        !((await this.#send(connection, name)) instanceof QuorateError)
       );
       joining.fire(undefined);
       this.#applicationId = this.#randomId();
@@ -122,34 +125,37 @@ export class Finder {
   }
 
   /** Closes a guest whose cluster has ended. */
-  async dropGuest(): Promise<void> {
-    if (this.guest !== undefined) this.#init.onGuest?.(undefined, false);
-    await this.dismissGuest();
+  async dropConnection(): Promise<void> {
+    if (this.connection !== undefined) this.#init.onConnection?.(undefined, false);
+    await this.releaseConnection();
   }
 
   /** Closes a guest that the application no longer uses. */
-  async dismissGuest(): Promise<void> {
-    const { guest } = this;
-    this.guest = undefined;
+  async releaseConnection(): Promise<void> {
+    const { connection } = this;
+    this.connection = undefined;
     this.isConnected = false;
     this.reported = [];
-    await guest?.client.close();
+    await connection?.client.close();
   }
 
   async close(): Promise<void> {
     // Otherwise the last member would wait for this replica to take over.
     if (this.isConnected) {
       const { logger } = this.#init;
-      await this.guest
-        ?.ask({ type: 'withdraw', id: this.#applicationId }, { timeoutMs: withdrawMsMax })
+      await this.connection
+        ?.request({ type: 'withdraw', id: this.#applicationId }, { timeoutMs: withdrawMsMax })
         .catch((err: unknown) => logger.debug({ err }, 'could not withdraw from the cluster'));
     }
-    await this.dismissGuest();
+    await this.releaseConnection();
   }
 
   /** Never rejects. */
-  async #send(guest: Guest, joinsAs: string | undefined): Promise<Verdict | QuorateError> {
-    const { ports, settings, stop, onGuest } = this.#init;
+  async #send(
+    connection: ClusterConnection,
+    joinsAs: string | undefined,
+  ): Promise<Verdict | QuorateError> {
+    const { ports, settings, stop, onConnection } = this.#init;
     const mayJoin = !settings.isClient && ports.clock.monotonicMs() >= this.#restsUntilMs;
     const application: Application = {
       type: 'apply',
@@ -157,20 +163,21 @@ export class Finder {
       zone: settings.zone,
       host: settings.host,
       names: this.names,
-      joins: onGuest === undefined ? 'always' : mayJoin ? 'if-needed' : 'never',
+      joins: onConnection === undefined ? 'always' : mayJoin ? 'if-needed' : 'never',
       joinsAs,
     };
     try {
-      const verdict = await guest.ask(application, { signal: stop });
-      if (guest === this.guest) {
+      const verdict = await connection.request(application, { signal: stop });
+      if (connection === this.connection) {
         this.isConnected = true;
         this.reported = verdict.endpoints;
       }
       return verdict;
     } catch (cause) {
-      if (guest === this.guest) this.isConnected = false;
+      if (connection === this.connection) this.isConnected = false;
       // A stopping replica still withdraws.
-      if (stop.aborted && guest === this.guest) this.isConnected = this.reported.length > 0;
+      if (stop.aborted && connection === this.connection)
+        this.isConnected = this.reported.length > 0;
       const tried = this.endpoints.map(({ address }) => address).join(', ');
       const { code = 'unreachable', message } = cause as QuorateError;
       return new QuorateError(code, `tried ${tried}: ${message}`, { cause });

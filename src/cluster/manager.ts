@@ -13,7 +13,7 @@ import type { ManagedStatus, MemberManager } from '../member/cluster/manager.ts'
 import type { Member } from '../member/member.ts';
 import type { RequestOptions } from '../member/requests.ts';
 import type { Ports } from '../ports/ports.ts';
-import { type MemberId, NOBODY } from '../raft/entry.ts';
+import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
 import { Coordinator } from './coordinator.ts';
 import type { ReplicaDirectory } from './directory.ts';
 import {
@@ -28,7 +28,7 @@ import { messageOf, Notices } from './notices.ts';
 import type { ClusterSettings } from './options.ts';
 import { OwnState } from './own-state.ts';
 import { Pacer, sleep, withTimeout } from './pacer.ts';
-import type { ClusterRecord, RecordStore } from './record.ts';
+import type { ClusterRecord, RecordRepository } from './record.ts';
 import { RecordKeeper } from './record-keeper.ts';
 import { prepareSeal, reportUnsealed } from './sealing.ts';
 
@@ -38,7 +38,7 @@ export interface ManagerInit {
   readonly settings: ClusterSettings;
   readonly directory: ReplicaDirectory;
   /** Undefined without a bucket. */
-  readonly records: RecordStore | undefined;
+  readonly records: RecordRepository | undefined;
   readonly storeId: string | undefined;
   /** The application holds the member, so this replica cannot become a client. */
   readonly mustStay: boolean;
@@ -330,7 +330,7 @@ export class Manager implements MemberManager {
   async #firstBackup(): Promise<string | undefined> {
     const { leader } = this.#member.engine.replica(SYSTEM_GROUP)!;
     // Another member has become the coordinator, and takes care of it.
-    if (leader !== NOBODY && leader !== this.#member.id) this.#needsFirstBackup = false;
+    if (leader !== NO_MEMBER && leader !== this.#member.id) this.#needsFirstBackup = false;
     if (!this.#needsFirstBackup) return undefined;
     const { ports, settings } = this.#init;
     const archiver = this.#backup?.archiver;
@@ -375,7 +375,7 @@ export class Manager implements MemberManager {
       const isUploading = this.#needsFirstBackup && !this.#init.mustStay && !isOwn;
       return isUploading ? { ...verdict, pending: 'the first backup is not complete' } : verdict;
     }
-    if (leader === NOBODY || isForwarded) throw noLeaderError(SYSTEM_GROUP, leader);
+    if (leader === NO_MEMBER || isForwarded) throw noLeaderError(SYSTEM_GROUP, leader);
     if (!engine.knows('assigned-voters')) return this.#unmanagedVerdict(request);
     try {
       return await callMember(member, leader, { ...request, isForwarded: true }, forwardMsMax);

@@ -12,7 +12,7 @@ export interface Watched extends MemberView {
   readonly address: string;
   readonly report: Report | undefined;
   /** When the request for that report was sent. */
-  readonly askedMs: number;
+  readonly requestedMs: number;
   readonly silentMs: number;
   /** It responds, but was opened without `cluster`. */
   readonly isUnmanaged: boolean;
@@ -20,10 +20,10 @@ export interface Watched extends MemberView {
 
 interface Entry {
   report: Report | undefined;
-  askedMs: number;
+  requestedMs: number;
   /** When it last responded, or when watching began. */
-  heardMs: number;
-  isAsking: boolean;
+  respondedMs: number;
+  isPolling: boolean;
   isUnmanaged: boolean;
 }
 
@@ -53,7 +53,7 @@ export class MemberWatch {
     for (const { id } of members) {
       const entry = this.#entry(id);
       if (id === member.id) this.#note(entry, member.nowMs(), this.#init.ownReport(confirm));
-      else if (!entry.isAsking) void this.#ask(id, entry, confirm);
+      else if (!entry.isPolling) void this.#poll(id, entry, confirm);
     }
   }
 
@@ -61,7 +61,7 @@ export class MemberWatch {
   excuse(blockedMs: number): void {
     const nowMs = this.#init.member.nowMs();
     for (const entry of this.#entries.values())
-      entry.heardMs = Math.min(nowMs, entry.heardMs + blockedMs);
+      entry.respondedMs = Math.min(nowMs, entry.respondedMs + blockedMs);
   }
 
   /** Permanent learners are left out: an operator manages them. */
@@ -70,9 +70,9 @@ export class MemberWatch {
     const { system, peers } = member.engine;
     const managed = system.state.members.filter(({ awaitsPromotion }) => awaitsPromotion !== true);
     return managed.map(({ id, name, address }) => {
-      const { report, askedMs, heardMs, isUnmanaged } = this.#entry(id);
+      const { report, requestedMs, respondedMs, isUnmanaged } = this.#entry(id);
       const isVoter = voters.includes(id);
-      const silentMs = id === member.id ? 0 : member.nowMs() - heardMs;
+      const silentMs = id === member.id ? 0 : member.nowMs() - respondedMs;
       // A new member has had no connection yet, which is no sign of failure.
       const isDisconnected =
         id !== member.id &&
@@ -90,7 +90,7 @@ export class MemberWatch {
         state,
         isVoter,
         report,
-        askedMs,
+        requestedMs,
         silentMs,
         isUnmanaged: isUnmanaged && !isSilent,
       };
@@ -100,35 +100,41 @@ export class MemberWatch {
   #entry(id: MemberId): Entry {
     let entry = this.#entries.get(id);
     if (entry === undefined) {
-      const heardMs = this.#init.member.nowMs();
-      entry = { report: undefined, askedMs: -1, heardMs, isAsking: false, isUnmanaged: false };
+      const respondedMs = this.#init.member.nowMs();
+      entry = {
+        report: undefined,
+        requestedMs: -1,
+        respondedMs,
+        isPolling: false,
+        isUnmanaged: false,
+      };
       this.#entries.set(id, entry);
     }
     return entry;
   }
 
-  async #ask(id: MemberId, entry: Entry, confirm: number | undefined): Promise<void> {
+  async #poll(id: MemberId, entry: Entry, confirm: number | undefined): Promise<void> {
     const { member, failAfterMs } = this.#init;
-    const askedMs = member.nowMs();
-    entry.isAsking = true;
+    const requestedMs = member.nowMs();
+    entry.isPolling = true;
     try {
       const request = { type: 'report', confirm } as const;
-      this.#note(entry, askedMs, await callMember<Report>(member, id, request, failAfterMs));
+      this.#note(entry, requestedMs, await callMember<Report>(member, id, request, failAfterMs));
     } catch (err) {
       if (err instanceof QuorateError && err.code === 'unknown-command') {
         entry.isUnmanaged = true;
         entry.report = undefined;
-        entry.heardMs = member.nowMs();
+        entry.respondedMs = member.nowMs();
       } else member.logger.debug({ member: id, err }, 'a member did not report its state');
     } finally {
-      entry.isAsking = false;
+      entry.isPolling = false;
     }
   }
 
-  #note(entry: Entry, askedMs: number, report: Report): void {
+  #note(entry: Entry, requestedMs: number, report: Report): void {
     entry.report = report;
-    entry.askedMs = askedMs;
-    entry.heardMs = this.#init.member.nowMs();
+    entry.requestedMs = requestedMs;
+    entry.respondedMs = this.#init.member.nowMs();
     entry.isUnmanaged = false;
     this.#init.confirmed(report.revision, report.confirmed);
   }

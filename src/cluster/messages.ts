@@ -10,7 +10,7 @@ import { callKinds } from '../engine/call-kinds.ts';
 import type { GroupId } from '../engine/ids.ts';
 import type { ArchivedGroup } from '../member/archive/archive.ts';
 import type { ManagedStatus } from '../member/cluster/manager.ts';
-import { operatorQuestions } from '../member/cluster/operator-calls.ts';
+import { operatorRequestKinds } from '../member/cluster/operator-calls.ts';
 import type { Member } from '../member/member.ts';
 import type { MemberId } from '../raft/entry.ts';
 import type { Place } from './plan.ts';
@@ -81,7 +81,7 @@ export interface Verdict {
 }
 
 export function encodeRequest(request: RolesRequest): Uint8Array {
-  return joinBytes([Uint8Array.of(operatorQuestions.roles), encodeJson(request)]);
+  return joinBytes([Uint8Array.of(operatorRequestKinds.roles), encodeJson(request)]);
 }
 
 const textCharactersMax = 256;

@@ -8,16 +8,16 @@ type Samples = readonly (readonly [labels: Readonly<Record<string, string>>, val
 const roles = ['voter', 'standby', 'joining', 'leaving'] as const;
 
 export function registerMetrics(member: Member): void {
-  let asking: Promise<ManagedStatus | undefined> | undefined;
+  let pending: Promise<ManagedStatus | undefined> | undefined;
   const status = (): Promise<ManagedStatus | undefined> => {
     // The gauges of one scrape share a request. Without a coordinator, they have no samples.
-    asking ??= member
+    pending ??= member
       .clusterStatus()
       .catch((err: unknown) => void member.logger.debug({ err }, 'no cluster status for metrics'))
       .finally(() => {
-        asking = undefined;
+        pending = undefined;
       });
-    return asking;
+    return pending;
   };
   const gauge = (
     name: string,

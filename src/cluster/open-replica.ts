@@ -10,10 +10,10 @@ import type { Bucket, BucketOptions, OpenedBucket } from '../ports/bucket.ts';
 import type { Ports } from '../ports/ports.ts';
 import { isAuthenticated } from './addresses.ts';
 import { BucketAccess } from './bucket-access.ts';
+import type { Access } from './cluster-connection.ts';
 import { ReplicaDirectory } from './directory.ts';
-import type { Access } from './guest.ts';
 import { type ClusterMemberOptions, clusterSettings } from './options.ts';
-import { RecordStore } from './record.ts';
+import { RecordRepository } from './record.ts';
 import { ClusterReplica, type ReplicaInit } from './replica.ts';
 
 /** The ports, and what a replica needs of its platform besides. */
@@ -27,7 +27,7 @@ export interface ClusterPorts extends Ports {
 export async function openReplica(
   ports: ClusterPorts,
   options: ClusterMemberOptions,
-  parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onGuest'>,
+  parts: Pick<ReplicaInit, 'tuning' | 'stop' | 'onConnection'>,
 ): Promise<ClusterReplica> {
   const settings = clusterSettings(options, ports.hostName ?? 'replica');
   const [problem] = linkSecurityProblems(options);
@@ -43,7 +43,7 @@ export async function openReplica(
   const bucket = opened && new BucketAccess(opened, ports);
   const access = await accessOf(options, bucket, parts.stop);
   const directory = settings.isClient ? undefined : await ReplicaDirectory.open(ports);
-  const records = bucket && new RecordStore(bucket);
+  const records = bucket && new RecordRepository(bucket);
   return new ClusterReplica({
     ...parts,
     ports,
@@ -95,11 +95,11 @@ export async function openManagedMember(
   const unlisten = whenFired([signal], (reason) => stop.fire(reason));
   let replica: ClusterReplica | undefined;
   try {
-    replica = await openReplica(ports, options, { tuning, stop, onGuest: undefined });
+    replica = await openReplica(ports, options, { tuning, stop, onConnection: undefined });
     const member = await contactedMember(replica, stop);
     const opened = replica;
     member.addCleanup(() => opened.close(), { isLast: true });
-    await replica.dismissGuest();
+    await replica.releaseConnection();
     void member.closed.then(whenFired([signal], () => void member.close()));
     return member;
   } catch (error) {
@@ -112,7 +112,7 @@ export async function openManagedMember(
 
 async function contactedMember(replica: ClusterReplica, stop: CancelController): Promise<Member> {
   for (;;) {
-    const { member, manager } = await replica.nextSeat();
+    const { member, manager } = await replica.nextMember();
     try {
       await manager.contacted({ signal: stop });
       return member;

@@ -6,20 +6,20 @@ import { QuorateError } from '../base/errors.ts';
 import type { ClientPorts } from '../client/connection.ts';
 import type { ArchivedGroup } from '../member/archive/archive.ts';
 import { type ArchivedState, readArchive, writeSnapshot } from '../member/archive/read-archive.ts';
-import { type Access, Guest } from './guest.ts';
+import { type Access, ClusterConnection } from './cluster-connection.ts';
 import type { Position } from './messages.ts';
 import { messageOf } from './notices.ts';
 import {
   type ClusterRecord,
   type Endpoint,
   noRecordError,
-  type RecordStore,
+  type RecordRepository,
   type Recovery,
 } from './record.ts';
 
 export interface RestoreInit {
   readonly ports: ClientPorts;
-  readonly records: RecordStore;
+  readonly records: RecordRepository;
   readonly keys: readonly string[];
   readonly access: Access;
   /** Restores the backup as of this wall time, and ignores survivors. */
@@ -88,8 +88,8 @@ export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
   }
   const [best] = atMs === undefined ? survivors : [];
   const found = await findBackup(init, record).catch((error: unknown) => {
-    const isDamaged = error instanceof QuorateError && error.code === 'backup-damaged';
-    if (best === undefined || !isDamaged) throw error;
+    const isCorrupt = error instanceof QuorateError && error.code === 'backup-damaged';
+    if (best === undefined || !isCorrupt) throw error;
   });
   const time = found && { backupTimeMs: found.state.timeMs };
   if (best !== undefined && reaches(best.position.groups, found?.state.groups ?? [])) {
@@ -101,8 +101,9 @@ export async function planRestore(init: RestoreInit): Promise<RestorePlan> {
     const loss = 'There is no backup, so the store starts empty, and fencing tokens may repeat.';
     return plan({ source: 'empty', loss }, async () => ({ restores: record.restores }));
   }
-  const isWhole = record.sealed !== undefined && reaches(found.state.groups, record.sealed.groups);
-  if (isWhole && atMs === undefined) {
+  const isComplete =
+    record.sealed !== undefined && reaches(found.state.groups, record.sealed.groups);
+  if (isComplete && atMs === undefined) {
     const loss = 'The backup is sealed and complete. Nothing is lost: just start a replica.';
     return { source: 'sealed', ...time, unreachable, loss, apply: async () => {} };
   }
@@ -115,20 +116,20 @@ async function findSurvivors(init: RestoreInit, { members, clusterId }: ClusterR
   const survivors: Survivor[] = [];
   const unreachable: string[] = [];
   const rejections: string[] = [];
-  const ask = async (member: Endpoint): Promise<void> => {
-    const guest = new Guest(init.ports, init.access, clusterId, [member]);
+  const probe = async (member: Endpoint): Promise<void> => {
+    const connection = new ClusterConnection(init.ports, init.access, clusterId, [member]);
     try {
-      survivors.push({ ...member, position: await guest.position() });
+      survivors.push({ ...member, position: await connection.position() });
     } catch (error) {
       const { cause = error } = Object(error);
       unreachable.push(`${member.name} at ${member.address} (${messageOf(cause)})`);
       if (error instanceof QuorateError && ['wrong-secret', 'tls-failed'].includes(error.code))
         rejections.push(member.name);
     } finally {
-      await guest.client.close();
+      await connection.client.close();
     }
   };
-  await Promise.all(members.map(ask));
+  await Promise.all(members.map(probe));
   if (init.force !== true && rejections.length > 0) {
     const text = `${rejections.join(', ')} rejected the connection, so the cluster may be running: pass its secret or certificate, or force the restore`;
     throw new QuorateError('wrong-secret', text);
@@ -184,7 +185,7 @@ async function fromSurvivor(
   survivor: Survivor,
   upload: (backup: AsyncIterable<Uint8Array>) => Promise<Recovery>,
 ): Promise<Recovery> {
-  const { client } = new Guest(ports, access, clusterId, [survivor]);
+  const { client } = new ClusterConnection(ports, access, clusterId, [survivor]);
   try {
     return await upload(await client.backup({ consistency: 'local' }));
   } finally {

@@ -31,8 +31,8 @@ export function chooseVoters(
     ({ isVoter, state }) => isVoter && (state === 'silent' || state === 'faulty'),
   );
   // A failed voter may return, so it keeps its seat while the others remain a majority.
-  const seats = Math.min(target - ready.length, ready.length - 1);
-  const kept = mayShrink ? [] : failed.slice(0, Math.max(0, seats));
+  const spareVoters = Math.min(target - ready.length, ready.length - 1);
+  const kept = mayShrink ? [] : failed.slice(0, Math.max(0, spareVoters));
   const available = Math.min(target, ready.length);
   // Four voters tolerate no more failures than three.
   const isWasteful =

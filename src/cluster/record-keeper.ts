@@ -7,12 +7,12 @@ import { QuorateError } from '../base/errors.ts';
 import { SYSTEM_GROUP } from '../engine/ids.ts';
 import { deleteArchive } from '../member/archive/read-archive.ts';
 import type { Member } from '../member/member.ts';
-import { type MemberId, NOBODY } from '../raft/entry.ts';
+import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
 import type { ReplicaDirectory } from './directory.ts';
 import { messageOf, Notices, restoreAdvice } from './notices.ts';
 import type { ClusterSettings } from './options.ts';
 import { Pacer } from './pacer.ts';
-import { type ClusterRecord, firstRecord, type RecordStore } from './record.ts';
+import { type ClusterRecord, firstRecord, type RecordRepository } from './record.ts';
 import { claimTakeover, failedPartner, isRunning, type PairHost } from './takeover.ts';
 
 export interface KeeperInit extends PairHost {
@@ -30,7 +30,7 @@ const retryMs = 500;
 
 export class RecordKeeper implements PairHost {
   readonly member: Member;
-  readonly records: RecordStore;
+  readonly records: RecordRepository;
   readonly clusterId: number;
   readonly stop: CancelSignal;
   /** Undefined until an adopting member has found or created the record. */
@@ -95,7 +95,7 @@ export class RecordKeeper implements PairHost {
   }
 
   get #hasLeader(): boolean {
-    return this.member.engine.replica(SYSTEM_GROUP)!.leader !== NOBODY;
+    return this.member.engine.replica(SYSTEM_GROUP)!.leader !== NO_MEMBER;
   }
 
   async #synchronize(): Promise<void> {
@@ -149,8 +149,8 @@ export class RecordKeeper implements PairHost {
     standIn.evict(takeover.evicted);
     member.wake();
     const name = member.engine.system.member(takeover.evicted)?.name;
-    const facts = { name, epoch: this.record?.epoch };
-    member.logger.warn(facts, 'the other voter has failed; this member continues alone');
+    const fields = { name, epoch: this.record?.epoch };
+    member.logger.warn(fields, 'the other voter has failed; this member continues alone');
   }
 
   #yieldTo(record: ClusterRecord): void {

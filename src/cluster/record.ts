@@ -90,7 +90,7 @@ export function noRecordError(location: string): QuorateError {
   );
 }
 
-export class RecordStore {
+export class RecordRepository {
   readonly access: BucketAccess;
   #latest: Stored | undefined;
 

@@ -28,7 +28,7 @@ import { Manager, type ManagerInit } from './manager.ts';
 import type { Verdict } from './messages.ts';
 import { messageOf, Notices, restoreAdvice, shellWord } from './notices.ts';
 import { sleep } from './pacer.ts';
-import type { ClusterRecord, RecordStore } from './record.ts';
+import type { ClusterRecord, RecordRepository } from './record.ts';
 import { foreignRecordError, readEveryMs } from './record-keeper.ts';
 import { isRunning } from './takeover.ts';
 
@@ -39,7 +39,7 @@ export interface ReplicaInit extends FinderInit {
 }
 
 /** A running member and its manager. */
-export interface Seat {
+export interface ManagedMember {
   readonly member: Member;
   readonly manager: Manager;
 }
@@ -76,14 +76,14 @@ export class ClusterReplica {
    * Resolves once this replica runs a member. Until then it is a client, or waits.
    * @throws QuorateError `cluster-restored`, `wrong-cluster`, or what keeps it from ever starting
    */
-  async nextSeat(): Promise<Seat> {
+  async nextMember(): Promise<ManagedMember> {
     const { ports, stop, logger } = this.#init;
     const finder = this.#finder;
     for (;;) {
       let waitMs = applyEveryMs;
       try {
-        const seat = await this.#attempt();
-        if (seat !== undefined) return seat;
+        const managed = await this.#attempt();
+        if (managed !== undefined) return managed;
         if (finder.isConnected && !this.#isReady) waitMs /= 10;
       } catch (error) {
         if (stop.aborted) throw stop.reason;
@@ -102,8 +102,8 @@ export class ClusterReplica {
   }
 
   /** Closes the connection as a client, which a member that has caught up no longer needs. */
-  dismissGuest(): Promise<void> {
-    return this.#finder.dismissGuest();
+  releaseConnection(): Promise<void> {
+    return this.#finder.releaseConnection();
   }
 
   /** Call it after the member has closed. */
@@ -119,7 +119,7 @@ export class ClusterReplica {
     return !isTransient(error) && !(this.#hasServed && mayPass);
   }
 
-  async #attempt(): Promise<Seat | undefined> {
+  async #attempt(): Promise<ManagedMember | undefined> {
     const { directory, records, settings, options, stop } = this.#init;
     if (stop.aborted) throw stop.reason;
     const local = (await directory?.read()) ?? noDirectory;
@@ -141,7 +141,10 @@ export class ClusterReplica {
     return this.#wait(`no cluster responds at ${settings.dns!.host} (${verdict}). ${advice}`);
   }
 
-  async #attemptWithBucket(records: RecordStore, local: LocalState): Promise<Seat | undefined> {
+  async #attemptWithBucket(
+    records: RecordRepository,
+    local: LocalState,
+  ): Promise<ManagedMember | undefined> {
     const { directory, logger } = this.#init;
     const { identity, marker } = local;
     const { location } = records.access.opened;
@@ -172,7 +175,7 @@ export class ClusterReplica {
     }
     if (record === undefined) return this.#bootstrap(records, local);
     if (record.state === 'sealed') {
-      await this.#finder.dropGuest();
+      await this.#finder.dropConnection();
       if (directory === undefined)
         return this.#wait('the cluster has stopped; waiting for a replica to start it');
       await prepareRestore(this.#claimHost, record, { name: this.#finder.names[0], local });
@@ -185,9 +188,9 @@ export class ClusterReplica {
     );
   }
 
-  async #readRecord(records: RecordStore): Promise<ClusterRecord | undefined> {
+  async #readRecord(records: RecordRepository): Promise<ClusterRecord | undefined> {
     const { ports, stop, directory, logger } = this.#init;
-    const { guest, isConnected } = this.#finder;
+    const { connection, isConnected } = this.#finder;
     const nowMs = ports.clock.monotonicMs();
     const read = async (): Promise<ClusterRecord | undefined> => {
       this.#recordReadMs = nowMs;
@@ -196,7 +199,8 @@ export class ClusterReplica {
       return record;
     };
     // A replica that knows the cluster must not depend on the bucket to reach it.
-    const knowsCluster = guest !== undefined || (this.#hasServed && records.latest !== undefined);
+    const knowsCluster =
+      connection !== undefined || (this.#hasServed && records.latest !== undefined);
     const inBackground = knowsCluster && (isConnected || !records.access.isHealthy);
     if (inBackground && nowMs - this.#recordReadMs >= (isConnected ? readEveryMs : applyEveryMs))
       read().catch((err: unknown) => logger.debug({ err }, "could not read the cluster's record"));
@@ -209,7 +213,10 @@ export class ClusterReplica {
     throw new QuorateError('cluster-restored', text);
   }
 
-  async #bootstrap(records: RecordStore, local: LocalState): Promise<Seat | undefined> {
+  async #bootstrap(
+    records: RecordRepository,
+    local: LocalState,
+  ): Promise<ManagedMember | undefined> {
     const { location } = records.access.opened;
     if (this.#isAdopting(local)) return this.#openConfigured();
     // A running cluster creates its record again, or is about to adopt this bucket.
@@ -228,9 +235,9 @@ export class ClusterReplica {
     return this.#attempt();
   }
 
-  async #bootstrapOnRequest(): Promise<Seat | undefined> {
+  async #bootstrapOnRequest(): Promise<ManagedMember | undefined> {
     const { ports, directory, logger } = this.#init;
-    await this.#finder.dropGuest();
+    await this.#finder.dropConnection();
     await directory!.discard(undefined);
     await foundEmptyCluster(ports, this.#finder.names[0]);
     await directory!.mark({});
@@ -250,7 +257,7 @@ export class ClusterReplica {
    * @param recorded the cluster that the bucket names, if any
    */
   async #apply(recorded: number | undefined): Promise<Verdict | string> {
-    const known = this.#hasServed ? this.#clusterId : (this.#finder.guest?.clusterId ?? 0);
+    const known = this.#hasServed ? this.#clusterId : (this.#finder.connection?.clusterId ?? 0);
     const verdict = await this.#finder.apply(recorded ?? known);
     if (this.#init.stop.aborted) throw this.#init.stop.reason;
     if (!(verdict instanceof QuorateError)) return verdict;
@@ -260,13 +267,13 @@ export class ClusterReplica {
   }
 
   /** Joins if the coordinator has admitted this replica, and otherwise works as a client. */
-  async #follow(verdict: Verdict, storeId: string | undefined): Promise<Seat | undefined> {
-    const { directory, settings, onGuest } = this.#init;
+  async #follow(verdict: Verdict, storeId: string | undefined): Promise<ManagedMember | undefined> {
+    const { directory, settings, onConnection } = this.#init;
     const { admittedAs: name, pending, clusterId } = verdict;
     this.#clusterId = clusterId;
     await directory?.clearBootstrapRequest();
     this.#isReady ||= settings.isClient || (name === undefined && pending === undefined);
-    onGuest?.(this.#finder.guest, this.#isReady);
+    onConnection?.(this.#finder.connection, this.#isReady);
     if (name === undefined) {
       if (!this.#isReady && !this.#hasServed)
         return this.#wait(`this replica is not ready: ${pending}`);
@@ -274,7 +281,7 @@ export class ClusterReplica {
       return undefined;
     }
     const joining = new CancelController();
-    this.#finder.holdSeat(name, joining);
+    this.#finder.holdReservation(name, joining);
     try {
       // The cluster has a leader, so it has everything that the old files could contribute.
       await directory!.discard(storeId);
@@ -286,15 +293,15 @@ export class ClusterReplica {
     }
   }
 
-  async #resume(identity: Identity, storeId: string | undefined): Promise<Seat> {
+  async #resume(identity: Identity, storeId: string | undefined): Promise<ManagedMember> {
     await this.#init.directory!.clearBootstrapRequest();
     await this.#finder.resolve();
     const member = await this.#open(identity.name, identity.clusterId);
     return this.#manage(member, { storeId, hasClaimed: false });
   }
 
-  async #openConfigured(): Promise<Seat> {
-    await this.#finder.dropGuest();
+  async #openConfigured(): Promise<ManagedMember> {
+    await this.#finder.dropConnection();
     await this.#init.directory!.discard(undefined);
     await this.#init.directory!.mark({});
     const member = await this.#open(this.#finder.names[0], undefined);
@@ -306,9 +313,9 @@ export class ClusterReplica {
     { name, clusterId }: Identity,
     claim: Claim,
     before: ClusterRecord | undefined,
-  ): Promise<Seat | undefined> {
+  ): Promise<ManagedMember | undefined> {
     const { storeId } = claim;
-    await this.#finder.dropGuest();
+    await this.#finder.dropConnection();
     const member = await this.#open(name, clusterId);
     try {
       const own = { id: member.id, name, address: member.advertise };
@@ -366,10 +373,13 @@ export class ClusterReplica {
     }
   }
 
-  #manage(member: Member, origin: Pick<ManagerInit, 'storeId' | 'hasClaimed' | 'claimed'>): Seat {
-    const { ports, settings, records, onGuest } = this.#init;
+  #manage(
+    member: Member,
+    origin: Pick<ManagerInit, 'storeId' | 'hasClaimed' | 'claimed'>,
+  ): ManagedMember {
+    const { ports, settings, records, onConnection } = this.#init;
     const directory = this.#init.directory!;
-    const mustStay = onGuest === undefined;
+    const mustStay = onConnection === undefined;
     const manager = new Manager({
       ports,
       member,
@@ -383,7 +393,9 @@ export class ClusterReplica {
     this.#clusterId = member.engine.clusterId;
     // While it catches up, the application may still be using the guest.
     member.onMembership(() =>
-      this.#finder.guest?.use(member.engine.cluster.members.filter(({ id }) => id !== member.id)),
+      this.#finder.connection?.use(
+        member.engine.cluster.members.filter(({ id }) => id !== member.id),
+      ),
     );
     const stopped = new CancelController();
     manager.onStop(() => stopped.fire(undefined));

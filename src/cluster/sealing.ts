@@ -11,13 +11,13 @@ import type { Ports } from '../ports/ports.ts';
 import type { ReplicaDirectory } from './directory.ts';
 import { messageOf } from './notices.ts';
 import { sleep, withTimeout } from './pacer.ts';
-import type { ClusterRecord, RecordStore, Seal } from './record.ts';
+import type { ClusterRecord, RecordRepository, Seal } from './record.ts';
 import { isRunning } from './takeover.ts';
 
 export interface SealInit {
   readonly ports: Ports;
   readonly member: Member;
-  readonly records: RecordStore;
+  readonly records: RecordRepository;
   readonly record: ClusterRecord;
   readonly directory: ReplicaDirectory;
   readonly deadlineMs: number;

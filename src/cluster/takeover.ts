@@ -26,11 +26,11 @@ import { QuorateError } from '../base/errors.ts';
 import { SYSTEM_GROUP } from '../engine/ids.ts';
 import type { Member } from '../member/member.ts';
 import type { MemberId } from '../raft/entry.ts';
-import type { ClusterRecord, RecordStore } from './record.ts';
+import type { ClusterRecord, RecordRepository } from './record.ts';
 
 export interface PairHost {
   readonly member: Member;
-  readonly records: RecordStore;
+  readonly records: RecordRepository;
   readonly clusterId: number;
   readonly stop: CancelSignal;
 }

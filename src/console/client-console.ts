@@ -9,6 +9,7 @@ import { rangeRequest } from '../mvcc/make-request.ts';
 import type { KeyValue } from '../mvcc/request.ts';
 import type { Core } from '../store/runtime/core.ts';
 import type { DataContext } from './call.ts';
+import { watchBackend } from './change-buffer.ts';
 import { answerJson } from './exchange.ts';
 import { jobCalls } from './job-calls.ts';
 import { keyCalls } from './key-calls.ts';
@@ -17,7 +18,6 @@ import { queueCalls } from './queue-calls.ts';
 import { RolesPoller } from './roles-poller.ts';
 import { type ApiCall, ConsoleServer, checkWrite, type ServerOptions } from './server.ts';
 import { Viewers } from './viewers.ts';
-import { watchBackend } from './watching.ts';
 
 const calls = new Map(Object.entries({ ...keyCalls, ...jobCalls, ...queueCalls }));
 const noLeases: Leases = { items: [], total: 0, locks: [] };

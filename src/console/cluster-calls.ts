@@ -42,7 +42,7 @@ export const clusterCalls: StoreCalls = {
   compact: {
     needs: 'write',
     async run(fields, { kv, options }) {
-      const request = { type: 'compact', revision: fields.whole('revision') } as const;
+      const request = { type: 'compact', revision: fields.integer('revision') } as const;
       return kv.compact({ ...request, physical: false }, options);
     },
   },

@@ -20,7 +20,7 @@ import { keyCalls } from './key-calls.ts';
 import { leaseCalls } from './lease-calls.ts';
 import { machineCalls, machinesOf } from './machine-calls.ts';
 import { memberUpdates } from './member-updates.ts';
-import { Neighbours } from './neighbours.ts';
+import { PeerReports } from './peer-reports.ts';
 import { type KeyPermission, type Rights, type Session, updateEveryMs } from './protocol.ts';
 import { queueCalls } from './queue-calls.ts';
 import { reportOf } from './report.ts';
@@ -59,7 +59,7 @@ export class Console extends ConsoleServer {
     this.#options = options;
     const source = { member, kv, timeline, startedMs: clock.monotonicMs() };
     this.#stop = timeline.follow(member, kv);
-    const neighbours = new Neighbours({ member, clock, report: () => reportOf(source) });
+    const neighbours = new PeerReports({ member, clock, report: () => reportOf(source) });
     this.#viewers = new Viewers(
       clock,
       memberUpdates({ member, kv, clock, reports: () => neighbours.reports() }),

@@ -41,7 +41,7 @@ export class Fields {
   }
 
   /** A non-negative integer; `standard` is the default. */
-  whole(name: string, standard?: number): number {
+  integer(name: string, standard?: number): number {
     const value = this.#get(name) ?? standard;
     if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
     throw invalid(name, 'a non-negative integer');

@@ -1,10 +1,10 @@
 /** Console calls that list, run and delete scheduled jobs. */
 
 import { prefixEnd } from '../base/compare-bytes.ts';
-import { nextTimeOf } from '../kv/store/timetable.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
 import { namedKey } from '../store/key-layout.ts';
 import { deleteJob, requestRun, runsOf } from '../store/schedules/jobs.ts';
+import { nextTimeOf } from '../store/schedules/timetable.ts';
 import type { DataCalls } from './call.ts';
 import { withStore } from './caller-store.ts';
 import { itemsMax, type JobHistory, type Listed, type ScheduledJob } from './protocol.ts';

@@ -32,7 +32,7 @@ export const keyCalls: DataCalls = {
   key: {
     needs: 'read',
     async run(fields, { kv, options }): Promise<{ readonly state: KeyState | null }> {
-      const revision = fields.whole('revision', 0);
+      const revision = fields.integer('revision', 0);
       const { kvs } = await kv.range(rangeRequest(fields.bytes('key'), { revision }), options);
       const bytesMax = fields.flag('whole') ? Number.POSITIVE_INFINITY : shownBytesMax;
       return { state: kvs[0] === undefined ? null : keyState(kvs[0], bytesMax) };
@@ -42,11 +42,11 @@ export const keyCalls: DataCalls = {
   history: {
     needs: 'read',
     async run(fields, { kv, options }) {
-      const request = { key: fields.bytes('key'), before: fields.whole('before', 0), changesMax };
+      const request = { key: fields.bytes('key'), before: fields.integer('before', 0), changesMax };
       const { changes, more, compacted } = await kv.keyHistory(request, options);
-      const told = changes.map(({ deleted, kv: state }) => ({ ...keyState(state), deleted }));
-      const next = more ? told.at(-1)?.modRevision : undefined;
-      return { changes: told, compacted, ...(next === undefined ? {} : { next }) };
+      const described = changes.map(({ deleted, kv: state }) => ({ ...keyState(state), deleted }));
+      const next = more ? described.at(-1)?.modRevision : undefined;
+      return { changes: described, compacted, ...(next === undefined ? {} : { next }) };
     },
   },
 
@@ -63,7 +63,7 @@ export const keyCalls: DataCalls = {
     needs: 'write',
     async run(fields, context) {
       const key = fields.bytes('key');
-      const revision = fields.whole('revision');
+      const revision = fields.integer('revision');
       const { kvs } = await context.kv.range(rangeRequest(key, { revision }), context.options);
       if (kvs[0] === undefined) {
         throw new QuorateError('key-not-found', `the key did not exist at revision ${revision}`);
@@ -80,7 +80,7 @@ export const keyCalls: DataCalls = {
 
 /** An existing key keeps its lease; a new key may be attached to one. */
 function putWithLease(fields: Fields, request: PutRequest): PutRequest {
-  if (fields.whole('modRevision') > 0) return { ...request, ignoreLease: true };
+  if (fields.integer('modRevision') > 0) return { ...request, ignoreLease: true };
   return fields.has('lease') ? { ...request, lease: fields.id('lease') } : request;
 }
 
@@ -91,7 +91,7 @@ async function edit(
   change: TxnOperation,
 ): Promise<EditResult> {
   const key = fields.bytes('key');
-  const modRevision = fields.whole('modRevision');
+  const modRevision = fields.integer('modRevision');
   const unchanged = compareOf(key, 'equal', { target: 'mod', modRevision });
   const answer = await kv.txn(txnRequest([unchanged], [change], [rangeRequest(key)]), options);
   if (answer.succeeded) return { done: true, revision: answer.revision };

@@ -40,8 +40,10 @@ async function leases({
   options,
 }: StoreCallContext): Promise<{ readonly found: readonly LeaseStatus[]; readonly total: number }> {
   const ids = await kv.leases(options);
-  const asked = ids.slice(0, itemsMax).map((id) => kv.leaseTimeToLive({ id, keys: true }, options));
-  const found = (await Promise.all(asked)).filter(({ ttlSeconds }) => ttlSeconds >= 0);
+  const requests = ids
+    .slice(0, itemsMax)
+    .map((id) => kv.leaseTimeToLive({ id, keys: true }, options));
+  const found = (await Promise.all(requests)).filter(({ ttlSeconds }) => ttlSeconds >= 0);
   return { found, total: ids.length };
 }
 

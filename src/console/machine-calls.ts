@@ -74,14 +74,14 @@ function machineState([group, machine]: readonly [string, TypedMachine]): Machin
 }
 
 function commandOf({ index, timeMs, command, changes }: Changes): MachineCommand {
-  const told = changes.slice(0, changesMax).map(({ part, key, value, removed }) => ({
+  const described = changes.slice(0, changesMax).map(({ part, key, value, removed }) => ({
     part,
     removed,
     ...(key === undefined ? {} : { key: shown(key) }),
     // Set entries have no value.
     ...(removed || value === undefined ? {} : { value: shown(value) }),
   }));
-  return { index, timeMs, command, changes: told };
+  return { index, timeMs, command, changes: described };
 }
 
 function shown(value: unknown): string {

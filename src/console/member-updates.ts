@@ -2,11 +2,11 @@
 import type { Kv } from '../kv/api.ts';
 import type { Member } from '../member/member.ts';
 import type { Clock } from '../ports/clock.ts';
+import { watchKv } from './change-buffer.ts';
 import { type MemberReport, updateEveryMs } from './protocol.ts';
 import { memberStates } from './report.ts';
 import { RolesPoller } from './roles-poller.ts';
 import type { UpdateSource } from './viewers.ts';
-import { watchKv } from './watching.ts';
 
 /** The data sources of updates. */
 interface Host {

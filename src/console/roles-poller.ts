@@ -13,7 +13,7 @@ export class RolesPoller {
   readonly #fetch: () => Promise<ManagedStatus | undefined>;
   #isManaged: boolean;
   #latest: { readonly status: ManagedStatus; readonly atMs: number } | undefined;
-  #askedMs = Number.NEGATIVE_INFINITY;
+  #polledMs = Number.NEGATIVE_INFINITY;
   #isInFlight = false;
   #waited: Promise<void> = Promise.resolve();
 
@@ -27,7 +27,7 @@ export class RolesPoller {
   /** Viewers share one request. Never rejects. */
   async current(): Promise<Pick<Update, 'managed'>> {
     const clock = this.#clock;
-    if (!this.#isInFlight && clock.monotonicMs() - this.#askedMs >= updateEveryMs / 2) {
+    if (!this.#isInFlight && clock.monotonicMs() - this.#polledMs >= updateEveryMs / 2) {
       this.#waited = new Promise((resolve) => {
         const cancel = clock.after(waitMs, resolve);
         void this.#refresh().then(cancel).then(resolve);
@@ -42,7 +42,7 @@ export class RolesPoller {
 
   async #refresh(): Promise<void> {
     this.#isInFlight = true;
-    this.#askedMs = this.#clock.monotonicMs();
+    this.#polledMs = this.#clock.monotonicMs();
     // A failure is reported to the viewer, as `unknown`.
     const status = await this.#fetch().catch(() => undefined);
     this.#latest = status && { status, atMs: this.#clock.monotonicMs() };

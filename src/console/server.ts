@@ -78,8 +78,8 @@ export abstract class ConsoleServer {
   }
 
   async #page(exchange: HttpExchange, path: string): Promise<void> {
-    const asked = path.slice(path.lastIndexOf('/') + 1);
-    const name = pages.get(asked) ?? asked;
+    const requested = path.slice(path.lastIndexOf('/') + 1);
+    const name = pages.get(requested) ?? requested;
     const files = await this.#options.readPage();
     const file = files.get(name);
     if (file === undefined && !name.includes('.')) {

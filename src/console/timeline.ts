@@ -11,9 +11,9 @@ const eventsMax = 60;
 /** Repeats of a log message within this time are merged into one event with a count. */
 const togetherMs = 10_000;
 /** The server's slow-request message. It is skipped because the member logs its own. */
-const toldByMember = 'request stats';
+const slowRequestMessage = 'request stats';
 /** Limits per event: the number of log fields, and the length of each value. */
-const factsMax = 8;
+const fieldsMax = 8;
 const textCharactersMax = 200;
 
 export class Timeline {
@@ -57,9 +57,9 @@ export class Timeline {
   recording(logger: Logger): Logger {
     // `zap-logger.ts` skips stack frames with this function name when it looks for the caller.
     const recorded = (level: 'warn' | 'error', kind: 'warning' | 'error') =>
-      function recordedLine(facts: LogFacts, message: string): void {
-        if (message !== toldByMember) add(kind, message, plain(facts));
-        logger[level](facts, message);
+      function recordedLine(fields: LogFacts, message: string): void {
+        if (message !== slowRequestMessage) add(kind, message, plain(fields));
+        logger[level](fields, message);
       };
     const add = this.#add.bind(this);
     return {
@@ -67,16 +67,15 @@ export class Timeline {
       info: logger.info.bind(logger),
       warn: recorded('warn', 'warning'),
       error: recorded('error', 'error'),
-      child: (facts) => this.recording(logger.child(facts)),
+      child: (fields) => this.recording(logger.child(fields)),
     };
   }
 
   #add(kind: TimelineEvent['kind'], text: string, facts: TimelineEvent['facts']): void {
     const atMs = Math.floor(this.#clock.wallMs());
-    const isSaidAgain = (event: TimelineEvent): boolean =>
+    const isRepeat = (event: TimelineEvent): boolean =>
       event.kind === kind && event.text === text && atMs - event.atMs < togetherMs;
-    const before =
-      kind === 'leader' || kind === 'members' ? -1 : this.#events.findIndex(isSaidAgain);
+    const before = kind === 'leader' || kind === 'members' ? -1 : this.#events.findIndex(isRepeat);
     const times = 1 + (this.#events[before]?.times ?? 0);
     if (before >= 0) this.#events.splice(before, 1);
     else if (this.#events.length >= eventsMax) this.#events.shift();
@@ -85,8 +84,8 @@ export class Timeline {
 }
 
 /** Converts the first few log fields to JSON primitives. */
-function plain(facts: LogFacts): TimelineEvent['facts'] {
-  const entries = Object.entries(facts).slice(0, factsMax);
+function plain(fields: LogFacts): TimelineEvent['facts'] {
+  const entries = Object.entries(fields).slice(0, fieldsMax);
   return Object.fromEntries(
     entries.map(([name, value]) => {
       if (typeof value === 'number' || typeof value === 'boolean') return [name, value];

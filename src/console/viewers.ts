@@ -4,10 +4,10 @@
 import { QuorateError } from '../base/errors.ts';
 import type { CallOptions } from '../kv/api.ts';
 import type { Clock } from '../ports/clock.ts';
+import type { ChangeBuffer, WatchedRange } from './change-buffer.ts';
 import type { PageRequest } from './exchange.ts';
 import type { Fields } from './fields.ts';
 import { type Update, updateEveryMs, watchesMax } from './protocol.ts';
-import type { KeyRange, Watching } from './watching.ts';
 
 /** Further viewers are rejected with `too-many-requests`. */
 const viewersMax = 100;
@@ -19,7 +19,7 @@ export interface UpdateSource {
   /** @throws the store's authorization errors, or `closing` */
   update(options: CallOptions): Promise<Update>;
   /** Undefined if there is no store. */
-  watch(ranges: readonly KeyRange[], options: CallOptions): Watching | undefined;
+  watch(ranges: readonly WatchedRange[], options: CallOptions): ChangeBuffer | undefined;
 }
 
 /** Authenticates a viewer again, since access can be revoked while the stream is open. */

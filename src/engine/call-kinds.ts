@@ -76,7 +76,7 @@ export function encodeLeaderCall(group: GroupId, payload: Uint8Array): Uint8Arra
 }
 
 /** @throws QuorateError `malformed-message` */
-export function decodeLeaderCall(question: Uint8Array): { group: GroupId; payload: Uint8Array } {
-  const reader = new ByteReader(question);
+export function decodeLeaderCall(request: Uint8Array): { group: GroupId; payload: Uint8Array } {
+  const reader = new ByteReader(request);
   return { group: reader.number(), payload: reader.raw(reader.remaining) };
 }

@@ -14,9 +14,9 @@ import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import { callKinds } from './call-kinds.ts';
 import type { SystemMachine } from './cluster/system-machine.ts';
 import type { Context } from './context.ts';
-import { encodeFor } from './group/answers.ts';
 import type { SessionMark } from './group/envelope.ts';
 import type { Machine, Outcome } from './group/machine.ts';
+import { encodeFor } from './group/outcome-codec.ts';
 import type { GroupRequest } from './group/request.ts';
 import type { GroupId, Ticket } from './ids.ts';
 import type { CallResult } from './peers/calls.ts';
@@ -126,15 +126,15 @@ export class ClientCalls {
     if (group === undefined || machine === undefined) {
       throw new QuorateError('unknown-group', `group ${call.group} is not open on this member`);
     }
-    const tell = (outcome: Outcome): void => {
+    const respond = (outcome: Outcome): void => {
       const isKept = !outcome.ok && keptRefusals.has((outcome.error as QuorateError).code);
-      answer(isKept ? encoded(machine, outcome) : told(machine, outcome));
+      answer(isKept ? encoded(machine, outcome) : toCallResult(machine, outcome));
     };
     const refusal = type === 'propose' ? machine.refusal?.(call.bytes) : undefined;
-    if (refusal !== undefined) tell({ ok: false, error: refusal });
-    else if (type === 'propose') this.#propose(group, call, tell);
+    if (refusal !== undefined) respond({ ok: false, error: refusal });
+    else if (type === 'propose') this.#propose(group, call, respond);
     else if (type === 'query') this.#query(group, machine, { call, answer });
-    else this.#askLeader(group, call, answer);
+    else this.#callLeader(group, call, answer);
     return true;
   }
 
@@ -145,8 +145,8 @@ export class ClientCalls {
   ): void {
     const { wallMs: timeMs, nowMs } = this.#context;
     const deadlineMs = nowMs + timeoutMs;
-    const facts = { group, command: bytes, timeMs, requiredTerm: 0, session, deadlineMs };
-    this.#request((ticket) => ({ type: 'propose', ticket, ...facts }), done);
+    const fields = { group, command: bytes, timeMs, requiredTerm: 0, session, deadlineMs };
+    this.#request((ticket) => ({ type: 'propose', ticket, ...fields }), done);
   }
 
   #query(
@@ -160,7 +160,7 @@ export class ClientCalls {
         'the state machine does not support client queries',
       );
     }
-    const ask = (): void => answer(told(machine, machine.query!(call.bytes)));
+    const runQuery = (): void => answer(toCallResult(machine, machine.query!(call.bytes)));
     const deadlineMs = this.#context.nowMs + call.timeoutMs;
     this.#request(
       (ticket) =>
@@ -168,13 +168,13 @@ export class ClientCalls {
           ? { type: 'await-applied', ticket, group, deadlineMs, index: 0 }
           : { type: 'read', ticket, group, deadlineMs },
       (outcome) => {
-        if (outcome.ok) ask();
-        else answer(told(machine, outcome));
+        if (outcome.ok) runQuery();
+        else answer(toCallResult(machine, outcome));
       },
     );
   }
 
-  #askLeader(group: GroupId, { bytes: payload, timeoutMs }: ClientCall, answer: AnswerCall): void {
+  #callLeader(group: GroupId, { bytes: payload, timeoutMs }: ClientCall, answer: AnswerCall): void {
     const deadlineMs = this.#context.nowMs + timeoutMs;
     this.#request(
       (ticket) => ({ type: 'call-leader', ticket, group, payload, deadlineMs }),
@@ -206,7 +206,7 @@ const ofTheEngine: ReadonlySet<ErrorCode> = new Set([
  */
 const keptRefusals: ReadonlySet<ErrorCode> = new Set(['version-not-active']);
 
-function told(machine: Machine, outcome: Outcome): CallResult {
+function toCallResult(machine: Machine, outcome: Outcome): CallResult {
   if (!outcome.ok && outcome.error instanceof QuorateError) {
     const { error } = outcome;
     if (error.retryable || ofTheEngine.has(error.code)) return { ok: false, error };

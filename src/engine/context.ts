@@ -88,7 +88,7 @@ export class Context implements ContextInit {
     return effects;
   }
 
-  say(level: 'debug' | 'info' | 'warn' | 'error', facts: LogFacts, message: string): void {
+  logLine(level: 'debug' | 'info' | 'warn' | 'error', facts: LogFacts, message: string): void {
     this.#effects.push({ type: 'log', level, facts, message });
   }
 
@@ -134,8 +134,8 @@ export class Context implements ContextInit {
   ): void {
     const ticket = this.ownTicket(done);
     const { wallMs: timeMs } = this;
-    const facts = { group: SYSTEM_GROUP, ticket, command, timeMs, requiredTerm: 0, deadlineMs };
-    this.system.propose({ type: 'propose', ...facts });
+    const fields = { group: SYSTEM_GROUP, ticket, command, timeMs, requiredTerm: 0, deadlineMs };
+    this.system.propose({ type: 'propose', ...fields });
   }
 
   /** Calls `done` once everything committed so far in the system group is applied locally. */

@@ -47,7 +47,7 @@ import type { Self } from './peers/handshake.ts';
 import { Peers } from './peers/peers.ts';
 import { PendingCalls } from './pending-calls.ts';
 import { GroupRequests } from './requests.ts';
-import type { SnapshotFacts } from './snapshots/snapshot-format.ts';
+import type { SnapshotMetadata } from './snapshots/snapshot-format.ts';
 import type { SnapshotWork } from './snapshots/snapshot-work.ts';
 import { Turn } from './turn.ts';
 
@@ -86,7 +86,7 @@ export class Engine {
   readonly barriers: VoterBarriers;
   readonly #features: FeatureSwitch;
   readonly #turn: Turn;
-  readonly #questions: PendingCalls;
+  readonly #pendingCalls: PendingCalls;
   readonly #requests: GroupRequests;
   readonly #elections: FirstElections;
   readonly #failover: Failover;
@@ -116,25 +116,25 @@ export class Engine {
     const cluster = new Cluster(context, { ...init, removedGroups });
     const features = new FeatureSwitch(context, cluster);
     this.#turn = new Turn(context, { messages, appends, transfers, hashes, cluster, features });
-    const questions = new PendingCalls(context);
-    const requests = new GroupRequests(context, { system, transfers, questions });
+    const pendingCalls = new PendingCalls(context);
+    const requests = new GroupRequests(context, { system, transfers, pendingCalls });
     const clients = new ClientCalls(context, { system, requests });
     const lostDisks = new LostDisks(context, { ...init, hasSecret: init.mac !== undefined });
-    const parts = { system, snapshots, hashes, messages, questions, clients, lostDisks };
+    const parts = { system, snapshots, hashes, messages, pendingCalls, clients, lostDisks };
     const faults = (): readonly string[] => this.faults;
     const calls = new IncomingCalls(context, { ...parts, cluster, admits, features, faults });
     // As in etcd, a server's initial cluster says nothing about its members once it has data.
     const listed = init.isOperated ? { named: new Map(), addresses: () => [] } : init.hints;
     const splits = new SplitWatch(context, cluster, listed);
     this.#splits = splits;
-    const newcomers = new UnknownMembers(context, cluster);
+    const unknownMembers = new UnknownMembers(context, cluster);
     const { self: member, clusterId, random, settings } = context;
     const { incarnation } = init.presence;
     context.peers = new Peers({
       self: { clusterId, member, incarnation, features: knownFeatures, mac: init.mac },
       settings: settings.peers,
       nowMs: context.nowMs,
-      handler: new PeerEvents(context, { calls, newcomers, splits, failover }),
+      handler: new PeerEvents(context, { calls, unknownMembers, splits, failover }),
       messages,
       random,
     });
@@ -147,7 +147,7 @@ export class Engine {
     this.cluster = cluster;
     this.barriers = new VoterBarriers(context, system);
     this.#features = features;
-    this.#questions = questions;
+    this.#pendingCalls = pendingCalls;
     this.#requests = requests;
     this.#stalls = new StallWatch(context);
     this.#leaderBalancer = new LeaderBalancer(context);
@@ -159,7 +159,7 @@ export class Engine {
     this.#opening = new GroupOpening(context, { system, snapshots, ...guards, elections });
     const target = { machine: system, state: init.systemState };
     this.#opening.start(SYSTEM_GROUP, target, init.systemApplied);
-    cluster.look();
+    cluster.update();
   }
 
   get self(): number {
@@ -199,8 +199,8 @@ export class Engine {
   }
 
   /** Registers a snapshot that a restore wrote for a group that is not open yet. */
-  snapshotPlaced(facts: SnapshotFacts): void {
-    this.#snapshots.placed(facts);
+  snapshotPlaced(metadata: SnapshotMetadata): void {
+    this.#snapshots.placed(metadata);
   }
 
   /** Why the system group cannot commit, as an error message suffix; empty if no cause is known. */
@@ -255,7 +255,7 @@ export class Engine {
 
   /** Delivers the application's response to a `called` effect. */
   answerCall(call: number, result: CallResult): void {
-    this.#questions.answer(call, result);
+    this.#pendingCalls.answer(call, result);
   }
 
   #take(event: Event): void {
@@ -312,7 +312,7 @@ export class Engine {
     this.#stalls.tick({ lateMs, diskStalledMs: this.#appends.stalledMs });
     if (!this.#stalls.hasStalled) this.#leaderBalancer.tick();
     this.#snapshots.tick();
-    if (context.state === 'closing') this.#goOnClosing();
+    if (context.state === 'closing') this.#continueClosing();
   }
 
   #endOfTurn(): void {
@@ -362,11 +362,11 @@ export class Engine {
     if (context.state !== 'running') return;
     context.state = 'closing';
     this.#closeByMs = context.nowMs + context.settings.handOverMsMax;
-    this.#goOnClosing();
+    this.#continueClosing();
   }
 
   /** Stops the member once it has transferred all leadership, or when that times out. */
-  #goOnClosing(): void {
+  #continueClosing(): void {
     const { replicas, nowMs, peers } = this.#context;
     const led = [...replicas.values()].filter(({ role }) => role === 'leader');
     for (const replica of led) handOver(replica, peers);

@@ -1,7 +1,7 @@
 /** Handles RPCs from other members: forwarded proposals, leader calls and join requests. */
 import { QuorateError } from '../base/errors.ts';
 import { encodeJson } from '../base/json-bytes.ts';
-import { emptyBytes, NOBODY } from '../raft/entry.ts';
+import { emptyBytes, NO_MEMBER } from '../raft/entry.ts';
 import { callKinds, decodeForward, decodeLeaderCall } from './call-kinds.ts';
 import type { ClientCalls } from './client-calls.ts';
 import type { Cluster } from './cluster/cluster.ts';
@@ -32,7 +32,7 @@ export interface Answering {
   readonly snapshots: SnapshotWork;
   readonly hashes: HashChecks;
   readonly messages: Messages;
-  readonly questions: PendingCalls;
+  readonly pendingCalls: PendingCalls;
   readonly clients: ClientCalls;
   /** Whether a process may join from this address. */
   readonly admits: (address: string) => boolean;
@@ -52,7 +52,7 @@ export class IncomingCalls {
 
   take(call: Question, answer: AnswerCall): void {
     try {
-      if (call.from === NOBODY) this.#takeOfGuest(call, answer);
+      if (call.from === NO_MEMBER) this.#handleNonMemberCall(call, answer);
       else this.#takeOfMember(call, answer);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
@@ -61,36 +61,38 @@ export class IncomingCalls {
   }
 
   /** Handles a call from a non-member. */
-  #takeOfGuest(question: Question, answer: AnswerCall): void {
-    const { kind, payload } = question;
-    const { questions, clients, lostDisks } = this.#parts;
+  #handleNonMemberCall(request: Question, answer: AnswerCall): void {
+    const { kind, payload } = request;
+    const { pendingCalls, clients, lostDisks } = this.#parts;
     if (kind === callKinds.join) return this.#join(payload, answer);
     if (kind === callKinds.standing) {
-      return answer({ ok: true, value: lostDisks.standing(payload) });
+      return answer({ ok: true, value: lostDisks.status(payload) });
     }
-    if (kind === callKinds.replace) return lostDisks.replace(question, answer);
-    if (kind === callKinds.clientBackup) return questions.askBackup(payload.slice(), answer);
-    if (kind === callKinds.clientOperator) return questions.askOperator(payload.slice(), answer);
+    if (kind === callKinds.replace) return lostDisks.replace(request, answer);
+    if (kind === callKinds.clientBackup)
+      return pendingCalls.passBackupCall(payload.slice(), answer);
+    if (kind === callKinds.clientOperator)
+      return pendingCalls.passOperatorCall(payload.slice(), answer);
     if (clients.take(kind, payload, answer)) return;
     throw new QuorateError('unknown-member', 'only cluster members may make this request');
   }
 
   #takeOfMember(call: Question, answer: AnswerCall): void {
     const { kind, payload, from } = call;
-    const { hashes, snapshots, messages, questions, lostDisks } = this.#parts;
+    const { hashes, snapshots, messages, pendingCalls, lostDisks } = this.#parts;
     switch (kind) {
       case callKinds.replace:
         return lostDisks.replace(call, answer);
       case callKinds.forward:
         return this.#append(call, answer);
       case callKinds.leader: {
-        const question = decodeLeaderCall(payload);
-        return questions.askLeader(question.group, question.payload, answer);
+        const request = decodeLeaderCall(payload);
+        return pendingCalls.passLeaderCall(request.group, request.payload, answer);
       }
       case callKinds.member:
-        return questions.askMember(payload.slice(), answer);
+        return pendingCalls.passMemberCall(payload.slice(), answer);
       case callKinds.clientOperator:
-        return questions.askOperator(payload.slice(), answer);
+        return pendingCalls.passOperatorCall(payload.slice(), answer);
       case callKinds.hash:
         return hashes.report(from, payload, answer);
       case callKinds.term:
@@ -111,7 +113,7 @@ export class IncomingCalls {
   #append({ from, payload }: Question, answer: AnswerCall): void {
     const { group, requiredTerm, entries } = decodeForward(payload);
     const replica = this.#context.replicas.get(group);
-    if (replica === undefined) throw noLeaderError(group, NOBODY);
+    if (replica === undefined) throw noLeaderError(group, NO_MEMBER);
     this.#parts.features.precede(replica);
     const placed = replica.appendFor(entries, requiredTerm);
     if (placed instanceof QuorateError) throw placed;

@@ -100,7 +100,7 @@ export class Messages {
     if (!(refused instanceof QuorateError)) return;
     if (refused.code === 'log-damaged') return this.#lost.found(replica, refused);
     const { from, type } = message;
-    this.#context.say('debug', { from, group, type, err: refused }, 'rejected a Raft message');
+    this.#context.logLine('debug', { from, group, type, err: refused }, 'rejected a Raft message');
   }
 
   /** Schedules a reminder, which bounds how long held notes wait. */

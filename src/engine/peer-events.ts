@@ -1,7 +1,7 @@
 /** Handles peer link events: calls, connects, disconnects and rejections, which may be fatal. */
 
 import type { QuorateError } from '../base/errors.ts';
-import { type MemberId, NOBODY } from '../raft/entry.ts';
+import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
 import type { Failover } from './cluster/failover.ts';
 import type { SplitWatch } from './cluster/split-watch.ts';
 import type { UnknownMembers } from './cluster/unknown-members.ts';
@@ -26,7 +26,7 @@ const churnCodes: ReadonlySet<string> = new Set([
 export class PeerEvents implements PeerHandler {
   readonly #context: Context;
   readonly #calls: IncomingCalls;
-  readonly #newcomers: UnknownMembers;
+  readonly #unknownMembers: UnknownMembers;
   readonly #duplicates: Duplicates;
   readonly #splits: SplitWatch;
   readonly #failover: Failover;
@@ -38,7 +38,7 @@ export class PeerEvents implements PeerHandler {
     context: Context,
     parts: {
       readonly calls: IncomingCalls;
-      readonly newcomers: UnknownMembers;
+      readonly unknownMembers: UnknownMembers;
       readonly splits: SplitWatch;
       readonly failover: Failover;
     },
@@ -48,7 +48,7 @@ export class PeerEvents implements PeerHandler {
     this.#calls = parts.calls;
     this.#splits = parts.splits;
     this.#failover = parts.failover;
-    this.#newcomers = parts.newcomers;
+    this.#unknownMembers = parts.unknownMembers;
   }
 
   call(call: Question, answer: (result: CallResult) => void): void {
@@ -57,12 +57,12 @@ export class PeerEvents implements PeerHandler {
 
   peerUp(peer: MemberId): void {
     this.#refusals.forget(`member ${peer}`);
-    this.#context.say('info', { peer }, 'connected to a member');
+    this.#context.logLine('info', { peer }, 'connected to a member');
   }
 
   /** Notifies every group that follows or sends to this peer, since messages may have been lost. */
   peerDown(peer: MemberId): void {
-    this.#context.say('info', { peer }, 'lost the connection to a member');
+    this.#context.logLine('info', { peer }, 'lost the connection to a member');
     for (const replica of this.#context.replicas.values()) {
       replica.inform({ type: 'report-unreachable', member: peer });
       if (replica.leader === peer) replica.inform({ type: 'wake' });
@@ -73,8 +73,8 @@ export class PeerEvents implements PeerHandler {
     this.#failover.linkBroke(peer, error);
   }
 
-  newcomer(link: LinkId, refuse: () => void): void {
-    this.#newcomers.ask(link, refuse);
+  unknownMember(link: LinkId, refuse: () => void): void {
+    this.#unknownMembers.verify(link, refuse);
   }
 
   dropped(peer: MemberId, groups: ReadonlySet<GroupId>): void {
@@ -90,16 +90,16 @@ export class PeerEvents implements PeerHandler {
     const { code } = error;
     // A starting member replays the membership history, so it dials members removed since.
     if (by === 'self' && code === 'removed-member') {
-      this.#context.say('info', { peer, code }, 'closed a connection to a removed member');
+      this.#context.logLine('info', { peer, code }, 'closed a connection to a removed member');
       return;
     }
-    const who = peer === NOBODY ? address : `member ${peer}`;
-    const isNew = this.#refusals.isNew(who, code, nowMs);
+    const description = peer === NO_MEMBER ? address : `member ${peer}`;
+    const isNew = this.#refusals.isNew(description, code, nowMs);
     // Transient errors, which occur whenever a member starts, are not warnings.
     const isUsual = error.retryable || (this.#context.expectsChurn && churnCodes.has(code));
     const level = isNew ? (isUsual ? 'info' : 'warn') : 'debug';
-    const facts = { peer, address, code, reason: error.message };
-    this.#context.say(level, facts, describeFailure(error));
+    const fields = { peer, address, code, reason: error.message };
+    this.#context.logLine(level, fields, describeFailure(error));
     if (by === 'self' || !proven) return;
     if (code === 'duplicate-member') this.#duplicates.rejected(error);
     if (error.code === 'removed-member') this.#context.stop(removedError(self));

@@ -2,7 +2,7 @@
  * Tracks incoming calls that the application handles: leader, backup and operator calls. The engine
  * emits them as effects and matches the responses by id.
  */
-import { NOBODY } from '../raft/entry.ts';
+import { NO_MEMBER } from '../raft/entry.ts';
 import type { Context } from './context.ts';
 import { noLeaderError } from './errors.ts';
 import type { GroupId } from './ids.ts';
@@ -23,25 +23,25 @@ export class PendingCalls {
    * Passes a leader call to the application.
    * @throws QuorateError `no-leader`, `replica-diverged`
    */
-  askLeader(group: GroupId, payload: Uint8Array, answer: AnswerCall): void {
+  passLeaderCall(group: GroupId, payload: Uint8Array, answer: AnswerCall): void {
     const replica = this.#context.replicas.get(group);
-    if (replica?.role !== 'leader') throw noLeaderError(group, replica?.leader ?? NOBODY);
+    if (replica?.role !== 'leader') throw noLeaderError(group, replica?.leader ?? NO_MEMBER);
     if (replica.diverged !== undefined) throw replica.diverged;
     this.#context.emit({ type: 'called', call: this.#begin(answer), group, payload });
   }
 
   /** Passes a member call, which belongs to no group, to the application. */
-  askMember(payload: Uint8Array, answer: AnswerCall): void {
+  passMemberCall(payload: Uint8Array, answer: AnswerCall): void {
     this.#context.emit({ type: 'member-called', call: this.#begin(answer), payload });
   }
 
   /** Passes a request for a backup, or for its next chunk, to the application. */
-  askBackup(payload: Uint8Array, answer: AnswerCall): void {
+  passBackupCall(payload: Uint8Array, answer: AnswerCall): void {
     this.#context.emit({ type: 'backup-called', call: this.#begin(answer), payload });
   }
 
   /** Passes an operator's query or command to the application. */
-  askOperator(payload: Uint8Array, answer: AnswerCall): void {
+  passOperatorCall(payload: Uint8Array, answer: AnswerCall): void {
     this.#context.emit({ type: 'operator-called', call: this.#begin(answer), payload });
   }
 

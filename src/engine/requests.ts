@@ -3,7 +3,7 @@
  * for a new leader. Requests that cannot be served locally are rejected immediately.
  */
 import { QuorateError } from '../base/errors.ts';
-import { NOBODY } from '../raft/entry.ts';
+import { NO_MEMBER } from '../raft/entry.ts';
 import { callKinds, encodeLeaderCall } from './call-kinds.ts';
 import type { SystemMachine } from './cluster/system-machine.ts';
 import type { Context } from './context.ts';
@@ -20,20 +20,20 @@ export class GroupRequests {
   readonly #context: Context;
   readonly #system: SystemMachine;
   readonly #transfers: Transfers;
-  readonly #questions: PendingCalls;
+  readonly #pendingCalls: PendingCalls;
 
   constructor(
     context: Context,
     parts: {
       readonly system: SystemMachine;
       readonly transfers: Transfers;
-      readonly questions: PendingCalls;
+      readonly pendingCalls: PendingCalls;
     },
   ) {
     this.#context = context;
     this.#system = parts.system;
     this.#transfers = parts.transfers;
-    this.#questions = parts.questions;
+    this.#pendingCalls = parts.pendingCalls;
   }
 
   take(request: GroupRequest): void {
@@ -64,7 +64,7 @@ export class GroupRequests {
   #refusal(replica: Replica | undefined, request: GroupRequest): QuorateError | undefined {
     const { type, group } = request;
     const { log, state } = this.#context;
-    if (type === 'propose' && !hasRoomFor(request, log.space)) {
+    if (type === 'propose' && !hasSpaceFor(request, log.space)) {
       return new QuorateError('disk-full', 'the disk is full, so new writes are rejected');
     }
     if (replica === undefined) return this.#unopened(group);
@@ -80,8 +80,8 @@ export class GroupRequests {
   #callLeader({ role, leader }: Replica, request: CallLeader): void {
     const { group, ticket, payload } = request;
     const settle = (result: CallResult): void => this.#context.answer(ticket, result);
-    if (role === 'leader') return this.#questions.askLeader(group, payload, settle);
-    if (leader === NOBODY) {
+    if (role === 'leader') return this.#pendingCalls.passLeaderCall(group, payload, settle);
+    if (leader === NO_MEMBER) {
       return this.#refuse(request, new QuorateError('no-leader', 'no leader is known'));
     }
     this.#context.call(leader, callKinds.leader, encodeLeaderCall(group, payload), settle);
@@ -93,6 +93,6 @@ export class GroupRequests {
 }
 
 /** Once only the disk reserve is left, only commands that free space are accepted. */
-function hasRoomFor({ makesRoom }: Propose, space: 'enough' | 'reserve' | 'full'): boolean {
+function hasSpaceFor({ makesRoom }: Propose, space: 'enough' | 'reserve' | 'full'): boolean {
   return space === 'enough' || (space === 'reserve' && makesRoom === true);
 }

@@ -18,7 +18,12 @@ import {
   FIRST_VIEW_FILE,
   type FirstView,
 } from './cluster/first-view.ts';
-import { clusterIdFrom, type Founder, foundingState, otherTokenError } from './cluster/founding.ts';
+import {
+  bootstrapState,
+  clusterIdFrom,
+  type Founder,
+  otherTokenError,
+} from './cluster/initial-state.ts';
 import { JOINING_FILE, joiningIncarnation } from './cluster/join-incarnation.ts';
 import { Joining } from './cluster/joining.ts';
 import { SystemMachine, type SystemState } from './cluster/system-machine.ts';
@@ -57,7 +62,7 @@ export type Beginning =
       readonly clusterId?: number;
     };
 
-type Founding = Beginning & { readonly type: 'found' };
+type Bootstrapping = Beginning & { readonly type: 'found' };
 
 export interface StartupOptions {
   readonly name: string;
@@ -144,12 +149,13 @@ export class Startup {
 
   #begin(): void {
     const { beginning, isOperated, name } = this.#options;
-    if (beginning.type === 'join') return this.#withLife((life) => this.#join(life, beginning));
+    if (beginning.type === 'join')
+      return this.#withIncarnation((incarnation) => this.#join(incarnation, beginning));
     const others = beginning.founders.filter((founder) => founder.name !== name);
     if (isOperated || others.length === 0) return this.#found(beginning.founders, beginning.token);
     // Requests are buffered while this process waits for its peers.
     this.#effects.push({ type: 'waiting' });
-    this.#withLife((life) => this.#gather(life, beginning));
+    this.#withIncarnation((incarnation) => this.#gather(incarnation, beginning));
   }
 
   /** Bootstraps without contacting peers: an operator configured the cluster, or there are none. */
@@ -157,8 +163,8 @@ export class Startup {
     const { name, isOperated } = this.#options;
     const incarnation = this.#drawId();
     // The recorded incarnation later shows how the cluster was bootstrapped; see hasOtherToken.
-    const lives = isOperated ? founders : founders.map((each) => ({ ...each, incarnation }));
-    const state = foundingState(lives, clusterIdFrom(token, founders));
+    const members = isOperated ? founders : founders.map((each) => ({ ...each, incarnation }));
+    const state = bootstrapState(members, clusterIdFrom(token, founders));
     const own = state.members.find((member) => member.name === name);
     if (own === undefined) {
       const message = `${name} is not one of the initial members: ${founders.map((f) => f.name).join(', ')}`;
@@ -167,7 +173,7 @@ export class Startup {
     this.#settle({ memberId: own.id, incarnation }, { founder: true, state });
   }
 
-  #withLife(then: (incarnation: number) => void): void {
+  #withIncarnation(then: (incarnation: number) => void): void {
     joiningIncarnation(
       this.#disk,
       () => this.#drawId(),
@@ -178,11 +184,11 @@ export class Startup {
     );
   }
 
-  #gather(incarnation: number, beginning: Founding): void {
+  #gather(incarnation: number, beginning: Bootstrapping): void {
     const { name, address } = this.#options;
     const { founders, token } = beginning;
     const bootstrap = new Bootstrap({
-      own: { ...this.#standing(incarnation), address },
+      own: { ...this.#bootstrapStatus(incarnation), address },
       founders,
       peers: this.#peersInit(),
       nowMs: this.#nowMs,
@@ -211,7 +217,7 @@ export class Startup {
     const { name, address, tags, replaceLostDisk } = this.#options;
     const joining = new Joining({
       call: { name, address, tags, incarnation, features: knownFeatures },
-      standing: this.#standing(incarnation),
+      status: this.#bootstrapStatus(incarnation),
       token,
       clusterId,
       replaces: replaceLostDisk,
@@ -220,7 +226,7 @@ export class Startup {
       nowMs: this.#nowMs,
       effects: this.#effects,
       joined: ({ clusterId, id, members }) => {
-        const state = { ...foundingState([], clusterId), members };
+        const state = { ...bootstrapState([], clusterId), members };
         this.#settle({ memberId: id, incarnation }, { founder: false, state });
       },
       failed: (error) => this.#fail(error),
@@ -234,7 +240,7 @@ export class Startup {
   }
 
   /** The status that this process reports to peers that have no cluster yet. */
-  #standing(incarnation: number): BootstrapStatus {
+  #bootstrapStatus(incarnation: number): BootstrapStatus {
     const { name, beginning } = this.#options;
     if (beginning.type === 'join') return { name, incarnation };
     const founders = beginning.founders.map((founder) => founder.name);
@@ -258,14 +264,14 @@ export class Startup {
   }
 
   #recovered({ log, identity, report }: OpenedLog): void {
-    this.#say('info', { ...report }, 'recovered the log');
+    this.#log('info', { ...report }, 'recovered the log');
     const { name } = this.#options;
     if (identity.name !== name) {
-      const facts = { name, directoryOf: identity.name };
-      this.#say('warn', facts, 'the data directory was created by a member with a different name');
+      const fields = { name, directoryOf: identity.name };
+      this.#log('warn', fields, 'the data directory was created by a member with a different name');
     }
     if (report.damage !== undefined) {
-      this.#say('warn', { err: report.damage }, 'the log is corrupt; repairing it as requested');
+      this.#log('warn', { err: report.damage }, 'the log is corrupt; repairing it as requested');
     }
     const read = {
       type: 'read-whole',
@@ -363,13 +369,13 @@ export class Startup {
     return 1 + random.below(2 ** 20) * 2 ** 32 + random.uint32();
   }
 
-  #say(level: 'info' | 'warn', facts: Record<string, unknown>, message: string): void {
+  #log(level: 'info' | 'warn', facts: Record<string, unknown>, message: string): void {
     this.#effects.push({ type: 'log', level, facts, message });
   }
 
   /** Fails the startup because it is not allowed as configured, and logs why. */
   #refuse(error: QuorateError): void {
-    this.#say('warn', { code: error.code, err: error }, error.message);
+    this.#log('warn', { code: error.code, err: error }, error.message);
     this.#fail(error);
   }
 

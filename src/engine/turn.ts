@@ -4,7 +4,7 @@
  */
 import { AssertionError } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
-import { type Entry, entryBytes, NOBODY, type Position } from '../raft/entry.ts';
+import { type Entry, entryBytes, NO_MEMBER, type Position } from '../raft/entry.ts';
 import { decodeChange } from '../raft/wire/change.ts';
 import type { Appends } from './appends.ts';
 import { callKinds, encodeForward } from './call-kinds.ts';
@@ -46,7 +46,7 @@ export class Turn {
   /** Flushes the replica's buffered work. Returns whether work remains for the next turn. */
   end(replica: Replica): boolean {
     this.#offerProposals(replica);
-    askReads(replica);
+    requestReads(replica);
     const hasAppended = this.#drain(replica);
     // The leader waits for the follower's write, so start it first and apply while it is in flight.
     replica.wasApplyDeferred =
@@ -60,7 +60,7 @@ export class Turn {
 
   #offerProposals(replica: Replica): void {
     const { proposals, leader } = replica;
-    if (!proposals.hasQueued || leader === NOBODY) return;
+    if (!proposals.hasQueued || leader === NO_MEMBER) return;
     const { term } = replica.raft.core;
     const { batchBytesMax } = this.#context.settings.replica;
     this.#parts.features.precede(replica);
@@ -176,10 +176,10 @@ function applied(
 const ownMachines: ReadonlySet<string> = new Set(['typed', 'kv']);
 
 /** Requests one read index for all reads of the turn. */
-function askReads(replica: Replica): void {
+function requestReads(replica: Replica): void {
   const { reads, leader } = replica;
-  if (reads.size === 0 || !reads.hasQueued || leader === NOBODY) return;
-  const context = reads.ask();
+  if (reads.size === 0 || !reads.hasQueued || leader === NO_MEMBER) return;
+  const context = reads.startBatch();
   const refused = replica.inform({ type: 'read', context });
   if (refused instanceof QuorateError) reads.again(context);
 }

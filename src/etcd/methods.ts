@@ -70,7 +70,7 @@ function codecOf<Message extends DescMessage>(schema: Message): Codec<MessageSha
     | undefined;
   return {
     encode: byHand ?? ((message) => toBinary(schema, message)),
-    prefixRoom: byHand !== undefined,
+    reservesPrefix: byHand !== undefined,
     decode:
       readByHand === undefined
         ? (bytes) => fromBinary(schema, bytes)

@@ -121,7 +121,7 @@ export class Agent implements Gossip {
       peers: () => [...this.#valuesPeers],
       send: ({ to, bytes }) => this.#sendValues(to, bytes),
       awake: () => this.#announceTags(true),
-      warn: (message, facts) => options.log.write('warn', message, facts),
+      warn: (message, fields) => options.log.write('warn', message, fields),
     });
   }
 
@@ -292,7 +292,7 @@ export class Agent implements Gossip {
         // The Lamport times are part of the snapshot.
         this.#options.stateChanged();
         this.#options.log.write('info', `event received: ${effect.name}`);
-        this.#hub.tell(effect);
+        this.#hub.emit(effect);
         return;
       case 'query':
         this.#options.stateChanged();
@@ -377,7 +377,7 @@ export class Agent implements Gossip {
     this.#options.stateChanged();
     this.#trackValuesPeer(member, change === 'reap');
     this.#view.publish({ change, member });
-    this.#hub.tell(event);
+    this.#hub.emit(event);
   }
 
   #trackValuesPeer(member: Member, reaped: boolean): void {
@@ -395,7 +395,7 @@ export class Agent implements Gossip {
     const timeLeftMs = Math.max(0, effect.deadlineMs - this.#running().nowMs());
     const { query: key, name, payload, from } = effect;
     const query = { key, name, payload, from, timeLeftMs };
-    this.#hub.tell({ type: 'query', ...query });
+    this.#hub.emit({ type: 'query', ...query });
     this.#queries.received(query);
   }
 }

@@ -67,7 +67,7 @@ export class EventHub {
   }
 
   /** Dispatches an event to all matching listeners. */
-  tell(event: AgentEvent): void {
+  emit(event: AgentEvent): void {
     const listeners = [...this.#listeners].filter(([, wants]) => wants(event));
     for (const [listener] of listeners) listener(event);
     if (!this.#keepsUnheard || event.type !== 'user-event' || listeners.length > 0) return;

@@ -26,7 +26,7 @@ export interface QueriesOptions {
 export class Queries {
   readonly #options: QueriesOptions;
   /** The response queues, by request id. */
-  readonly #asked = new Map<number, BoundedQueue<QueryAnswer>>();
+  readonly #pending = new Map<number, BoundedQueue<QueryAnswer>>();
   readonly #handlers = new Map<string, QueryHandler>();
   #closed = false;
 
@@ -49,7 +49,7 @@ export class Queries {
       signal,
       onEnd: () => {
         if (asked === undefined) return;
-        this.#asked.delete(asked);
+        this.#pending.delete(asked);
         // If the consumer stops early, cancel the query in the core.
         if (requests.forget(asked) && !this.#closed) {
           command({ type: 'query-cancel', request: asked });
@@ -60,7 +60,7 @@ export class Queries {
     requests.open(
       (request) => {
         asked = request;
-        this.#asked.set(request, queue);
+        this.#pending.set(request, queue);
         return { type: 'query', request, name, payload: bytesOf(payload), ...rest };
       },
       { settle: () => queue.end(), fail: (error) => queue.fail(error) },
@@ -86,7 +86,7 @@ export class Queries {
   /** Handles a response to an outgoing query. */
   answered(effect: Extract<GossipEffect, { type: 'query-ack' | 'query-response' }>): void {
     const { from } = effect;
-    this.#asked
+    this.#pending
       .get(effect.request)
       ?.push(
         effect.type === 'query-ack'
@@ -113,7 +113,7 @@ export class Queries {
   close(): void {
     this.#closed = true;
     this.#handlers.clear();
-    for (const queue of [...this.#asked.values()]) queue.end();
+    for (const queue of [...this.#pending.values()]) queue.end();
   }
 }
 

@@ -144,7 +144,7 @@ class OutgoingCall<Request, Response> implements ClientStream<Request> {
     });
     if (timeoutMs !== undefined) {
       const expired = statusOf('deadline-exceeded', 'deadline exceeded');
-      this.#cleanUp.push(clock.after(timeoutMs, () => this.#giveUp(expired)));
+      this.#cleanUp.push(clock.after(timeoutMs, () => this.#abort(expired)));
     }
     if (signal !== undefined) {
       const abort = (): void => this.cancel();
@@ -163,7 +163,7 @@ class OutgoingCall<Request, Response> implements ClientStream<Request> {
   }
 
   cancel(): void {
-    this.#giveUp(statusOf('cancelled', 'the call was cancelled'));
+    this.#abort(statusOf('cancelled', 'the call was cancelled'));
   }
 
   pause(): void {
@@ -192,7 +192,7 @@ class OutgoingCall<Request, Response> implements ClientStream<Request> {
         message: (bytes) => this.#received(bytes),
         ended: () =>
           this.#finish(this.#status ?? statusOf('internal', 'the server sent no gRPC status')),
-        failed: (status) => this.#giveUp(status),
+        failed: (status) => this.#abort(status),
       },
     );
   }
@@ -203,7 +203,7 @@ class OutgoingCall<Request, Response> implements ClientStream<Request> {
       response = this.#method.response.decode(bytes);
     } catch (error) {
       const reason = isError(error) ? error.message : String(error);
-      return this.#giveUp(statusOf('internal', `the response is malformed: ${reason}`));
+      return this.#abort(statusOf('internal', `the response is malformed: ${reason}`));
     }
     if (!this.#over) this.#receiver.received(response);
   }
@@ -216,7 +216,7 @@ class OutgoingCall<Request, Response> implements ClientStream<Request> {
     else this.#finish(this.#status ?? statusOf('unavailable', 'the connection was closed'));
   }
 
-  #giveUp(status: Status): void {
+  #abort(status: Status): void {
     if (this.#over) return;
     this.#http.reset('cancel');
     this.#finish(status);

@@ -6,7 +6,7 @@ import { RecentTable } from '../base/recent-table.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import { type Clock, timerDelayMsMax } from '../ports/clock.ts';
 
-const lookAfterMs = 200;
+const pollAfterMs = 200;
 
 interface Deadline {
   readonly dueMs: number;
@@ -18,7 +18,7 @@ export class Deadlines {
   readonly #clock: Clock;
   readonly #withoutTimer = new RecentTable<Deadline>();
   #next = 0;
-  #cancelLook: Cancel | undefined;
+  #cancelPoll: Cancel | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -26,12 +26,12 @@ export class Deadlines {
 
   /** Like {@link Clock.after}. The delay is clamped to the maximum that timers support. */
   after(delayMs: number, passed: () => void): Cancel {
-    if (delayMs <= lookAfterMs) return this.#clock.after(delayMs, passed);
+    if (delayMs <= pollAfterMs) return this.#clock.after(delayMs, passed);
     const dueMs = this.#clock.monotonicMs() + delayMs;
     const deadline: Deadline = { dueMs, passed, cancelTimer: undefined };
     const number = this.#next++;
     this.#withoutTimer.add(number, deadline);
-    this.#cancelLook ??= this.#clock.after(lookAfterMs, () => this.setTimers());
+    this.#cancelPoll ??= this.#clock.after(pollAfterMs, () => this.setTimers());
     return () => {
       this.#withoutTimer.take(number);
       deadline.cancelTimer?.();
@@ -40,8 +40,8 @@ export class Deadlines {
 
   /** Gives every deadline its own timer, so that no sweep timer keeps the process alive. */
   setTimers(): void {
-    this.#cancelLook?.();
-    this.#cancelLook = undefined;
+    this.#cancelPoll?.();
+    this.#cancelPoll = undefined;
     const nowMs = this.#clock.monotonicMs();
     for (const deadline of this.#withoutTimer.values()) {
       const leftMs = Math.min(Math.max(0, deadline.dueMs - nowMs), timerDelayMsMax);

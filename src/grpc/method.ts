@@ -4,7 +4,7 @@
 export interface Codec<Message> {
   encode(message: Message): Uint8Array;
   /** Whether encoded messages have `prefixBytes` free before them, for framing in place. */
-  readonly prefixRoom?: boolean;
+  readonly reservesPrefix?: boolean;
   /** May throw any error if the bytes are not a valid message. */
   decode(bytes: Uint8Array): Message;
 }

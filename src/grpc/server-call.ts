@@ -7,7 +7,7 @@
  */
 import { CancelController, type CancelSignal } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
-import type { MemoryBudget, RoomHolder } from '../base/memory-budget.ts';
+import type { BudgetHolder, MemoryBudget } from '../base/memory-budget.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { ExchangeEvents, HttpExchange } from '../ports/http.ts';
 import type { Address, PeerCertificate } from '../ports/streams.ts';
@@ -71,7 +71,7 @@ export interface CallHost extends Pick<IncomingOptions, 'compression' | 'message
 }
 
 /** A call, regardless of its request and response types. */
-export type OpenCall = Pick<Call<never, never>, 'number' | 'path' | 'beganMs' | 'finish'>;
+export type OpenCall = Pick<RpcCall<never, never>, 'number' | 'path' | 'beganMs' | 'finish'>;
 
 const answerHeaders = {
   'content-type': 'application/grpc',
@@ -95,7 +95,9 @@ const answerBytesMax = 2 ** 31 - 1;
 
 const callHasEnded = new QuorateError('aborted', 'the call has ended');
 
-export class Call<Request, Response> implements ServerCall<Response>, ExchangeEvents, RoomHolder {
+export class RpcCall<Request, Response>
+  implements ServerCall<Response>, ExchangeEvents, BudgetHolder
+{
   /** The call's sequence number within its server. */
   readonly number: number;
   readonly metadata: Metadata;
@@ -226,7 +228,7 @@ export class Call<Request, Response> implements ServerCall<Response>, ExchangeEv
     if (bytes.length >= largeAnswerBytes && !this.#holdLarge(bytes)) return false;
     this.#host.traffic.sentBytes += bytes.length;
     this.#respond();
-    return this.#exchange.write(codec.prefixRoom === true ? frameInPlace(bytes) : frame(bytes));
+    return this.#exchange.write(codec.reservesPrefix === true ? frameInPlace(bytes) : frame(bytes));
   }
 
   /** Adds a large response to the budget. Returns false if it cannot be sent. */

@@ -14,9 +14,9 @@ import { Deadlines } from './deadlines.ts';
 import { encodeMessage, timeoutMs } from './metadata.ts';
 import type { Method } from './method.ts';
 import {
-  Call,
   type CallHost,
   type OpenCall,
+  RpcCall,
   type ServerCall,
   type StreamHandler,
 } from './server-call.ts';
@@ -60,10 +60,10 @@ export interface EndedCall {
 const assemblyBytesMaxDefault = 256 * 1024 * 1024;
 const unsentBytesMaxDefault = 1024 * 1024 * 1024;
 
-type MethodFacts = Pick<Method<never, unknown>, 'path' | 'requestStream' | 'responseStream'>;
+type MethodInfo = Pick<Method<never, unknown>, 'path' | 'requestStream' | 'responseStream'>;
 
 interface Route {
-  readonly method: MethodFacts;
+  readonly method: MethodInfo;
   readonly begin: (exchange: HttpExchange, encoding: string, deadlineMs?: number) => void;
 }
 
@@ -193,11 +193,11 @@ export class GrpcServer {
 
   #add<Request, Response>(
     method: Method<Request, Response>,
-    start: (call: Call<Request, Response>) => StreamHandler<Request>,
+    start: (call: RpcCall<Request, Response>) => StreamHandler<Request>,
   ): void {
     assert(!this.#routes.has(method.path), () => `${method.path} is already registered`);
     const begin: Route['begin'] = (exchange, encoding, deadlineMs) => {
-      const call = new Call(exchange, method, {
+      const call = new RpcCall(exchange, method, {
         host: this.#host,
         encoding,
         number: this.#nextCall++,
@@ -220,7 +220,7 @@ export class GrpcServer {
   }
 }
 
-function typeOf({ requestStream, responseStream }: MethodFacts): EndedCall['type'] {
+function typeOf({ requestStream, responseStream }: MethodInfo): EndedCall['type'] {
   if (requestStream) return responseStream ? 'bidi_stream' : 'client_stream';
   return responseStream ? 'server_stream' : 'unary';
 }
@@ -236,7 +236,7 @@ function refuse(exchange: HttpExchange, http: number, status: Status): void {
 }
 
 function unaryCall<Request, Response>(
-  call: Call<Request, Response>,
+  call: RpcCall<Request, Response>,
   handler: UnaryHandler<Request, Response>,
 ): StreamHandler<Request> {
   return new UnaryCall(call, handler);
@@ -244,12 +244,12 @@ function unaryCall<Request, Response>(
 
 /** Handles one unary call. A class is cheaper than closures to allocate for every call. */
 class UnaryCall<Request, Response> implements StreamHandler<Request> {
-  readonly #call: Call<Request, Response>;
+  readonly #call: RpcCall<Request, Response>;
   readonly #handler: UnaryHandler<Request, Response>;
   #taken = false;
   #request: Request | undefined;
 
-  constructor(call: Call<Request, Response>, handler: UnaryHandler<Request, Response>) {
+  constructor(call: RpcCall<Request, Response>, handler: UnaryHandler<Request, Response>) {
     this.#call = call;
     this.#handler = handler;
   }
@@ -276,7 +276,7 @@ const noRequest = statusOf('internal', 'cardinality violation: no request');
 
 /** Wraps a server-streaming handler, which takes a single request. */
 function single<Request, Response>(
-  call: Call<Request, Response>,
+  call: RpcCall<Request, Response>,
   handler: StreamingHandler<Request, Response>,
 ): StreamHandler<Request> {
   let inner: StreamHandler<Request> | undefined;
@@ -294,7 +294,7 @@ function single<Request, Response>(
 
 /** Requires exactly one request, and delivers it when the request stream ends. */
 function one<Request, Response>(
-  call: Call<Request, Response>,
+  call: RpcCall<Request, Response>,
   take: (request: Request) => void,
 ): StreamHandler<Request> {
   let taken: { readonly request: Request } | undefined;

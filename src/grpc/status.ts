@@ -48,11 +48,11 @@ export function statusOf(name: StatusName, message: string): Status {
 }
 
 /** Creates the error for a failed call. `unavailable` is retryable. */
-export function rpcError(status: Status, facts: { readonly cause?: unknown } = {}): QuorateError {
+export function rpcError(status: Status, fields: { readonly cause?: unknown } = {}): QuorateError {
   return new QuorateError(
     status.code === statusCodes.unavailable ? 'rpc-unavailable' : 'rpc-failed',
     status.message,
-    { ...facts, details: { status } },
+    { ...fields, details: { status } },
   );
 }
 

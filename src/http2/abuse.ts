@@ -12,10 +12,10 @@
 const brokenMax = 800;
 const brokenPerSecond = 30;
 /** The burst size for streams that are cancelled early or refused at the concurrency limit. */
-const givenUpMax = 20_000;
-const givenUpPerSecond = 4_000;
+const cancelledMax = 20_000;
+const cancelledPerSecond = 4_000;
 /** Cancelling a stream after this long is always legitimate. */
-const patienceMs = 50;
+const earlyCancelMs = 50;
 /** If this many streams were opened before a stream's reset, it is not a rapid reset. */
 const streamsBetween = 16;
 /** Strikes allowed before a client that pings too often is disconnected, as in gRPC servers. */
@@ -55,7 +55,7 @@ class TokenBucket {
 export class Abuse {
   readonly #pingIntervalMsMin: number;
   readonly #broken = new TokenBucket(brokenMax, brokenPerSecond);
-  readonly #givenUp = new TokenBucket(givenUpMax, givenUpPerSecond);
+  readonly #cancelled = new TokenBucket(cancelledMax, cancelledPerSecond);
   readonly #idle = new TokenBucket(idleFramesMax, idleFramesPerSecond);
   #strikes = 0;
   #lastPingMs = Number.NEGATIVE_INFINITY;
@@ -95,7 +95,7 @@ export class Abuse {
 
   /** Counts a stream refused at the concurrency limit. Returns true if there were too many. */
   refused(nowMs: number): boolean {
-    return this.#givenUp.exceeded(nowMs);
+    return this.#cancelled.exceeded(nowMs);
   }
 
   /**
@@ -103,8 +103,8 @@ export class Abuse {
    * @param stream when it was opened, and how many streams were opened after it
    */
   brokenOff(nowMs: number, stream: { readonly beganMs: number; readonly later: number }): boolean {
-    if (nowMs - stream.beganMs >= patienceMs) return false;
-    const allowance = stream.later < streamsBetween ? this.#broken : this.#givenUp;
+    if (nowMs - stream.beganMs >= earlyCancelMs) return false;
+    const allowance = stream.later < streamsBetween ? this.#broken : this.#cancelled;
     return allowance.exceeded(nowMs);
   }
 }

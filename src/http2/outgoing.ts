@@ -13,14 +13,14 @@ export class Outgoing {
   /** The start of the slab's bytes that have not been handed out yet. */
   #from = 0;
   #at = 0;
-  #pieces: Uint8Array[] = [];
+  #chunks: Uint8Array[] = [];
   /** The number of queued bytes. */
   bytes = 0;
 
   frame(type: number, flags: number, stream: number, payload: Uint8Array): void {
     const { length } = payload;
     const copied = length <= copiedBytesMax ? length : 0;
-    this.#room(frameHeadBytes + copied);
+    this.#reserve(frameHeadBytes + copied);
     writeFrameHead(this.#slab, this.#at, { length, type, flags, stream });
     this.#at += frameHeadBytes;
     this.bytes += frameHeadBytes + length;
@@ -29,7 +29,7 @@ export class Outgoing {
       this.#at += copied;
     } else if (length > 0) {
       this.#cut();
-      this.#pieces.push(payload);
+      this.#chunks.push(payload);
     }
   }
 
@@ -66,22 +66,22 @@ export class Outgoing {
   /** Returns all queued bytes and transfers ownership to the caller. */
   take(): Uint8Array[] {
     this.#cut();
-    const pieces = this.#pieces;
-    this.#pieces = [];
+    const chunks = this.#chunks;
+    this.#chunks = [];
     this.bytes = 0;
-    return pieces;
+    return chunks;
   }
 
   /** Queues a frame whose payload is a single integer. */
   #short(type: number, stream: number, value: number): void {
-    this.#room(frameHeadBytes + 4);
+    this.#reserve(frameHeadBytes + 4);
     writeFrameHead(this.#slab, this.#at, { length: 4, type, flags: 0, stream });
     writeUint32(this.#slab, this.#at + frameHeadBytes, value);
     this.#at += frameHeadBytes + 4;
     this.bytes += frameHeadBytes + 4;
   }
 
-  #room(bytes: number): void {
+  #reserve(bytes: number): void {
     if (this.#at + bytes <= slabBytes) return;
     this.#cut();
     this.#slab = new Uint8Array(slabBytes);
@@ -91,7 +91,7 @@ export class Outgoing {
 
   #cut(): void {
     if (this.#at === this.#from) return;
-    this.#pieces.push(this.#slab.subarray(this.#from, this.#at));
+    this.#chunks.push(this.#slab.subarray(this.#from, this.#at));
     this.#from = this.#at;
   }
 }

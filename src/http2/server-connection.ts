@@ -102,7 +102,7 @@ export class ServerConnection implements StreamOwner {
       [settingIds.headerListBytesMax, limits.headerBytesMax],
     ]);
     this.#untoldBytes = connectionWindowBytes - windowBytesDefault;
-    this.#tell();
+    this.#notify();
   }
 
   /** The number of requests in flight. */
@@ -241,8 +241,8 @@ export class ServerConnection implements StreamOwner {
     }
     // No other frame may interrupt a header block (section 4.3).
     if (this.#block !== undefined) {
-      const goesOn = type === frameTypes.continuation && id === this.#block.stream;
-      if (!goesOn) return this.#fail(reasons.protocol, 'expected a CONTINUATION frame');
+      const continues = type === frameTypes.continuation && id === this.#block.stream;
+      if (!continues) return this.#fail(reasons.protocol, 'expected a CONTINUATION frame');
       return this.#continuation(flags, payload);
     }
     const useful =
@@ -306,7 +306,7 @@ export class ServerConnection implements StreamOwner {
     if (selfish) return this.#fail(reasons.protocol, 'a stream must not depend on itself');
     const endStream = (flags & frameFlags.endStream) !== 0;
     // Fast path: nearly all header blocks fit in one frame.
-    if ((flags & frameFlags.endHeaders) !== 0) return this.#wholeBlock(id, block, endStream);
+    if ((flags & frameFlags.endHeaders) !== 0) return this.#onHeaderBlock(id, block, endStream);
     this.#block = { stream: id, endStream, frames: 0, parts: [] };
     this.#continuation(flags, block);
   }
@@ -324,10 +324,10 @@ export class ServerConnection implements StreamOwner {
     }
     if ((flags & frameFlags.endHeaders) === 0) return;
     this.#block = undefined;
-    this.#wholeBlock(block.stream, joinBytes(block.parts), block.endStream);
+    this.#onHeaderBlock(block.stream, joinBytes(block.parts), block.endStream);
   }
 
-  #wholeBlock(id: number, block: Uint8Array, endStream: boolean): void {
+  #onHeaderBlock(id: number, block: Uint8Array, endStream: boolean): void {
     if (block.length > blockBytesPerHeaderByte * this.#limits.headerBytesMax) {
       return this.#fail(reasons.calm, 'too_many_header_bytes');
     }
@@ -549,10 +549,10 @@ export class ServerConnection implements StreamOwner {
 
   #takenOf(bytes: number): void {
     this.#untoldBytes += bytes;
-    if (this.#untoldBytes >= connectionWindowBytes / 2) this.#tell();
+    if (this.#untoldBytes >= connectionWindowBytes / 2) this.#notify();
   }
 
-  #tell(): void {
+  #notify(): void {
     this.#out.windowUpdate(0, this.#untoldBytes);
     this.#receiveWindowBytes += this.#untoldBytes;
     this.#untoldBytes = 0;

@@ -70,7 +70,7 @@ export class ServerStream implements HttpExchange {
   #delivering = false;
   #held: Uint8Array[] = [];
   #heldBytes = 0;
-  #endToTell = false;
+  #endToReport = false;
   /** Whether the client has half-closed the stream. */
   ended = false;
   closed = false;
@@ -221,7 +221,7 @@ export class ServerStream implements HttpExchange {
   receiveEnd(): boolean {
     if (this.#bodyBytesLeft > 0) return false;
     this.ended = true;
-    this.#endToTell = true;
+    this.#endToReport = true;
     this.#deliver();
     return true;
   }
@@ -249,8 +249,8 @@ export class ServerStream implements HttpExchange {
       this.#events?.received(bytes);
     }
     this.#delivering = false;
-    if (!this.#endToTell || this.#paused || this.closed || this.#held.length > 0) return;
-    this.#endToTell = false;
+    if (!this.#endToReport || this.#paused || this.closed || this.#held.length > 0) return;
+    this.#endToReport = false;
     this.#events?.ended();
   }
 }

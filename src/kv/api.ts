@@ -66,7 +66,7 @@ export interface ReadOptions extends CallOptions {
 }
 
 /** The fields of etcd's response header. */
-export interface HeaderFacts {
+export interface HeaderFields {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly raftTerm: number;
@@ -451,7 +451,7 @@ export interface KvMaintenance {
 
 /** Local status and metrics, for applications that embed the service. */
 export interface KvLocal {
-  header(): HeaderFacts;
+  header(): HeaderFields;
   readonly clusterId: bigint;
   readonly memberId: bigint;
   /** Whether a member with this `host:port` was added but has not joined yet. */

@@ -1,6 +1,6 @@
-/** The calls for users, roles and tokens. The rules themselves are in `mvcc/auth-store.ts`. */
+/** The calls for users, roles and tokens. The rules themselves are in `mvcc/auth-rules.ts`. */
 import { QuorateError } from '../base/errors.ts';
-import type { AuthCommand } from '../mvcc/auth-store.ts';
+import type { AuthCommand } from '../mvcc/auth-rules.ts';
 import type { Bcrypt } from '../ports/bcrypt.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Crypto } from '../ports/crypto.ts';

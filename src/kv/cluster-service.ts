@@ -18,7 +18,7 @@ import type { CallOptions, ClusterMember, KvCluster, MemberAdded, MemberState } 
 import type { ClusterCommand, ClusterRow } from './cluster-table.ts';
 import type { KvMachine } from './machine.ts';
 import { addressIn, checkUrls, sameUrls } from './member-urls.ts';
-import { leaderQuestions, type Proposer } from './proposer.ts';
+import { leaderRequestKinds, type Proposer } from './proposer.ts';
 import { StrictChanges } from './strict-changes.ts';
 
 const PUBLISH_AGAIN_MS = 500;
@@ -81,14 +81,14 @@ export class ClusterService implements KvCluster {
         peers: () => member.engine.peers.status(),
       });
     }
-    init.proposer.onLeaderCall(leaderQuestions.isInSync, (payload) => this.#isInSync(payload));
+    init.proposer.onLeaderCall(leaderRequestKinds.isInSync, (payload) => this.#isInSync(payload));
     this.clusterId = memberIdFor(0n, init.member.engine.system.state.clusterId);
     // Every request reads this, so cache it and refresh it on membership changes.
-    const look = (): void => {
+    const check = (): void => {
       this.#isLearner = this.#info(this.#self)?.awaitsPromotion === true;
     };
-    this.#stop = init.member.onMembership(look);
-    look();
+    this.#stop = init.member.onMembership(check);
+    check();
     void this.#publish();
   }
 
@@ -235,8 +235,8 @@ export class ClusterService implements KvCluster {
     if (!(info === undefined ? row?.isLearner : info.awaitsPromotion)) {
       throw new QuorateError('not-a-learner', 'cannot promote this member: it is already a voter');
     }
-    const question = new ByteWriter(16).byte(leaderQuestions.isInSync).number(info?.id ?? 0);
-    const answer = await this.#proposer.callLeader(question.finish(), options);
+    const request = new ByteWriter(16).byte(leaderRequestKinds.isInSync).number(info?.id ?? 0);
+    const answer = await this.#proposer.callLeader(request.finish(), options);
     if (info === undefined || answer[0] !== 1) {
       throw new QuorateError(
         'learner-not-ready',
@@ -317,7 +317,7 @@ export class ClusterService implements KvCluster {
     try {
       await change({ timeoutMs: timeoutMs ?? this.#proposer.requestTimeoutMs });
     } catch (error) {
-      throw inEtcdsWords(error);
+      throw toEtcdError(error);
     }
   }
 
@@ -423,7 +423,7 @@ function asMember({ id, name, peerUrls, clientUrls, isLearner }: ClusterRow): Cl
   return { id, name, peerUrls, clientUrls, isLearner };
 }
 
-function inEtcdsWords(error: unknown): unknown {
+function toEtcdError(error: unknown): unknown {
   if (!(error instanceof QuorateError)) return error;
   if (error.code === 'unknown-member') return new QuorateError('member-not-found', error.message);
   if (error.code !== 'unsafe-change') return error;

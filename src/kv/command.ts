@@ -7,7 +7,7 @@ import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
 import { parseJson, stringifyJson } from '../base/json.ts';
 import { has } from '../base/prototypes.ts';
-import type { AuthCommand, AuthIdentity } from '../mvcc/auth-store.ts';
+import type { AuthCommand, AuthIdentity } from '../mvcc/auth-rules.ts';
 import {
   commandKind,
   commandKinds,

@@ -237,7 +237,7 @@ export class Elections implements KvElections {
   ): AsyncIterable<WatchResponse> {
     const queue = new AsyncQueue<WatchResponse>({
       limit: OBSERVED_MAX,
-      room: () => stream.resume(),
+      onDrain: () => stream.resume(),
     });
     const stream = this.#keys.watch(
       { send: (response) => queue.push(response), ended: (error) => queue.end({ error }) },

@@ -17,7 +17,7 @@ function keeping(more: Partial<Init> = {}) {
   const log = {
     space: 'enough',
     savesSpace: false,
-    giveRoom() {
+    releaseReserve() {
       volume.freeBytes += 12 * 2 ** 20;
     },
   };
@@ -47,7 +47,7 @@ function keeping(more: Partial<Init> = {}) {
       writeSoon: () => () => true,
       shrink: (done: Done) =>
         done(size.usedBytes < volume.freeBytes ? null : new QuorateError('disk-full', 'no space')),
-      isWhole: true,
+      isComplete: true,
       onApplied: () => () => {},
       onReplaced: () => () => {},
     },
@@ -79,10 +79,10 @@ function keeping(more: Partial<Init> = {}) {
 test('raises and logs the alarm when the disk is nearly full, and clears it once space is freed', async () => {
   const { housekeeping, volume, alarms, lines, pass } = keeping();
   await pass(1_000);
-  expect([housekeeping.hasRoom, alarms]).toEqual([true, []]);
+  expect([housekeeping.hasSpace, alarms]).toEqual([true, []]);
   volume.freeBytes = 3 * 2 ** 20;
   await pass(1_000);
-  expect(housekeeping.hasRoom).toBe(false);
+  expect(housekeeping.hasSpace).toBe(false);
   expect(alarms).toEqual([{ type: 'alarm', memberId: 7n, alarm: 'no-space' }]);
   expect(lines).toEqual([
     expect.stringContaining(`the disk is full: ${3 * 2 ** 20} bytes are free`),
@@ -90,7 +90,7 @@ test('raises and logs the alarm when the disk is nearly full, and clears it once
   await expect(housekeeping.refuse()).rejects.toMatchObject({ code: 'no-space' });
   volume.freeBytes = 90 * 2 ** 20;
   await pass(10_000);
-  expect([housekeeping.hasRoom, alarms]).toEqual([true, []]);
+  expect([housekeeping.hasSpace, alarms]).toEqual([true, []]);
   expect(lines.at(-1)).toContain('space is available again');
   housekeeping.close();
 });
@@ -100,12 +100,12 @@ test('free pages in the store count as space, unless the log has run out', async
   volume.freeBytes = 3 * 2 ** 20;
   size.fileBytes = size.usedBytes = 180 * 2 ** 20;
   await pass(1_000);
-  expect([housekeeping.hasRoom, log.savesSpace]).toEqual([false, true]);
+  expect([housekeeping.hasSpace, log.savesSpace]).toEqual([false, true]);
   size.usedBytes /= 2;
   await pass(6_000);
-  expect([housekeeping.hasRoom, alarms]).toEqual([true, []]);
+  expect([housekeeping.hasSpace, alarms]).toEqual([true, []]);
   log.space = 'reserve';
-  expect(housekeeping.hasRoom).toBe(false);
+  expect(housekeeping.hasSpace).toBe(false);
   volume.freeBytes = 2 ** 31;
   await pass(250);
   expect(log.savesSpace).toBe(false);

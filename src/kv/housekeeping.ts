@@ -22,7 +22,7 @@ export interface AutoCompaction {
   readonly retention: number;
 }
 
-const LOOK_EVERY_MS = 250;
+const POLL_EVERY_MS = 250;
 /** The number of polls, and their interval, while waiting for freed space to show. */
 const STORE_TURNS_MAX = 20;
 const STORE_TURN_MS = 25;
@@ -54,7 +54,7 @@ export class Housekeeping {
   /** Whether the store's size reflects the last compaction. */
   #isCompactionWritten = (): boolean => true;
   /** When enough space became free during the current alarm. */
-  #roomSinceMs: number | undefined;
+  #freeSinceMs: number | undefined;
   /** The alarm change in flight. */
   #raising: Promise<void> | undefined;
   /** Whether an operator raised this member's alarm. If so, it is not cleared automatically. */
@@ -178,12 +178,12 @@ export class Housekeeping {
   }
 
   /** Whether writes that need more space are allowed. */
-  get hasRoom(): boolean {
+  get hasSpace(): boolean {
     return this.#usedBytes <= this.#quotaBytes && !this.#volume.isFull;
   }
 
   /** Whether enough space is free to clear the alarm. */
-  get #hasRoomAgain(): boolean {
+  get #hasSpaceAgain(): boolean {
     const isUnderQuota = this.#usedBytes <= this.#quotaBytes * (1 - FREE_AGAIN);
     return isUnderQuota && this.#volume.hasRecovered;
   }
@@ -206,8 +206,8 @@ export class Housekeeping {
   }
 
   #schedule(): void {
-    this.#cancel = this.#clock.after(LOOK_EVERY_MS, () => {
-      this.#look();
+    this.#cancel = this.#clock.after(POLL_EVERY_MS, () => {
+      this.#poll();
       if (!this.#closed) this.#schedule();
     });
   }
@@ -223,31 +223,31 @@ export class Housekeeping {
     });
   }
 
-  #look(): void {
+  #poll(): void {
     const { model } = this.#machine;
     this.#measure();
     const own = this.#memberId();
     const raised = model.alarms.some(
       ({ memberId, alarm }) => memberId === own && alarm === 'no-space',
     );
-    if (raised && !this.#raisedByHand) this.#lookForRoom();
-    else this.#roomSinceMs = undefined;
+    if (raised && !this.#raisedByHand) this.#checkSpace();
+    else this.#freeSinceMs = undefined;
     // Writes through other members are replicated to this disk too.
     if (!raised && this.#volume.isFull) void this.#alarm('activate');
     this.#compactByItself();
     if (this.#early !== undefined) this.#compactEarly(this.#early);
   }
 
-  #lookForRoom(): void {
-    if (!this.#hasRoomAgain) {
-      this.#roomSinceMs = undefined;
+  #checkSpace(): void {
+    if (!this.#hasSpaceAgain) {
+      this.#freeSinceMs = undefined;
       // Trigger a turn of the group, which flushes its store.
       void this.#proposer.readIndex().catch(() => {});
       return;
     }
     const nowMs = this.#clock.monotonicMs();
-    this.#roomSinceMs ??= nowMs;
-    if (nowMs - this.#roomSinceMs >= FREE_MS) void this.#alarm('deactivate');
+    this.#freeSinceMs ??= nowMs;
+    if (nowMs - this.#freeSinceMs >= FREE_MS) void this.#alarm('deactivate');
   }
 
   /** Proposes an alarm change, or waits for the one already in flight. Never rejects. */
@@ -265,7 +265,7 @@ export class Housekeeping {
       memberId: this.#memberId(),
       alarm: 'no-space',
     } as const;
-    const facts = {
+    const fields = {
       usedBytes: this.#usedBytes,
       quotaBytes: this.#quotaBytes,
       freeBytes: this.#volume.freeBytes,
@@ -276,7 +276,7 @@ export class Housekeeping {
         : 'space is available again; accepting writes';
     try {
       await this.#proposer.propose(command, { asMember: true });
-      this.#logger.warn({ alarm: 'NOSPACE', action, ...facts }, message);
+      this.#logger.warn({ alarm: 'NOSPACE', action, ...fields }, message);
     } catch (error) {
       this.#logger.debug({ err: error }, 'could not raise an alarm');
     }
@@ -285,7 +285,7 @@ export class Housekeeping {
   /** Removes compacted revisions in small steps, so that requests are not blocked. */
   #sweep(): void {
     // The state is unavailable while a snapshot is being installed.
-    if (this.#sweeping || this.#closed || !this.#machine.isWhole) return;
+    if (this.#sweeping || this.#closed || !this.#machine.isComplete) return;
     if (!this.#machine.model.compacting) {
       for (const done of this.#waiting.splice(0)) done();
       return;
@@ -293,14 +293,14 @@ export class Housekeeping {
     this.#sweeping = true;
     this.#clock.after(0, () => {
       this.#sweeping = false;
-      if (this.#closed || !this.#machine.isWhole) return;
-      if (!this.#machine.model.compactionStep(COMPACTION_RECORDS_A_STEP)) this.#letGo();
+      if (this.#closed || !this.#machine.isComplete) return;
+      if (!this.#machine.model.compactionStep(COMPACTION_RECORDS_A_STEP)) this.#forceFlush();
       this.#sweep();
     });
   }
 
   /** Forces a flush. Removed records count as used until then, and an idle store flushes rarely. */
-  #letGo(): void {
+  #forceFlush(): void {
     this.#isCompactionWritten = this.#machine.writeSoon();
     void this.#proposer.readIndex().catch(() => {});
   }
@@ -324,8 +324,8 @@ export class Housekeeping {
   }
 
   #compactEarly(early: EarlyCompaction): void {
-    const { model, isWhole } = this.#machine;
-    if (!isWhole || model.compacting || !this.#isCompactionWritten()) return;
+    const { model, isComplete } = this.#machine;
+    if (!isComplete || model.compacting || !this.#isCompactionWritten()) return;
     const [usedBytes, quotaBytes] = [this.#usedBytes, this.#quotaBytes];
     const usage = this.#volume.isFull ? 1 : usedBytes / quotaBytes;
     const nowMs = this.#clock.monotonicMs();

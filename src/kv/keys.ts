@@ -1,6 +1,6 @@
 /** Reads and writes of keys. Only writes need an entry in the log. */
 import { QuorateError } from '../base/errors.ts';
-import { checkRequest, onlyReads, takesRoom } from '../mvcc/check-request.ts';
+import { checkRequest, consumesSpace, onlyReads } from '../mvcc/check-request.ts';
 import type { KeyHistoryPart, KeyHistoryRequest } from '../mvcc/key-history.ts';
 import { rangeRequest } from '../mvcc/make-request.ts';
 import type {
@@ -71,7 +71,7 @@ export class Keys implements KvKeys {
     this.#machine.checkOperation(options.caller, request);
     if (coversRecords(this.#machine, request)) {
       while (this.#machine.saveSome()) await this.#pause(options);
-      while (!this.#machine.isWhole) await this.#proposer.whole(options);
+      while (!this.#machine.isComplete) await this.#proposer.untilComplete(options);
     }
     const promoted = this.#promoteLocks(request, options);
     if (promoted !== undefined) await promoted;
@@ -88,7 +88,7 @@ export class Keys implements KvKeys {
   async #readable(options: ReadOptions): Promise<void> {
     if (options.serializable !== true) await this.#proposer.readIndex(options);
     // A snapshot may be being installed. It is at least as new as the state that it replaces.
-    while (!this.#machine.isWhole) await this.#proposer.whole(options);
+    while (!this.#machine.isComplete) await this.#proposer.untilComplete(options);
     if (options.serializable === true) refuseIfGone(options);
   }
 
@@ -134,10 +134,10 @@ export class Keys implements KvKeys {
       return;
     }
     let { key } = request;
-    let told = 0;
+    let delivered = 0;
     let first: RangeResponse | undefined;
     for (;;) {
-      const left = request.limit > 0 ? request.limit - told : STREAMED_KEYS;
+      const left = request.limit > 0 ? request.limit - delivered : STREAMED_KEYS;
       const limit = Math.min(left, STREAMED_KEYS);
       const revision = first?.revision ?? request.revision;
       const at = first === undefined || request.revision > 0 ? request.revision : revision;
@@ -147,9 +147,9 @@ export class Keys implements KvKeys {
         { ...options, serializable },
       );
       first ??= part;
-      told += part.kvs.length;
+      delivered += part.kvs.length;
       const last = part.kvs.at(-1);
-      const done = !part.more || last === undefined || told === request.limit;
+      const done = !part.more || last === undefined || delivered === request.limit;
       yield {
         ...part,
         revision: first.revision,
@@ -220,7 +220,8 @@ export class Keys implements KvKeys {
       checkRequest(request, this.#operationsMax);
       // Checked again on apply. This check only keeps denied requests out of the log.
       this.#machine.checkOperation(options.caller, request);
-      if (takesRoom(request) && !this.#housekeeping.hasRoom) return this.#housekeeping.refuse();
+      if (consumesSpace(request) && !this.#housekeeping.hasSpace)
+        return this.#housekeeping.refuse();
       return this.#proposer.propose<Response>(request, options);
     } catch (error) {
       return Promise.reject(error);

@@ -16,11 +16,11 @@ import type { Random } from '../ports/random.ts';
 import type { CallOptions, KvLeases, LeaseGranted, LeaseStatus } from './api.ts';
 import { LeaseClock } from './lease-clock.ts';
 import type { KvMachine } from './machine.ts';
-import { leaderQuestions, type Proposer } from './proposer.ts';
+import { leaderRequestKinds, type Proposer } from './proposer.ts';
 
-const LOOK_EVERY_MS = 500;
+const POLL_EVERY_MS = 500;
 /** The maximum number of leases that expire per poll; the rest wait for the next. */
-const EXPIRED_A_LOOK = 500;
+const EXPIRED_PER_POLL = 500;
 /** Leases with a TTL of five minutes or more are checkpointed every five minutes, in batches. */
 const NOTED_FROM_SECONDS = 300;
 const NOTE_EVERY_MS = 300_000;
@@ -47,7 +47,7 @@ export class LeaseService implements KvLeases {
   #term = 0;
   #looking = false;
   #notedMs = 0;
-  #cancelLook: Cancel = () => {};
+  #cancelPoll: Cancel = () => {};
   readonly #stop: (() => void)[] = [];
   readonly figures = { granted: 0, revoked: 0, expired: 0 };
 
@@ -57,8 +57,8 @@ export class LeaseService implements KvLeases {
     this.#clock = clock;
     this.#random = random;
     this.#logger = logger;
-    for (const question of [leaderQuestions.keepAlive, leaderQuestions.timeToLive]) {
-      proposer.onLeaderCall(question, (payload) => this.#answer(payload));
+    for (const kind of [leaderRequestKinds.keepAlive, leaderRequestKinds.timeToLive]) {
+      proposer.onLeaderCall(kind, (payload) => this.#answer(payload));
     }
     this.#stop.push(
       machine.onApplied(({ command }) => {
@@ -67,12 +67,12 @@ export class LeaseService implements KvLeases {
       }),
       proposer.group.onLeadership(({ isLeader, term }) => void this.#lead(isLeader ? term : 0)),
     );
-    this.#scheduleLook();
+    this.#schedulePoll();
   }
 
   close(): void {
     this.#term = 0;
-    this.#cancelLook();
+    this.#cancelPoll();
     for (const stop of this.#stop.splice(0)) stop();
   }
 
@@ -104,7 +104,7 @@ export class LeaseService implements KvLeases {
   async leaseRevoke(id: bigint, options: CallOptions = {}): Promise<{ revision: number }> {
     // Until every member checks this when it applies the entry, sessions are protected here.
     const machine = this.#machine;
-    if (machine.isWhole && machine.store.sessionKeys(id, options.caller?.user).length > 0)
+    if (machine.isComplete && machine.store.sessionKeys(id, options.caller?.user).length > 0)
       machine.access(options.caller).lease(id);
     return this.#revoke(id, options);
   }
@@ -112,7 +112,7 @@ export class LeaseService implements KvLeases {
   async leaseKeepAlive(id: bigint, options: CallOptions = {}): Promise<LeaseGranted> {
     this.#machine.rules.checkUser(options.caller);
     this.#machine.access(options.caller).lease(id);
-    const ttlSeconds = await this.#ask(leaderQuestions.keepAlive, id, options);
+    const ttlSeconds = await this.#callLeader(leaderRequestKinds.keepAlive, id, options);
     return { id, ttlSeconds: Math.max(ttlSeconds, 0) };
   }
 
@@ -121,7 +121,7 @@ export class LeaseService implements KvLeases {
     options: CallOptions = {},
   ): Promise<LeaseStatus> {
     this.#machine.rules.checkUser(options.caller);
-    const ttlSeconds = await this.#ask(leaderQuestions.timeToLive, id, options);
+    const ttlSeconds = await this.#callLeader(leaderRequestKinds.timeToLive, id, options);
     const absent = { id, ttlSeconds: -1, grantedTtlSeconds: 0, keys: [] };
     if (ttlSeconds < 0) return absent;
     if (keys) await this.#proposer.readIndex(options);
@@ -163,8 +163,8 @@ export class LeaseService implements KvLeases {
   /**
    * Gets the TTL in seconds from the leader; −1 for an unknown lease. Retries on leader changes.
    */
-  async #ask(question: number, id: bigint, options: CallOptions): Promise<number> {
-    const payload = new ByteWriter(16).byte(question).raw(leaseBytes(id)).finish();
+  async #callLeader(kind: number, id: bigint, options: CallOptions): Promise<number> {
+    const payload = new ByteWriter(16).byte(kind).raw(leaseBytes(id)).finish();
     const untilMs = this.#clock.monotonicMs() + this.#proposer.requestTimeoutMs;
     for (;;) {
       try {
@@ -187,7 +187,7 @@ export class LeaseService implements KvLeases {
   /** Runs on the leader. Encodes the seconds plus 1, so that 0 means an unknown lease. */
   async #answer(payload: Uint8Array): Promise<Uint8Array> {
     const reader = new ByteReader(payload);
-    const question = reader.byte();
+    const kind = reader.byte();
     const id = leaseId(reader.raw(8));
     const term = this.#term;
     if (term === 0)
@@ -195,7 +195,7 @@ export class LeaseService implements KvLeases {
     await this.#confirm(term);
     const nowMs = this.#clock.monotonicMs();
     const seconds =
-      question === leaderQuestions.keepAlive
+      kind === leaderRequestKinds.keepAlive
         ? this.#renew(id, nowMs)
         : this.#times.secondsLeft(id, nowMs);
     return new ByteWriter(8).number((seconds ?? -1) + 1).finish();
@@ -238,8 +238,8 @@ export class LeaseService implements KvLeases {
     for (const { id, ttlSeconds, remainingSeconds, revoking } of this.#machine.model.leases()) {
       const seconds = remainingSeconds > 0 ? remainingSeconds : ttlSeconds;
       if (seconds < ttlSeconds) this.#noted.add(id);
-      const wholeMs = seconds * 1000 + this.#proposer.electionTimeoutMs;
-      this.#times.set(id, ttlSeconds, nowMs + (revoking ? 0 : wholeMs));
+      const totalMs = seconds * 1000 + this.#proposer.electionTimeoutMs;
+      this.#times.set(id, ttlSeconds, nowMs + (revoking ? 0 : totalMs));
     }
     this.#notedMs = nowMs;
     this.#term = term;
@@ -271,15 +271,15 @@ export class LeaseService implements KvLeases {
     this.#times.remove(id);
   }
 
-  #scheduleLook(): void {
-    this.#cancelLook = this.#clock.after(LOOK_EVERY_MS, () => {
-      void this.#look();
-      this.#scheduleLook();
+  #schedulePoll(): void {
+    this.#cancelPoll = this.#clock.after(POLL_EVERY_MS, () => {
+      void this.#poll();
+      this.#schedulePoll();
     });
   }
 
   /** Revokes expired leases, and checkpoints the remaining time of long ones. */
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const term = this.#term;
     if (term === 0 || this.#looking) return;
     this.#looking = true;
@@ -299,7 +299,7 @@ export class LeaseService implements KvLeases {
 
   async #expire(term: number): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
-    const ended = this.#times.expired(nowMs, EXPIRED_A_LOOK);
+    const ended = this.#times.expired(nowMs, EXPIRED_PER_POLL);
     if (ended.length === 0) return;
     await this.#confirm(term);
     // Skip leases that were renewed during the confirmation.

@@ -4,15 +4,15 @@
  * they do not concern, so permissions are checked against the current rules as long as the user
  * exists.
  */
-import type { AuthStore } from '../mvcc/auth-store.ts';
+import type { AuthRules } from '../mvcc/auth-rules.ts';
 import type { Caller } from './api.ts';
 
 export class LongLivedCallers {
-  readonly #rules: AuthStore;
+  readonly #rules: AuthRules;
   /** One shared caller per user, whose revision is updated whenever the rules change. */
   readonly #known = new Map<string, { readonly user: string; revision: number }>();
 
-  constructor(rules: AuthStore) {
+  constructor(rules: AuthRules) {
     this.#rules = rules;
   }
 

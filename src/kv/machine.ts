@@ -15,7 +15,7 @@ import type {
   Outcome,
 } from '../engine/group/machine.ts';
 import { Access } from '../mvcc/auth-access.ts';
-import { type AuthIdentity, AuthStore } from '../mvcc/auth-store.ts';
+import { type AuthIdentity, AuthRules } from '../mvcc/auth-rules.ts';
 import type { KvCommand } from '../mvcc/command.ts';
 import { rangeRequest, txnRequest } from '../mvcc/make-request.ts';
 import { isDeletion, Model, type ModelOptions } from '../mvcc/model.ts';
@@ -23,7 +23,7 @@ import type { KeyEvents, RangeRequest, TxnOperation, TxnRequest } from '../mvcc/
 import type { Done } from '../ports/callbacks.ts';
 import type { StoreSnapshot } from '../ports/store.ts';
 import { toBytes } from '../primitives/byte-string.ts';
-import { type KeyRange, lockRangesOf } from '../primitives/native/lock-access.ts';
+import { type LockRange, lockRangesOf } from '../primitives/native/lock-access.ts';
 import type { KeyState } from '../primitives/native/machine-view.ts';
 import { isRejection } from '../primitives/native/rejections.ts';
 import { type StoreCommand, StoreMachine } from '../primitives/native/store-machine.ts';
@@ -74,18 +74,18 @@ const partOfBatch: StoreCommand = {
 
 export class KvMachine implements Machine {
   readonly model: Model;
-  readonly rules: AuthStore;
+  readonly rules: AuthRules;
   readonly cluster: ClusterTable;
   /** The native commands of `quorate/store`. */
   readonly store: StoreMachine;
   readonly kept?: Kept;
-  readonly #store: LayeredStore;
+  readonly #storage: LayeredStore;
   #appliedIndex = 0;
   /** The features that are active for the entry being applied. */
   #features: Features = noFeatures;
   /** The command that `workAhead` is preparing. */
   #prepared: { readonly index: number; readonly decoded: IdentifiedCommand } | undefined;
-  #isWhole = true;
+  #isComplete = true;
   #keyChanges = 0;
   /** Sequence numbers of the latest flush that was requested, and of the latest completed. */
   #wanted = 0;
@@ -93,32 +93,32 @@ export class KvMachine implements Machine {
   readonly #applied = new Set<(applied: AppliedCommand) => void>();
   readonly #replaced = new Set<() => void>();
 
-  constructor(store: LayeredStore, options: KvMachineOptions = {}) {
-    this.#store = store;
-    this.model = new Model(store, options);
-    this.rules = new AuthStore(store);
-    this.cluster = new ClusterTable(store);
-    this.store = new StoreMachine(this.#keyState(), new Records(store, options.records));
+  constructor(storage: LayeredStore, options: KvMachineOptions = {}) {
+    this.#storage = storage;
+    this.model = new Model(storage, options);
+    this.rules = new AuthRules(storage);
+    this.cluster = new ClusterTable(storage);
+    this.store = new StoreMachine(this.#keyState(), new Records(storage, options.records));
     this.store.checkVersion();
-    this.#appliedIndex = store.mark()?.position.index ?? 0;
+    this.#appliedIndex = storage.mark()?.position.index ?? 0;
     if (options.kept !== true) return;
     this.kept = {
-      mark: () => store.mark(),
+      mark: () => storage.mark(),
       prepare: () => this.saveSome(),
       flush: (mark, done) => {
         this.#save();
         const wanted = this.#wanted;
-        store.flush(mark, (error) => {
+        storage.flush(mark, (error) => {
           if (error === null) this.#written = wanted;
           done(error);
         });
       },
       clear: (done) => {
-        store.clear(done);
+        storage.clear(done);
         this.#appliedIndex = 0;
         this.#reload();
       },
-      pressure: () => (this.#wantsRoom ? 'much' : store.pressure()),
+      pressure: () => (this.#needsFlush ? 'much' : storage.pressure()),
     };
   }
 
@@ -171,14 +171,14 @@ export class KvMachine implements Machine {
   /** The current state with all records written back. The caller must close it. */
   recordSnapshot(): StoreSnapshot {
     this.store.records.save();
-    return this.#store.snapshot();
+    return this.#storage.snapshot();
   }
 
   /** Whether to flush early. Freed space counts only once it has been flushed to the store. */
-  get #wantsRoom(): boolean {
-    const lacksRoom = this.model.alarms.some(({ alarm }) => alarm === 'no-space');
-    const isWanted = this.#written < this.#wanted || (lacksRoom && this.#store.layerBytes > 0);
-    return isWanted && this.#store.pressure() === 'little';
+  get #needsFlush(): boolean {
+    const lacksSpace = this.model.alarms.some(({ alarm }) => alarm === 'no-space');
+    const isWanted = this.#written < this.#wanted || (lacksSpace && this.#storage.layerBytes > 0);
+    return isWanted && this.#storage.pressure() === 'little';
   }
 
   /**
@@ -193,7 +193,7 @@ export class KvMachine implements Machine {
 
   /** Returns unused space in the store's files to the file system. */
   shrink(done: Done): void {
-    this.#store.shrink(done);
+    this.#storage.shrink(done);
   }
 
   /** The index of the last applied command, even if it was rejected. */
@@ -282,7 +282,7 @@ export class KvMachine implements Machine {
     this.#appliedIndex = index;
     this.#features = features;
     const outcome = withoutAdditions(() => this.#outcomeOf(bytes, index));
-    this.#store.checkHealth();
+    this.#storage.checkHealth();
     return outcome;
   }
 
@@ -300,7 +300,7 @@ export class KvMachine implements Machine {
       return { ok: true, value };
     } catch (error) {
       if (!isRejection(error)) throw error;
-      if (this.#store.uncommitted) this.#store.rollback();
+      if (this.#storage.uncommitted) this.#storage.rollback();
       return { ok: false, error };
     }
   }
@@ -315,13 +315,13 @@ export class KvMachine implements Machine {
 
   snapshot(): Iterator<Uint8Array, void> {
     this.#save();
-    const chunks = streamState(this.#store);
-    const walk: IterableIterator<Uint8Array, void> = {
+    const chunks = streamState(this.#storage);
+    const iterator: IterableIterator<Uint8Array, void> = {
       next: () => withoutAdditions(() => chunks.next()),
       return: () => chunks.return!(),
-      [Symbol.iterator]: () => walk,
+      [Symbol.iterator]: () => iterator,
     };
-    return walk;
+    return iterator;
   }
 
   #save(): void {
@@ -332,20 +332,20 @@ export class KvMachine implements Machine {
   }
 
   /** False while a snapshot is being installed, when the state is incomplete. */
-  get isWhole(): boolean {
-    return this.#isWhole;
+  get isComplete(): boolean {
+    return this.#isComplete;
   }
 
   restore(): MachineRestore {
-    const restore = new StateRestore(this.#store);
+    const restore = new StateRestore(this.#storage);
     this.store.reset();
-    this.#isWhole = false;
+    this.#isComplete = false;
     return {
       chunk: (bytes) => restore.chunk(bytes),
       drain: (done) => restore.drain(done),
       finish: () => {
         restore.finish();
-        this.#isWhole = true;
+        this.#isComplete = true;
         this.#reload();
       },
     };
@@ -385,14 +385,14 @@ export class KvMachine implements Machine {
         break;
       case 'cluster': {
         const value = this.cluster.apply(command.command);
-        this.#store.commit();
+        this.#storage.commit();
         return quiet(value);
       }
       default:
         this.#check(identity, command, this.#features);
         return this.#applyToModel(command);
     }
-    this.#store.commit();
+    this.#storage.commit();
     return quiet(undefined);
   }
 
@@ -451,7 +451,7 @@ export class KvMachine implements Machine {
  */
 export const memberIdentity: AuthIdentity = { user: '', revision: 0 };
 
-function lockRangesIn(command: KvCommand): readonly KeyRange[] {
+function lockRangesIn(command: KvCommand): readonly LockRange[] {
   const { type } = command;
   return type === 'put' || type === 'delete-range' || type === 'txn' ? lockRangesOf(command) : [];
 }

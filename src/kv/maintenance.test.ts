@@ -23,7 +23,11 @@ test('snapshot and hashKv wait for a snapshot installation and see the complete 
     machine,
     crypto,
     clock: { after: (_ms: number, then: () => void) => void setImmediate(then) },
-    proposer: { whole: async () => finish(), onLeaderCall: () => {}, leadership: { term: 1 } },
+    proposer: {
+      untilComplete: async () => finish(),
+      onLeaderCall: () => {},
+      leadership: { term: 1 },
+    },
   } as unknown as Init);
   const copied = async (): Promise<Uint8Array> => {
     const { chunks } = await maintenance.snapshot();

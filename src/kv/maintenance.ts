@@ -21,7 +21,7 @@ import { streamSnapshot } from './bbolt/snapshot-stream.ts';
 import type { ClusterService } from './cluster-service.ts';
 import type { Housekeeping } from './housekeeping.ts';
 import type { KvMachine } from './machine.ts';
-import { leaderQuestions, type Proposer } from './proposer.ts';
+import { leaderRequestKinds, type Proposer } from './proposer.ts';
 
 const HASHED_RECORDS_A_STEP = 1000;
 const HASHES_MAX = 100;
@@ -56,7 +56,7 @@ export class Maintenance implements KvMaintenance {
     this.#housekeeping = init.housekeeping;
     this.#clock = init.clock;
     this.#crypto = init.crypto;
-    init.proposer.onLeaderCall(leaderQuestions.moveLeader, async (payload) => {
+    init.proposer.onLeaderCall(leaderRequestKinds.moveLeader, async (payload) => {
       const reader = new ByteReader(payload.subarray(1));
       await this.#handOver(reader.number(), {});
       return new Uint8Array();
@@ -126,11 +126,11 @@ export class Maintenance implements KvMaintenance {
   }
 
   async hashKv(revision: number, options: CallOptions = {}): Promise<HashKvResponse> {
-    await this.#whole(options);
+    await this.#untilComplete(options);
     this.#machine.rules.checkAdmin(options.caller);
     const { model } = this.#machine;
-    const told = revision > 0 && revision <= model.compactRevision && this.#hashes.get(revision);
-    if (told) return told;
+    const known = revision > 0 && revision <= model.compactRevision && this.#hashes.get(revision);
+    if (known) return known;
     const hashing = model.hashKv(revision);
     for (;;) {
       const hash: HashKv | undefined = hashing.step(HASHED_RECORDS_A_STEP);
@@ -144,8 +144,8 @@ export class Maintenance implements KvMaintenance {
   }
 
   /** Waits until no snapshot is being installed. */
-  async #whole(options: CallOptions): Promise<void> {
-    while (!this.#machine.isWhole) await this.#proposer.whole(options);
+  async #untilComplete(options: CallOptions): Promise<void> {
+    while (!this.#machine.isComplete) await this.#proposer.untilComplete(options);
   }
 
   #remember(hash: HashKv): HashKv {
@@ -159,18 +159,18 @@ export class Maintenance implements KvMaintenance {
   }
 
   async snapshot(options: CallOptions = {}): Promise<SnapshotStream> {
-    await this.#whole(options);
+    await this.#untilComplete(options);
     this.#machine.rules.checkAdmin(options.caller);
     while (this.#machine.saveSome())
       await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
-    await this.#whole(options);
+    await this.#untilComplete(options);
     const { model, rules, appliedIndex } = this.#machine;
     const { term } = this.#proposer.leadership;
     const { compacting, alarms } = model;
-    const facts = { appliedIndex, term, compacting, alarms, rules };
+    const fields = { appliedIndex, term, compacting, alarms, rules };
     const tools = { clock: this.#clock, crypto: this.#crypto, signal: options.signal };
     this.#machine.store.records.save();
-    return streamSnapshot(model.snapshot(), facts, tools);
+    return streamSnapshot(model.snapshot(), fields, tools);
   }
 
   async moveLeader(
@@ -186,9 +186,9 @@ export class Maintenance implements KvMaintenance {
       throw new QuorateError('bad-leader-transferee', 'the target member cannot become leader');
     }
     if (isLeader) return this.#handOver(info.id, options);
-    const question = new ByteWriter(16).byte(leaderQuestions.moveLeader).number(info.id).finish();
+    const request = new ByteWriter(16).byte(leaderRequestKinds.moveLeader).number(info.id).finish();
     try {
-      await this.#proposer.callLeader(question, options);
+      await this.#proposer.callLeader(request, options);
     } catch (error) {
       // The old leader may step down before it responds. Succeed if the target is now the leader.
       if (this.#proposer.leadership.leader !== info.id) throw error;

@@ -168,8 +168,8 @@ function watchSource(machine: KvMachine): ConstructorParameters<typeof WatchHub>
     get revision() {
       return machine.model.revision;
     },
-    get isWhole() {
-      return machine.isWhole;
+    get isComplete() {
+      return machine.isComplete;
     },
     get compactRevision() {
       return machine.model.compactRevision;

@@ -140,7 +140,7 @@ export class Passwords {
   }
 
   /** @throws QuorateError `too-many-attempts` */
-  async #oneOfFew<Value>(ask: (answer: Answer<Value>) => void): Promise<Value> {
+  async #oneOfFew<Value>(start: (answer: Answer<Value>) => void): Promise<Value> {
     if (this.#running >= RUNNING_MAX) {
       if (this.#waiting.length >= WAITING_MAX) {
         throw new QuorateError('too-many-attempts', 'too many concurrent password checks');
@@ -150,7 +150,7 @@ export class Passwords {
     this.#running++;
     try {
       return await new Promise<Value>((resolve, reject) => {
-        ask((answer) => (answer instanceof QuorateError ? reject(answer) : resolve(answer)));
+        start((answer) => (answer instanceof QuorateError ? reject(answer) : resolve(answer)));
       });
     } finally {
       this.#running--;

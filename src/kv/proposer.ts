@@ -8,7 +8,7 @@ import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import { isolateShallow, ownFields } from '../base/prototypes.ts';
 import type { Group } from '../member/groups/group.ts';
 import type { Leadership } from '../member/groups/leadership.ts';
-import { takesRoom } from '../mvcc/check-request.ts';
+import { consumesSpace } from '../mvcc/check-request.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { CallOptions } from './api.ts';
 import { type Command, encodeCommand } from './command.ts';
@@ -26,7 +26,7 @@ export interface ProposerInit {
 export type LeaderAnswer = (payload: Uint8Array) => Promise<Uint8Array>;
 
 /** The kinds of RPC to the leader, sent as the first byte. */
-export const leaderQuestions = {
+export const leaderRequestKinds = {
   keepAlive: 0,
   timeToLive: 1,
   isInSync: 2,
@@ -146,14 +146,14 @@ export class Proposer {
       this.#checkBacklog();
       // Avoids object spread, which would cost more than the rest of this method.
       const { timeoutMs, signal } = this.#waiting(options);
-      const makesRoom = doesMakeRoom(command);
+      const makesRoom = freesSpace(command);
       const request =
         signal === undefined
           ? { timeoutMs, requiredTerm, makesRoom }
           : { timeoutMs, requiredTerm, makesRoom, signal };
-      const asked = this.group.propose(bytes, isolateShallow(request));
+      const proposal = this.group.propose(bytes, isolateShallow(request));
       this.figures.pending++;
-      return asked.then(this.#answered, (error) => {
+      return proposal.then(this.#answered, (error) => {
         this.figures.pending--;
         this.#countFailure(error);
         throw this.#proposalError(error, sinceMs);
@@ -171,7 +171,7 @@ export class Proposer {
   /** etcd reports a proposal that never found a leader as an ordinary timeout. */
   #proposalError(error: unknown, sinceMs: number): unknown {
     const isLeaderless = error instanceof QuorateError && error.code === 'no-leader';
-    return this.#inEtcdsWords(isLeaderless ? timedOut(error) : error, sinceMs);
+    return this.#toEtcdError(isLeaderless ? timedOut(error) : error, sinceMs);
   }
 
   /** Shared by all proposals, to avoid a closure for each. */
@@ -181,12 +181,12 @@ export class Proposer {
   };
 
   /** Waits until no snapshot is being installed. */
-  async whole(options: CallOptions = {}): Promise<void> {
+  async untilComplete(options: CallOptions = {}): Promise<void> {
     const sinceMs = this.#clock.monotonicMs();
     try {
       await this.group.whole(this.#waiting(options));
     } catch (error) {
-      throw this.#inEtcdsWords(error, sinceMs);
+      throw this.#toEtcdError(error, sinceMs);
     }
   }
 
@@ -196,13 +196,13 @@ export class Proposer {
     try {
       await this.group.read(() => {}, this.#waiting(options));
     } catch (error) {
-      throw this.#inEtcdsWords(error, sinceMs);
+      throw this.#toEtcdError(error, sinceMs);
     }
   }
 
   /** Registers the handler for one kind of RPC to the leader; the kind is the first byte. */
-  onLeaderCall(question: number, answer: LeaderAnswer): void {
-    this.#answering.set(question, answer);
+  onLeaderCall(request: number, answer: LeaderAnswer): void {
+    this.#answering.set(request, answer);
   }
 
   async #answer(payload: Uint8Array): Promise<Uint8Array> {
@@ -222,7 +222,7 @@ export class Proposer {
         return await this.group.pollLeader(payload, this.#waiting(options));
       return await this.group.callLeader(payload, this.#waiting(options));
     } catch (error) {
-      throw this.#inEtcdsWords(error, sinceMs);
+      throw this.#toEtcdError(error, sinceMs);
     }
   }
 
@@ -245,7 +245,7 @@ export class Proposer {
     );
   }
 
-  #inEtcdsWords(error: unknown, sinceMs: number): unknown {
+  #toEtcdError(error: unknown, sinceMs: number): unknown {
     if (!(error instanceof QuorateError)) return error;
     const code = this.#codeFor(error.code, sinceMs);
     if (code === error.code) return error;
@@ -293,10 +293,10 @@ export class Proposer {
 }
 
 /** Whether a command must be allowed on a full disk, because space could not be freed otherwise. */
-function doesMakeRoom(command: Command): boolean {
+function freesSpace(command: Command): boolean {
   switch (command.type) {
     case 'txn':
-      return !takesRoom(command);
+      return !consumesSpace(command);
     // A batch may hold deletes and completions. Its other commands are rejected when it is applied.
     case 'store':
     case 'delete-range':

@@ -8,7 +8,7 @@ import { equalBytes } from '../base/compare-bytes.ts';
 import { crc32c } from '../base/crc32c.ts';
 import { QuorateError } from '../base/errors.ts';
 import { stringifyJson } from '../base/json.ts';
-import type { Founder } from '../engine/cluster/founding.ts';
+import type { Founder } from '../engine/cluster/initial-state.ts';
 import { restoredCluster } from '../engine/cluster/restored-cluster.ts';
 import { foundRestoredMember } from '../member/backup/restored-member.ts';
 import { type Crypto, sha256Bytes } from '../ports/crypto.ts';
@@ -160,9 +160,9 @@ function openStore({ stores }: Pick<Ports, 'stores'>): Promise<OrderedStore> {
   });
 }
 
-function done(ask: (then: (error: QuorateError | null) => void) => void): Promise<void> {
+function done(start: (then: (error: QuorateError | null) => void) => void): Promise<void> {
   return new Promise((resolve, reject) => {
-    ask((error) => (error === null ? resolve() : reject(error)));
+    start((error) => (error === null ? resolve() : reject(error)));
   });
 }
 

@@ -10,22 +10,22 @@ import { entryFields, pairFields } from '../engine/backup/contents.ts';
 import { unwrap } from '../engine/group/envelope.ts';
 import { readFeatures } from '../engine/group/feature-names.ts';
 import { GroupState } from '../engine/group/state.ts';
-import type { WalkPart } from '../member/backup/backup-iterator.ts';
+import type { BackupChunk } from '../member/backup/backup-iterator.ts';
 import type { RevisionBump } from '../member/backup/restore-bumps.ts';
-import { Facts } from '../mvcc/facts.ts';
+import { Metadata } from '../mvcc/metadata.ts';
 import type { Done } from '../ports/callbacks.ts';
 import { StateRestore, streamState } from '../storage/state-stream.ts';
 import { KvMachine } from './machine.ts';
 
 /** Yields the group's state after the bump, as the parts of a snapshot. */
-export async function* bumpRevision(bump: RevisionBump): AsyncGenerator<WalkPart> {
+export async function* bumpRevision(bump: RevisionBump): AsyncGenerator<BackupChunk> {
   const { scratch, by, markCompacted } = bump;
   const state = await loadState(bump);
   if (bump.group.source === 'directory') await replayLog(bump, state);
-  const facts = new Facts(scratch);
-  facts.revision += by;
-  if (markCompacted) facts.compactRevision = facts.revision;
-  facts.save();
+  const metadata = new Metadata(scratch);
+  metadata.revision += by;
+  if (markCompacted) metadata.compactRevision = metadata.revision;
+  metadata.save();
   scratch.commit();
   for (const bytes of { [Symbol.iterator]: () => state.encode() }) yield { kind: 'engine', bytes };
   for (const bytes of { [Symbol.iterator]: () => streamState(scratch) })

@@ -3,7 +3,7 @@ import { QuorateError } from '../base/errors.ts';
 import type { Member } from '../member/member.ts';
 import type { Cancel } from '../ports/callbacks.ts';
 import type { Clock } from '../ports/clock.ts';
-import type { AlarmType, HeaderFacts, Kv, KvFigures, PeerFigures } from './api.ts';
+import type { AlarmType, HeaderFields, Kv, KvFigures, PeerFigures } from './api.ts';
 import type { AuthService } from './auth-service.ts';
 import type { ClusterService } from './cluster-service.ts';
 import type { Elections } from './elections.ts';
@@ -166,7 +166,7 @@ class KvService {
     return this.parts.cluster.idOf(this.parts.proposer.leadership.leader);
   }
 
-  header(): HeaderFacts {
+  header(): HeaderFields {
     const { clusterId, memberId } = this;
     const { term } = this.parts.proposer.leadership;
     return { clusterId, memberId, raftTerm: term, revision: this.parts.machine.model.revision };

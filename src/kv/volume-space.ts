@@ -19,11 +19,11 @@ const RESERVE_BYTES = 12 * MIB;
 export class VolumeSpace {
   /** Infinity until the first measurement. */
   freeBytes = Number.POSITIVE_INFINITY;
-  readonly #log: Pick<MemberLog, 'space' | 'savesSpace' | 'giveRoom'>;
+  readonly #log: Pick<MemberLog, 'space' | 'savesSpace' | 'releaseReserve'>;
   #reusableBytes = 0;
   #bytesMin = 0;
 
-  constructor(log: Pick<MemberLog, 'space' | 'savesSpace' | 'giveRoom'>) {
+  constructor(log: Pick<MemberLog, 'space' | 'savesSpace' | 'releaseReserve'>) {
     this.#log = log;
   }
 
@@ -39,7 +39,7 @@ export class VolumeSpace {
   /** Releases the log's reserve if that makes a copy of this size fit; returns whether it did. */
   releaseReserveFor(copyBytes: number): boolean {
     if (copyBytes > this.freeBytes + RESERVE_BYTES) return false;
-    this.#log.giveRoom();
+    this.#log.releaseReserve();
     return true;
   }
 

@@ -8,7 +8,7 @@ import { map } from '../machine/parts.ts';
 import type { TypedGroup } from '../member/groups/typed-group.ts';
 import type { Recorded, Recording, SaidFact } from '../recording/recording.ts';
 import { Recorder } from '../sim/record/recorder.ts';
-import { typedCommand, typedState } from '../sim/report/typed-words.ts';
+import { typedCommand, typedState } from '../sim/report/typed-descriptions.ts';
 import { SimCluster } from '../sim/run/cluster.ts';
 import { quickHardware } from '../sim/run/plan.ts';
 import { Repairs } from '../sim/run/repairs.ts';

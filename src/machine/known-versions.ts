@@ -2,7 +2,7 @@
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { MachineFacts } from '../engine/group/machine.ts';
-import { partsOf, partsText, sameParts } from './part-facts.ts';
+import { partsOf, partsText, sameParts } from './part-metadata.ts';
 import type { DefinitionFacts } from './shape.ts';
 
 /** The maximum number of members whose announcements are retained. */

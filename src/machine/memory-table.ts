@@ -3,7 +3,7 @@ import { QuorateError } from '../base/errors.ts';
 import { freezeValue, peekValue, thawValue } from './frozen-value.ts';
 import { everything, type Journal, type Recorder } from './journal.ts';
 import { freezeKey, type Key, thawKey } from './key.ts';
-import { type Absent, absent, type KeyRange, PageTree, type TreeView } from './page-tree.ts';
+import { type Absent, absent, PageTree, type ScanRange, type TreeView } from './page-tree.ts';
 import type { FrozenTable, Table, TableInit } from './table.ts';
 import { addHash, entryHash, subtractHash, textHash } from './value-hash.ts';
 
@@ -73,7 +73,7 @@ export class MemoryTable implements Table, Recorder {
     this.#journal.record(this, everything, before, absent);
   }
 
-  *entries(range?: KeyRange): IterableIterator<[Key, unknown]> {
+  *entries(range?: ScanRange): IterableIterator<[Key, unknown]> {
     for (const [key, frozen] of this.#tree.entries(range)) yield [thawKey(key), thawValue(frozen)];
   }
 

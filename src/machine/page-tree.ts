@@ -38,7 +38,7 @@ interface Branch<Value> {
 type Page<Value> = Leaf<Value> | Branch<Value>;
 
 /** An iteration range: `from` is inclusive and `to` is exclusive. */
-export interface KeyRange {
+export interface ScanRange {
   readonly from?: Key | undefined;
   readonly to?: Key | undefined;
   /** Iterates in descending order. */
@@ -133,7 +133,7 @@ export class PageTree<Value> {
   freeze(): TreeView<Value> {
     this.#epoch++;
     const root = this.#root;
-    return { root, size: this.#size, entries: () => walk(root) };
+    return { root, size: this.#size, entries: () => iterator(root) };
   }
 
   /** Reverts to a frozen view of this same tree, in O(1). */
@@ -164,7 +164,7 @@ export class PageTree<Value> {
   }
 
   /** Iterates in order. Changes ahead of the iterator's position are visible. */
-  *entries(range: KeyRange = {}): IterableIterator<[Key, Value]> {
+  *entries(range: ScanRange = {}): IterableIterator<[Key, Value]> {
     const { from, to, reverse = false } = range;
     let moves = -1;
     let leaf: Leaf<Value> | undefined;
@@ -382,10 +382,10 @@ function after(keys: readonly Key[], key: Key): number {
   return low;
 }
 
-function* walk<Value>(page: Page<Value>): IterableIterator<[Key, Value]> {
+function* iterator<Value>(page: Page<Value>): IterableIterator<[Key, Value]> {
   if (page.leaf) {
     for (let i = 0; i < page.keys.length; i++) yield [page.keys[i]!, page.values[i]!];
     return;
   }
-  for (const child of page.children) yield* walk(child);
+  for (const child of page.children) yield* iterator(child);
 }

@@ -17,7 +17,7 @@ import { everything, type Journal, type Recorder } from './journal.ts';
 import { type Key, thawKey } from './key.ts';
 import { keyBytes, keyFromBytes } from './key-bytes.ts';
 import { localFailure } from './local-failure.ts';
-import { type Absent, absent, type KeyRange } from './page-tree.ts';
+import { type Absent, absent, type ScanRange } from './page-tree.ts';
 import type { FrozenTable, Table, TableInit } from './table.ts';
 import { addHash, entryHash, subtractHash, textHash } from './value-hash.ts';
 import { decodeValue } from './value-reader.ts';
@@ -132,7 +132,7 @@ export class StoredTable implements Table, Recorder {
     for (const [key] of this.entries()) this.delete(key);
   }
 
-  *entries(range: KeyRange = {}): IterableIterator<[Key, unknown]> {
+  *entries(range: ScanRange = {}): IterableIterator<[Key, unknown]> {
     let bounds = this.#bounds(range);
     for (let ahead = 8; ; ahead = Math.min(2 * ahead, READ_AHEAD_MAX)) {
       const pairs = read(this.#store, bounds, ahead);
@@ -222,7 +222,7 @@ export class StoredTable implements Table, Recorder {
     return keyFromBytes(bytes, this.#prefix.length);
   }
 
-  #bounds({ from, to, reverse = false }: KeyRange): StoreRange {
+  #bounds({ from, to, reverse = false }: ScanRange): StoreRange {
     return {
       from: from === undefined ? this.#prefix : this.#keyBytes(from),
       to: to === undefined ? after(this.#prefix) : this.#keyBytes(to),

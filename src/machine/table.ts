@@ -5,7 +5,7 @@
  */
 import type { Journal } from './journal.ts';
 import type { Key } from './key.ts';
-import type { Absent, KeyRange } from './page-tree.ts';
+import type { Absent, ScanRange } from './page-tree.ts';
 
 /** An immutable view of a table. */
 export interface FrozenTable {
@@ -27,7 +27,7 @@ export interface Table {
   delete(key: Key): boolean;
   clear(): void;
   /** Yields keys and values that are safe to return to readers. */
-  entries(range?: KeyRange): IterableIterator<[Key, unknown]>;
+  entries(range?: ScanRange): IterableIterator<[Key, unknown]>;
   /** The first or, in reverse, the last entry. */
   end(reverse: boolean): [Key, unknown] | undefined;
   freeze(): FrozenTable;

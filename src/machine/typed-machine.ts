@@ -37,7 +37,7 @@ import {
 } from './machine-snapshot.ts';
 import { type MigrationTarget, migrated } from './migration.ts';
 import { decodeOutcome, encodeOutcome } from './outcome-wire.ts';
-import { partsOf } from './part-facts.ts';
+import { partsOf } from './part-metadata.ts';
 import { Refusal } from './refusal.ts';
 import type { DefinitionFacts, StateShape } from './shape.ts';
 import { MachineState } from './state.ts';
@@ -199,9 +199,9 @@ export class TypedMachine<
     );
   }
 
-  query(question: Uint8Array): Outcome {
+  query(request: Uint8Array): Outcome {
     try {
-      const [name, input] = decodeValue(question) as [string, unknown];
+      const [name, input] = decodeValue(request) as [string, unknown];
       return { ok: true, value: ownValue(this.ask(name, input)) };
     } catch (error) {
       return { ok: false, error: refusalFrom(error) };

@@ -21,7 +21,7 @@ import type { DirectoryLock } from '../ports/disk.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
 import type { Address, Credentials } from '../ports/streams.ts';
-import { type MemberId, NOBODY } from '../raft/entry.ts';
+import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
 import { BackupCalls } from './backup/backup-calls.ts';
 import type { BackupSource } from './backup/backup-source.ts';
 import { type Backup, type BackupOptions, Backups, backupOptionNames } from './backup/backups.ts';
@@ -60,8 +60,8 @@ import {
   MemberGroups,
 } from './groups/member-groups.ts';
 import type { TypedGroup, TypedGroupHost } from './groups/typed-group.ts';
-import { LeaderChanges, memberFigures } from './monitoring/figures.ts';
 import { LeaderLog } from './monitoring/leader-log.ts';
+import { LeaderChanges, memberStats } from './monitoring/member-stats.ts';
 import { memberRegistry } from './monitoring/metrics.ts';
 import { type RaftEvent, type RaftEventOptions, RaftEvents } from './monitoring/raft-events.ts';
 import type { MemberOptions } from './options.ts';
@@ -218,7 +218,7 @@ export class Member implements TypedGroupHost {
   /** This member's id. */
   get id(): MemberId {
     if (!this.#isAwaited) return this.engine.self;
-    return this.members().find(({ name }) => name === this.#options.name)?.id ?? NOBODY;
+    return this.members().find(({ name }) => name === this.#options.name)?.id ?? NO_MEMBER;
   }
 
   /** Whether this member is still waiting to bootstrap or join a cluster. */
@@ -462,7 +462,7 @@ export class Member implements TypedGroupHost {
     const { requests } = this;
     const parts = { requests, leaderChanges: this.#leaderChanges };
     this.#registry ??= memberRegistry(requests.watch, () =>
-      this.#isAwaited ? undefined : memberFigures(this.#options.name, this.engine, parts),
+      this.#isAwaited ? undefined : memberStats(this.#options.name, this.engine, parts),
     );
     return this.#registry;
   }

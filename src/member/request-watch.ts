@@ -14,7 +14,7 @@ export const requestKinds = ['propose', 'read', 'call-leader', 'transfer-leaders
 export type RequestKind = (typeof requestKinds)[number];
 
 /** Metadata of a pending request. */
-export interface RequestFacts {
+export interface RequestInfo {
   readonly kind: RequestKind;
   readonly group: GroupId;
   readonly beganMs: number;
@@ -89,10 +89,10 @@ export class RequestWatch {
   }
 
   /** Records a finished request. */
-  ended(facts: RequestFacts, outcome: Outcome): void {
-    if (facts.isLongPoll) return;
-    const tookMs = this.#nowMs() - facts.beganMs;
-    const figures = this.figures[facts.kind];
+  ended(info: RequestInfo, outcome: Outcome): void {
+    if (info.isLongPoll) return;
+    const tookMs = this.#nowMs() - info.beganMs;
+    const figures = this.figures[info.kind];
     figures.took(tookMs);
     if (outcome.ok) {
       figures.answered++;
@@ -100,10 +100,10 @@ export class RequestWatch {
       const code = codeOf(outcome.error);
       figures.failed.set(code, (figures.failed.get(code) ?? 0) + 1);
     }
-    if (tookMs > this.#options.slowRequestMs) this.#wasSlow(facts, outcome, tookMs);
+    if (tookMs > this.#options.slowRequestMs) this.#wasSlow(info, outcome, tookMs);
   }
 
-  #wasSlow({ kind, group, beganMs }: RequestFacts, outcome: Outcome, tookMs: number): void {
+  #wasSlow({ kind, group, beganMs }: RequestInfo, outcome: Outcome, tookMs: number): void {
     this.slow++;
     const nowMs = beganMs + tookMs;
     if (nowMs - this.#sinceMs >= 1000) {
@@ -115,7 +115,7 @@ export class RequestWatch {
       return;
     }
     this.#lines++;
-    const facts = {
+    const info = {
       kind,
       group,
       tookMs: Math.round(tookMs),
@@ -123,7 +123,7 @@ export class RequestWatch {
       ...(this.#leftOut === 0 ? {} : { moreBefore: this.#leftOut }),
     };
     this.#leftOut = 0;
-    this.#logger.warn(facts, 'slow request');
+    this.#logger.warn(info, 'slow request');
   }
 }
 

@@ -5,7 +5,7 @@ import type { NamesOf } from '../base/known-options.ts';
 import { RecentTable } from '../base/recent-table.ts';
 import type { Outcome } from '../engine/group/machine.ts';
 import type { Clock } from '../ports/clock.ts';
-import type { RequestFacts, RequestWatch } from './request-watch.ts';
+import type { RequestInfo, RequestWatch } from './request-watch.ts';
 
 /** Options of every request. */
 export interface RequestOptions {
@@ -30,7 +30,7 @@ interface Waiting {
   readonly reject: (error: Error) => void;
   readonly signal: CancelSignal | undefined;
   readonly onAbort: (() => void) | undefined;
-  readonly facts: RequestFacts | undefined;
+  readonly facts: RequestInfo | undefined;
 }
 
 export class Requests {
@@ -59,7 +59,7 @@ export class Requests {
     options: RequestOptions,
     begin: (ticket: number) => void,
     cancel: (ticket: number) => void,
-    facts?: RequestFacts,
+    facts?: RequestInfo,
   ): Promise<Value> {
     const signal = options.signal ?? undefined;
     return new Promise((resolve, reject) => {

@@ -130,12 +130,12 @@ export class TestCluster {
       };
       const knows = (each: Member): boolean =>
         each.members().some(({ id, role }) => id === member.id && role === 'voter');
-      const look = (): void => {
+      const check = (): void => {
         if (this.#members.every(knows)) end(resolve);
       };
-      for (const each of this.#members) stop.push(each.onMembership(look));
+      for (const each of this.#members) stop.push(each.onMembership(check));
       member.closed.then((error) => end(() => reject(error ?? new Error('closed'))));
-      look();
+      check();
     });
   }
 }

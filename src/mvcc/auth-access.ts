@@ -3,7 +3,7 @@
  * transactions. Requesting the previous value counts as a read. Attaching a lease lets its revoker
  * delete the key, so it requires write access to all of the lease's keys.
  */
-import type { AuthIdentity, AuthStore } from './auth-store.ts';
+import type { AuthIdentity, AuthRules } from './auth-rules.ts';
 import type { TxnOperation } from './request.ts';
 
 const nothing = new Uint8Array();
@@ -13,10 +13,10 @@ const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
 /**
  * Authorizes one caller's request against the current state. All methods throw as
- * `AuthStore.checkUser` does.
+ * `AuthRules.checkUser` does.
  */
 export class Access {
-  readonly #rules: AuthStore;
+  readonly #rules: AuthRules;
   readonly #identity: AuthIdentity | undefined;
   readonly #leaseKeys: (lease: bigint) => Iterable<Uint8Array>;
   /** Caches the check, because a transaction can attach thousands of keys to one lease. */
@@ -24,7 +24,7 @@ export class Access {
 
   /** @param leaseKeys returns the keys attached to a lease */
   constructor(
-    rules: AuthStore,
+    rules: AuthRules,
     identity: AuthIdentity | undefined,
     leaseKeys: (lease: bigint) => Iterable<Uint8Array>,
   ) {

@@ -48,11 +48,11 @@ export function authRowKey(row: number, name: string): Uint8Array {
   return key;
 }
 
-export function encodeAuthFacts(facts: {
+export function encodeAuthMetadata(metadata: {
   readonly enabled: boolean;
   readonly revision: number;
 }): Uint8Array {
-  return new ByteWriter(16).flag(facts.enabled).number(facts.revision).finish();
+  return new ByteWriter(16).flag(metadata.enabled).number(metadata.revision).finish();
 }
 
 export function encodeUser({ passwordHash, noPassword, roles }: AuthUser): Uint8Array {

@@ -133,7 +133,7 @@ function refusal(code: ErrorCode): QuorateError {
 }
 
 /** Whether a request may consume storage space, in either branch of a transaction. */
-export function takesRoom(request: TxnOperation | LeaseRevokeRequest): boolean {
+export function consumesSpace(request: TxnOperation | LeaseRevokeRequest): boolean {
   if (request.type !== 'txn') return request.type === 'put';
-  return request.success.some(takesRoom) || request.failure.some(takesRoom);
+  return request.success.some(consumesSpace) || request.failure.some(consumesSpace);
 }

@@ -8,8 +8,8 @@
 import { ByteReader } from '../base/binary.ts';
 import { QuorateError } from '../base/errors.ts';
 import { PackedWriter } from '../base/packed-writer.ts';
-import type { Alarm, AlarmType } from './facts.ts';
 import { leaseBytes, leaseId } from './layout.ts';
+import type { Alarm, AlarmType } from './metadata.ts';
 import {
   readOperation,
   readTransaction,

@@ -15,20 +15,20 @@ import { decodeRecord } from './record.ts';
 
 /** The background sweep and its progress. */
 export class Compaction {
-  readonly #parts: Pick<PresentParts, 'store' | 'facts' | 'index'>;
+  readonly #parts: Pick<PresentParts, 'store' | 'metadata' | 'index'>;
   /**
    * The sweep in progress: its next record, and its target, which later compactions do not move.
    */
   #sweep: { readonly target: number; readonly next: Revision } | undefined;
 
-  constructor(parts: Pick<PresentParts, 'store' | 'facts' | 'index'>) {
+  constructor(parts: Pick<PresentParts, 'store' | 'metadata' | 'index'>) {
     this.#parts = parts;
   }
 
   /** Whether anything is left to be removed. */
   get pending(): boolean {
-    const { facts } = this.#parts;
-    return facts.compactedThrough < facts.compactRevision;
+    const { metadata } = this.#parts;
+    return metadata.compactedThrough < metadata.compactRevision;
   }
 
   /**
@@ -37,13 +37,13 @@ export class Compaction {
    */
   step(recordsMax: number): boolean {
     if (!this.pending) return false;
-    const { store, facts, index } = this.#parts;
-    const target = this.#sweep?.target ?? facts.compactRevision;
+    const { store, metadata, index } = this.#parts;
+    const target = this.#sweep?.target ?? metadata.compactRevision;
     // The previous compaction kept the tombstones at its own revision.
-    const from = this.#sweep?.next ?? { main: Math.max(facts.compactedThrough, 0), sub: 0 };
+    const from = this.#sweep?.next ?? { main: Math.max(metadata.compactedThrough, 0), sub: 0 };
     const obsolete: Uint8Array[] = [];
     const deleted: { readonly key: Uint8Array; readonly at: Uint8Array }[] = [];
-    let looked = 0;
+    let scanned = 0;
     let last: Revision | undefined;
     for (const { key: at, value } of store.range({
       from: revisionKey(from.main, from.sub),
@@ -57,8 +57,8 @@ export class Compaction {
       if (record.deleted && revision.main < target) deleted.push({ key: record.key, at });
       last = revision;
       // A long key takes one index lookup per slice.
-      looked += 1 + Math.floor(record.key.length / sliceBytes);
-      if (looked >= recordsMax) break;
+      scanned += 1 + Math.floor(record.key.length / sliceBytes);
+      if (scanned >= recordsMax) break;
     }
     for (const at of obsolete) store.remove(at);
     for (const { key, at } of deleted) {
@@ -66,8 +66,8 @@ export class Compaction {
       const { latest, deleted: gone } = readEntry(store, key) ?? { latest: undefined };
       if (gone && latest && equalBytes(revisionKey(latest.main, latest.sub), at)) index.remove(key);
     }
-    if (looked < recordsMax || last === undefined) {
-      facts.compactedThrough = target;
+    if (scanned < recordsMax || last === undefined) {
+      metadata.compactedThrough = target;
       this.#sweep = undefined;
     } else this.#sweep = { target, next: { main: last.main, sub: last.sub + 1 } };
     store.commit();

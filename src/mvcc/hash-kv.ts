@@ -22,30 +22,30 @@ export interface HashKv {
 
 export class KeyHashing {
   readonly #snapshot: StoreSnapshot;
-  readonly #facts: { readonly compactRevision: number; readonly hashRevision: number };
+  readonly #metadata: { readonly compactRevision: number; readonly hashRevision: number };
   readonly #walk: IterableIterator<StorePair>;
   #hash = crc32c(Uint8Array.of(0x6b, 0x65, 0x79));
 
   /** @param snapshot owned by this object; closed at the end or by {@link KeyHashing.close}. */
   constructor(
     snapshot: StoreSnapshot,
-    facts: { readonly compactRevision: number; readonly hashRevision: number },
+    metadata: { readonly compactRevision: number; readonly hashRevision: number },
   ) {
     this.#snapshot = snapshot;
-    this.#facts = facts;
+    this.#metadata = metadata;
     this.#walk = snapshot.range({
       from: revisionKey(0, 0),
-      to: revisionKey(facts.hashRevision + 1, 0),
+      to: revisionKey(metadata.hashRevision + 1, 0),
     });
   }
 
   /** Hashes up to `recordsMax` more records. Returns the result once all are hashed. */
   step(recordsMax: number): HashKv | undefined {
-    for (let looked = 0; looked < recordsMax; looked++) {
+    for (let scanned = 0; scanned < recordsMax; scanned++) {
       const step = this.#walk.next();
       if (step.done === true) {
         this.#snapshot.close();
-        return { hash: this.#hash, ...this.#facts };
+        return { hash: this.#hash, ...this.#metadata };
       }
       const revision = revisionOf(step.value.key);
       const record = decodeRecord(step.value.value);
@@ -63,7 +63,7 @@ export class KeyHashing {
   }
 
   #counts(revision: Revision, record: KeyRecord): boolean {
-    const { compactRevision, hashRevision } = this.#facts;
+    const { compactRevision, hashRevision } = this.#metadata;
     if (revision.main > compactRevision) return true;
     if (record.deleted) return false;
     const entry = readEntry(this.#snapshot, record.key);

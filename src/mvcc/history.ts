@@ -29,40 +29,40 @@ export interface HistoryPart {
   readonly next: number;
 }
 
-type HistoryParts = Pick<ModelParts, 'store' | 'facts'>;
+type HistoryParts = Pick<ModelParts, 'store' | 'metadata'>;
 
 /** @throws QuorateError `compacted` */
 export function readHistory(parts: HistoryParts, request: HistoryRequest): HistoryPart {
-  const { store, facts } = parts;
-  if (request.from < facts.compactRevision) {
+  const { store, metadata } = parts;
+  if (request.from < metadata.compactRevision) {
     throw new QuorateError('compacted', `revision ${request.from} has been compacted`, {
-      details: { compactRevision: facts.compactRevision },
+      details: { compactRevision: metadata.compactRevision },
     });
   }
-  const to = Math.min(request.to, facts.revision);
+  const to = Math.min(request.to, metadata.revision);
   const events: KeyEvent[] = [];
-  let looked = 0;
-  let told = 0;
+  let scanned = 0;
+  let delivered = 0;
   let bytes = 0;
   let present = request.from;
-  const walk = store.range({
+  const iterator = store.range({
     from: revisionKey(Math.max(request.from, 0), 0),
     to: revisionKey(to + 1, 0),
   });
-  for (const { key: at, value } of walk) {
+  for (const { key: at, value } of iterator) {
     const revision = revisionOf(at);
     const full =
-      told >= request.eventsMax || looked >= request.recordsMax || bytes >= request.bytesMax;
+      delivered >= request.eventsMax || scanned >= request.recordsMax || bytes >= request.bytesMax;
     if (full && revision.main !== present) {
-      walk.return?.();
+      iterator.return?.();
       return { events, next: revision.main };
     }
     present = revision.main;
-    looked++;
+    scanned++;
     const record = decodeRecord(value);
     const wanted = request.interest === undefined ? 1 : request.interest(record.key);
     if (wanted === 0) continue;
-    told += wanted;
+    delivered += wanted;
     bytes += value.length;
     events.push(eventOf(parts, revision, record));
   }

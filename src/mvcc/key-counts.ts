@@ -12,7 +12,7 @@ import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { compareBytes, equalBytes } from '../base/compare-bytes.ts';
 import type { StoreView } from '../ports/store.ts';
 import type { StoreEditor } from '../storage/staged-layer.ts';
-import { headOf, walkIndex } from './key-index.ts';
+import { headOf, scanIndex } from './key-index.ts';
 import { countPrefix, prefixed } from './layout.ts';
 import { isLive } from './record.ts';
 
@@ -201,7 +201,7 @@ function findBorder(
   let previous: Uint8Array | undefined;
   let lower = 0;
   let slices = 0;
-  for (const pair of walkIndex(view, { from, to })) {
+  for (const pair of scanIndex(view, { from, to })) {
     const { head, depth } = headOf(pair);
     if (previous === undefined || (head !== previous && !equalBytes(head, previous))) {
       if (lower > 0) found = { border: head, lower };
@@ -217,6 +217,6 @@ function findBorder(
 /** Counts live keys by scanning the index. */
 export function countLive(view: StoreView, from: Uint8Array, to: Uint8Array | undefined): number {
   let count = 0;
-  for (const { entry } of walkIndex(view, { from, to })) if (isLive(entry)) count++;
+  for (const { entry } of scanIndex(view, { from, to })) if (isLive(entry)) count++;
   return count;
 }

@@ -6,7 +6,7 @@ import type { StoreRange } from '../ports/store.ts';
 import { LayeredStore } from '../storage/layered-store.ts';
 import { MemoryOrderedStore } from '../storage/memory-ordered-store.ts';
 import { KeyCounts } from './key-counts.ts';
-import { KeyIndex, sliceBytes, walkIndex } from './key-index.ts';
+import { KeyIndex, scanIndex, sliceBytes } from './key-index.ts';
 
 class CountingStore extends LayeredStore {
   rows = 0;
@@ -68,7 +68,7 @@ test('scans and counts agree with a sorted list at slice boundaries', () => {
         const expected = keys.filter((key) => key >= first && (end === null || key < end)).sort();
         if (reverse) expected.reverse();
         const [from, to] = [bytes(first), end === null ? undefined : bytes(end)];
-        const found = Array.from(walkIndex(store, { from, to, reverse }), ({ key }) => text(key));
+        const found = Array.from(scanIndex(store, { from, to, reverse }), ({ key }) => text(key));
         expect(found).toEqual(expected);
         expect(counts.count(from, to)).toBe(expected.length);
       }
@@ -82,7 +82,7 @@ test('a scan of a 6 MB key allocates about its size, and closes every layer when
   const key = 'x'.repeat(6_000_000);
   add(key);
   const before = process.memoryUsage().arrayBuffers;
-  for (const pair of walkIndex(store, { from: bytes('a'), to: undefined })) {
+  for (const pair of scanIndex(store, { from: bytes('a'), to: undefined })) {
     expect(text(pair.key) === key).toBe(true);
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(8 * key.length);
     break;

@@ -51,7 +51,7 @@ export function readEntry(view: StoreView, key: Uint8Array): IndexEntry | undefi
  * Iterates over the keys in order, or in reverse. A key can be thousands of layers deep, so this
  * neither recurses nor copies the prefix at each layer.
  */
-export function* walkIndex(view: StoreView, bounds: KeyBounds): IterableIterator<IndexPair> {
+export function* scanIndex(view: StoreView, bounds: KeyBounds): IterableIterator<IndexPair> {
   const { reverse = false } = bounds;
   const scans: Scan[] = [];
   const top = layerRows(view, 0, bounds);
@@ -141,9 +141,9 @@ export class KeyIndex {
     this.#store.remove(layerKey(layer, rest));
     for (const { link, layer: below } of links.reverse()) {
       const from = layerKey(below, new Uint8Array(0));
-      const walk = this.#store.range({ from, to: prefixEnd(from)! });
-      const empty = walk.next().done === true;
-      walk.return?.();
+      const iterator = this.#store.range({ from, to: prefixEnd(from)! });
+      const empty = iterator.next().done === true;
+      iterator.return?.();
       if (!empty) return;
       this.#store.remove(link);
     }

@@ -9,7 +9,7 @@
 import { compareBytes } from '../base/compare-bytes.ts';
 import type { StoreView } from '../ports/store.ts';
 import type { Bucket, KeyCounts } from './key-counts.ts';
-import { readEntry, sliceBytes, walkIndex } from './key-index.ts';
+import { readEntry, scanIndex, sliceBytes } from './key-index.ts';
 import { comparePairKey, type Pairs, PairWriter } from './pair-bytes.ts';
 import { decodeEntry, type IndexEntry } from './record.ts';
 import { keyValue, recordAt } from './states.ts';
@@ -34,7 +34,7 @@ const bucketsMax = 256;
 const staleMax = 32;
 
 /** Space reserved before and after a range's pairs for the response's prefix, header and count. */
-export const roomBytes = 64;
+export const paddingBytes = 64;
 
 interface Page extends Pairs {
   /** The bucket's `shape` when the page was built. */
@@ -46,7 +46,7 @@ interface Page extends Pairs {
 
 /** The result of a cached range read. */
 export interface PagedPairs {
-  /** The pairs, with {@link roomBytes} of free space before and after them. */
+  /** The pairs, with {@link paddingBytes} of free space before and after them. */
   readonly bytes: Uint8Array;
   /** The number of keys in the range, regardless of the limit. */
   readonly count: number;
@@ -113,8 +113,8 @@ export class KeyPages {
       bytes += run.end - run.from;
       runs.push(run);
     }
-    const all = new Uint8Array(bytes + 2 * roomBytes);
-    let at = roomBytes;
+    const all = new Uint8Array(bytes + 2 * paddingBytes);
+    let at = paddingBytes;
     for (const run of runs) {
       all.set(run.page.bytes.subarray(run.from, run.end), at);
       at += run.end - run.from;
@@ -160,7 +160,7 @@ export class KeyPages {
     const to = at + 1 < this.#counts.buckets ? this.#counts.bucketAt(at + 1).from : undefined;
     const writer = this.#writer;
     let tooLarge = false;
-    for (const { entry: bytes } of walkIndex(this.#view, { from, to })) {
+    for (const { entry: bytes } of scanIndex(this.#view, { from, to })) {
       const entry = decodeEntry(bytes);
       if (entry.deleted) continue;
       this.#write(entry);

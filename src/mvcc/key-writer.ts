@@ -7,12 +7,12 @@
 import { assert } from '../base/assert.ts';
 import { crc32c } from '../base/crc32c.ts';
 import type { StoreEditor } from '../storage/staged-layer.ts';
-import type { WrittenFacts } from './facts.ts';
 import type { KeyCounts } from './key-counts.ts';
 import { findPlace, type KeyIndex } from './key-index.ts';
 import type { KeyPages } from './key-pages.ts';
 import { type Revision, revisionKey } from './layout.ts';
 import type { Leases } from './leases.ts';
+import type { WriteMetadata } from './metadata.ts';
 import {
   decodeEntry,
   decodeRecord,
@@ -29,7 +29,7 @@ import { keyValue, recordAt } from './states.ts';
 /** What a transaction reads and writes of a model. */
 export interface ModelParts {
   readonly store: StoreEditor;
-  readonly facts: WrittenFacts;
+  readonly metadata: WriteMetadata;
   readonly index: KeyIndex;
   readonly counts: KeyCounts;
   readonly leases: Leases;
@@ -46,16 +46,16 @@ export interface FoundKey {
 export class KeyWriter {
   readonly #parts: ModelParts;
   readonly #main: number;
-  readonly #tells: boolean;
+  readonly #collectsEvents: boolean;
   #events: KeyEvent[] = [];
   /** The number of changes written. */
   changes = 0;
 
-  /** @param tells whether to collect watch events */
-  constructor(parts: ModelParts, tells = true) {
+  /** @param collectsEvents whether to collect watch events */
+  constructor(parts: ModelParts, collectsEvents = true) {
     this.#parts = parts;
-    this.#main = parts.facts.revision + 1;
-    this.#tells = tells;
+    this.#main = parts.metadata.revision + 1;
+    this.#collectsEvents = collectsEvents;
   }
 
   /** What was written, in order. */
@@ -70,7 +70,7 @@ export class KeyWriter {
 
   /** Ends the transaction, making its revision the current one. */
   finish(): void {
-    this.#parts.facts.revision = this.revision;
+    this.#parts.metadata.revision = this.revision;
   }
 
   /** The key's index entry, if the key exists. */
@@ -130,7 +130,7 @@ export class KeyWriter {
     this.#parts.pages.touched(key);
     const change = { key, value, state, before, latest, found };
     const { place, record } = writeState(this.#parts, change);
-    if (!this.#tells) return place;
+    if (!this.#collectsEvents) return place;
     const event = new Change(this.#parts, latest.main, record);
     // Pushing to an empty array over-allocates, and most transactions change only one key.
     if (this.#events.length === 0) this.#events = [event];
@@ -143,7 +143,7 @@ export class KeyWriter {
  * Writes a key's record and index entry at a revision. Returns the record and the entry's place.
  */
 export function writeState(
-  parts: Pick<ModelParts, 'store' | 'index' | 'facts'>,
+  parts: Pick<ModelParts, 'store' | 'index' | 'metadata'>,
   change: {
     readonly key: Uint8Array;
     readonly value: Uint8Array;
@@ -155,7 +155,7 @@ export function writeState(
     readonly found?: Uint8Array | undefined;
   },
 ): { readonly place: Uint8Array; readonly record: Uint8Array } {
-  const { store, index, facts } = parts;
+  const { store, index, metadata } = parts;
   const { key, value, before, latest } = change;
   const { jump, nextJump, depth } = jumpsAfter(parts, before);
   // Spelled out: spreading `state` would cost more than all the rest of this.
@@ -173,7 +173,7 @@ export function writeState(
   });
   const at = revisionKey(latest.main, latest.sub);
   store.put(at, record);
-  facts.hash = crc32c(record, 0, record.length, crc32c(at, 0, at.length, facts.hash));
+  metadata.hash = crc32c(record, 0, record.length, crc32c(at, 0, at.length, metadata.hash));
   const place = index.set(
     key,
     {
@@ -193,7 +193,7 @@ export function writeState(
 
 /** What the index holds for a key, as commands see it. */
 export function entryOf(
-  parts: Pick<ModelParts, 'store' | 'facts'>,
+  parts: Pick<ModelParts, 'store' | 'metadata'>,
   key: Uint8Array,
 ): IndexEntry | undefined {
   const place = findPlace(parts.store, key);
@@ -202,14 +202,14 @@ export function entryOf(
 
 /** Like {@link entryOf}, if the key's place is known. */
 function entryAt(
-  { store, facts }: Pick<ModelParts, 'store' | 'facts'>,
+  { store, metadata }: Pick<ModelParts, 'store' | 'metadata'>,
   place: Uint8Array,
 ): IndexEntry | undefined {
   const bytes = store.get(place);
   if (bytes === undefined) return undefined;
   const entry = decodeEntry(bytes);
   // Replicated state must not depend on whether this replica has swept the tombstone yet.
-  const gone = entry.deleted && entry.latest.main < facts.compactRevision;
+  const gone = entry.deleted && entry.latest.main < metadata.compactRevision;
   return gone ? undefined : entry;
 }
 
@@ -218,7 +218,7 @@ function entryAt(
  * Otherwise it is one step.
  */
 function jumpsAfter(
-  parts: Pick<ModelParts, 'store' | 'facts'>,
+  parts: Pick<ModelParts, 'store' | 'metadata'>,
   before: IndexEntry | undefined,
 ): {
   readonly jump: Jump | undefined;
@@ -237,10 +237,10 @@ function jumpsAfter(
 
 /** The jump of an earlier record; one below the compaction counts as none, on every replica. */
 function jumpOf(
-  { store, facts }: Pick<ModelParts, 'store' | 'facts'>,
+  { store, metadata }: Pick<ModelParts, 'store' | 'metadata'>,
   at: Revision | undefined,
 ): Jump | undefined {
-  if (at === undefined || at.main < facts.compactRevision) return undefined;
+  if (at === undefined || at.main < metadata.compactRevision) return undefined;
   const bytes = store.get(revisionKey(at.main, at.sub));
   return bytes && recordJump(bytes);
 }
@@ -253,13 +253,13 @@ const deletedState: KeyState = { deleted: true, createRevision: 0, version: 0, l
  * encoded record. It is decoded, and the previous value read from the store, on demand.
  */
 class Change implements KeyEvent {
-  readonly #parts: Pick<ModelParts, 'store' | 'facts'>;
+  readonly #parts: Pick<ModelParts, 'store' | 'metadata'>;
   readonly #main: number;
   readonly #record: Uint8Array;
   #kv: KeyValue | undefined;
   #previous: KeyValue | 'not asked' | undefined = 'not asked';
 
-  constructor(parts: Pick<ModelParts, 'store' | 'facts'>, main: number, record: Uint8Array) {
+  constructor(parts: Pick<ModelParts, 'store' | 'metadata'>, main: number, record: Uint8Array) {
     this.#parts = parts;
     this.#main = main;
     this.#record = record;
@@ -291,11 +291,11 @@ class Change implements KeyEvent {
  * @param before the `previous` pointer of the change's record.
  */
 export function readPrevious(
-  { store, facts }: Pick<ModelParts, 'store' | 'facts'>,
+  { store, metadata }: Pick<ModelParts, 'store' | 'metadata'>,
   main: number,
   before: Revision | undefined,
 ): KeyValue | undefined {
-  if (main - 1 < facts.compactRevision) return undefined;
+  if (main - 1 < metadata.compactRevision) return undefined;
   let at = before;
   while (at !== undefined) {
     const bytes = store.get(revisionKey(at.main, at.sub));

@@ -16,7 +16,7 @@
  * Revisions sort last, so new records, the bulk of the data, append at the end of the B+tree.
  */
 
-export const factsPrefix = 0x01;
+export const metadataPrefix = 0x01;
 export const indexPrefix = 0x10;
 export const longIndexPrefix = 0x11;
 export const leasePrefix = 0x20;

@@ -6,8 +6,8 @@ import { compareBytes } from '../base/compare-bytes.ts';
 import { sortedInSteps } from '../base/sorted-in-steps.ts';
 import type { StoreView } from '../ports/store.ts';
 import type { KeyCounts } from './key-counts.ts';
-import { type IndexPair, walkIndex } from './key-index.ts';
-import { roomBytes } from './key-pages.ts';
+import { type IndexPair, scanIndex } from './key-index.ts';
+import { paddingBytes } from './key-pages.ts';
 import { rangeEndOf } from './layout.ts';
 import { PairWriter } from './pair-bytes.ts';
 import {
@@ -24,7 +24,7 @@ import type { KeyValue, RangeRequest, RangeResponse } from './request.ts';
 export const longRangeKeysMin = 10_000;
 
 /** Pairs are collected in chunks of about this size, which are copied once. */
-const pieceBytes = 2 ** 20;
+const chunkBytes = 2 ** 20;
 
 /** The current key count of a range that must be read incrementally; otherwise undefined. */
 export function longCount(
@@ -66,7 +66,7 @@ export class LongRange {
   readonly #walk: IterableIterator<IndexPair>;
   readonly #work: Generator<void, RangeResponse>;
   readonly #writer = new PairWriter();
-  readonly #pieces: Uint8Array[] = [];
+  readonly #chunks: Uint8Array[] = [];
   /** How many more keys this step may visit. */
   #keysLeft = 0;
   #answer: RangeResponse | undefined;
@@ -78,7 +78,7 @@ export class LongRange {
     this.#plan = planOf(request);
     this.#state = state;
     this.#closed = closed;
-    this.#walk = walkIndex(state.snapshot, {
+    this.#walk = scanIndex(state.snapshot, {
       from: request.key,
       to: typeof end === 'string' ? undefined : end,
       reverse: this.#plan.reverse,
@@ -139,20 +139,20 @@ export class LongRange {
 
   #add(found: KeyValue): void {
     this.#writer.add(this.#request.keysOnly ? withoutValue(found) : found);
-    if (this.#writer.length >= pieceBytes) this.#pieces.push(this.#writer.finish().bytes);
+    if (this.#writer.length >= chunkBytes) this.#chunks.push(this.#writer.finish().bytes);
   }
 
   /** Concatenates the chunks, leaving space for the rest of the response on both sides. */
   *#joined(): Generator<void, Uint8Array> {
-    this.#pieces.push(this.#writer.finish().bytes);
-    const bytes = this.#pieces.reduce((sum, { length }) => sum + length, 0);
-    const whole = new Uint8Array(bytes + 2 * roomBytes);
-    let at = roomBytes;
-    for (let piece = this.#pieces.shift(); piece !== undefined; piece = this.#pieces.shift()) {
+    this.#chunks.push(this.#writer.finish().bytes);
+    const bytes = this.#chunks.reduce((sum, { length }) => sum + length, 0);
+    const joined = new Uint8Array(bytes + 2 * paddingBytes);
+    let at = paddingBytes;
+    for (let chunk = this.#chunks.shift(); chunk !== undefined; chunk = this.#chunks.shift()) {
       yield;
-      whole.set(piece, at);
-      at += piece.length;
+      joined.set(chunk, at);
+      at += chunk.length;
     }
-    return whole;
+    return joined;
   }
 }

@@ -51,11 +51,11 @@ export class LongWrite {
     this.#present = present;
     const store = new StagedLayer(present.store);
     this.#staged = store;
-    const { revision, compactRevision, hash } = present.facts;
+    const { revision, compactRevision, hash } = present.metadata;
     const counts = new KeyCounts(store, present.counts);
     this.#parts = {
       store,
-      facts: { revision, compactRevision, hash },
+      metadata: { revision, compactRevision, hash },
       index: new KeyIndex(store, present.index.layers),
       counts,
       leases: new Leases(store),
@@ -94,16 +94,16 @@ export class LongWrite {
       readonly events: KeyEvents;
     };
   } {
-    const { store, facts, index } = this.#present;
+    const { store, metadata, index } = this.#present;
     const { counts } = this.#parts;
     this.#writer.finish();
     store.adopt(this.#staged.written);
-    facts.revision = this.#parts.facts.revision;
-    facts.hash = this.#parts.facts.hash;
+    metadata.revision = this.#parts.metadata.revision;
+    metadata.hash = this.#parts.metadata.hash;
     index.layers = this.#parts.index.layers;
     counts.moveTo(store);
     const pages = new KeyPages(store, counts, pageLimits);
-    const events = new RevisionEvents(this.#present, facts.revision, this.#writer.changes);
+    const events = new RevisionEvents(this.#present, metadata.revision, this.#writer.changes);
     return {
       parts: { ...this.#present, counts, pages, leases: new Leases(store) },
       applied: { outcome: this.#outcome!, events },

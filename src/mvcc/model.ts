@@ -18,20 +18,20 @@ import { QuorateError } from '../base/errors.ts';
 import { has } from '../base/prototypes.ts';
 import type { StoreSize, StoreSnapshot } from '../ports/store.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
-import { checkRequest, takesRoom, transactionOperationsMax } from './check-request.ts';
+import { checkRequest, consumesSpace, transactionOperationsMax } from './check-request.ts';
 import type { KvCommand, KvOutcome } from './command.ts';
 import { Compaction } from './compaction.ts';
-import type { Alarm } from './facts.ts';
 import { KeyHashing } from './hash-kv.ts';
 import { type HistoryPart, type HistoryRequest, readHistory } from './history.ts';
 import { type KeyHistoryPart, type KeyHistoryRequest, readKeyHistory } from './key-history.ts';
-import { readEntry, walkIndex } from './key-index.ts';
+import { readEntry, scanIndex } from './key-index.ts';
 import { defaultPageLimits, type PageLimits } from './key-pages.ts';
 import { KeyWriter } from './key-writer.ts';
 import type { Lease } from './leases.ts';
 import { LongRange, longCount, longRangeKeysMin } from './long-range.ts';
 import { LongTransaction, longRanges } from './long-transaction.ts';
 import { LongWrite } from './long-write.ts';
+import type { Alarm } from './metadata.ts';
 import { type PresentParts, partsOf } from './model-parts.ts';
 import { ModelSnapshot } from './model-snapshot.ts';
 import {
@@ -119,12 +119,12 @@ export class Model {
 
   /** The latest revision. */
   get revision(): number {
-    return this.#parts.facts.revision;
+    return this.#parts.metadata.revision;
   }
 
   /** The revision below which nothing can be read; −1 if nothing was compacted. */
   get compactRevision(): number {
-    return this.#parts.facts.compactRevision;
+    return this.#parts.metadata.compactRevision;
   }
 
   /** The number of live keys. */
@@ -134,12 +134,12 @@ export class Model {
 
   /** A running checksum of all writes, equal on replicas that applied the same commands. */
   get hash(): number {
-    return this.#parts.facts.hash;
+    return this.#parts.metadata.hash;
   }
 
   /** In the order in which they were raised. */
   get alarms(): readonly Alarm[] {
-    return this.#parts.facts.alarms;
+    return this.#parts.metadata.alarms;
   }
 
   /**
@@ -148,7 +148,7 @@ export class Model {
    */
   range(request: RangeRequest): RangeResponse {
     checkRequest(request);
-    this.refuseIfDamaged();
+    this.rejectIfCorrupt();
     return readRange(this.#readable(), request);
   }
 
@@ -161,7 +161,7 @@ export class Model {
     const count = longCount(this.#parts.counts, request, keysMin);
     if (count === undefined) return undefined;
     checkRequest(request);
-    this.refuseIfDamaged();
+    this.rejectIfCorrupt();
     const present = this.revision;
     const revision = request.revision <= 0 ? present : request.revision;
     checkRevision(this.#readable(), revision);
@@ -174,7 +174,7 @@ export class Model {
   /** A transaction that only reads, see `onlyReads`. @throws as {@link Model.apply} */
   read(request: TxnRequest): TxnResponse {
     checkRequest(request, this.#operationsMax);
-    this.refuseIfDamaged();
+    this.rejectIfCorrupt();
     return finished(transact(this.#parts, new KeyWriter(this.#parts), request));
   }
 
@@ -182,7 +182,7 @@ export class Model {
   longRead(request: TxnRequest, keysMin = longRangeKeysMin): LongTransaction | undefined {
     if (this.#parts.counts.total * this.#operationsMax < keysMin) return undefined;
     checkRequest(request, this.#operationsMax);
-    this.refuseIfDamaged();
+    this.rejectIfCorrupt();
     const ranges = longRanges(this.#parts, request, keysMin);
     if (ranges === undefined) return undefined;
     const read = (range: RangeRequest): RangeResponse => readRange(this.#readable(), range);
@@ -255,7 +255,7 @@ export class Model {
   keysOfShortRange(from: Uint8Array, to: Uint8Array, limit: number): Uint8Array[] | undefined {
     const keys: Uint8Array[] = [];
     let left = limit;
-    for (const pair of walkIndex(this.#store, { from, to })) {
+    for (const pair of scanIndex(this.#store, { from, to })) {
       if (left-- === 0) return undefined;
       if (isLive(pair.entry)) keys.push(pair.key);
     }
@@ -264,7 +264,7 @@ export class Model {
 
   /** Whether a key with this prefix exists, or was deleted and not yet removed by compaction. */
   hasTraceOf(prefix: Uint8Array): boolean {
-    for (const _ of walkIndex(this.#store, { from: prefix, to: prefixEnd(prefix) })) return true;
+    for (const _ of scanIndex(this.#store, { from: prefix, to: prefixEnd(prefix) })) return true;
     return false;
   }
 
@@ -285,7 +285,7 @@ export class Model {
 
   /** Moves on to a revision in which nothing changes, and returns it. */
   skipRevision(): number {
-    return ++this.#parts.facts.revision;
+    return ++this.#parts.metadata.revision;
   }
 
   /** Grants a lease even under a NOSPACE alarm. @throws QuorateError `lease-exists` */
@@ -309,7 +309,7 @@ export class Model {
 
   /** Reads a key's history since the last compaction. */
   keyHistory(request: KeyHistoryRequest): KeyHistoryPart {
-    this.refuseIfDamaged();
+    this.rejectIfCorrupt();
     return readKeyHistory(this.#store, this.compactRevision, request);
   }
 
@@ -354,14 +354,14 @@ export class Model {
 
   /** Takes a snapshot of the current state. The caller must close it. */
   snapshot(): ModelSnapshot {
-    return new ModelSnapshot(this.#snapshot(), this.#parts.facts);
+    return new ModelSnapshot(this.#snapshot(), this.#parts.metadata);
   }
 
   /** Must be called right before the store is flushed or snapshotted. */
   save(): void {
-    const { facts, counts, index } = this.#parts;
-    facts.layers = index.layers;
-    facts.save();
+    const { metadata, counts, index } = this.#parts;
+    metadata.layers = index.layers;
+    metadata.save();
     counts.save();
     this.#store.commit();
   }
@@ -392,7 +392,7 @@ export class Model {
         return quiet({
           type: 'alarm',
           revision: this.revision,
-          alarms: this.#parts.facts.changeAlarm(command.action, command),
+          alarms: this.#parts.metadata.changeAlarm(command.action, command),
         });
     }
   }
@@ -410,7 +410,7 @@ export class Model {
   #checkWrite(command: PutRequest | Deletion): void {
     if (command.type !== 'lease-revoke') checkRequest(command, this.#operationsMax);
     this.refuseIfCorrupt();
-    if (takesRoom(command)) this.#refuseIfFull();
+    if (consumesSpace(command)) this.#refuseIfFull();
   }
 
   #write(command: PutRequest | Deletion): Applied {
@@ -426,15 +426,15 @@ export class Model {
 
   #compact({ revision }: CompactRequest): KvOutcome {
     this.refuseIfCorrupt();
-    const { facts } = this.#parts;
-    if (revision <= facts.compactRevision) {
+    const { metadata } = this.#parts;
+    if (revision <= metadata.compactRevision) {
       throw new QuorateError('compacted', `revision ${revision} has already been compacted`);
     }
-    if (revision > facts.revision) {
+    if (revision > metadata.revision) {
       throw new QuorateError('future-revision', `revision ${revision} is a future revision`);
     }
-    facts.compactRevision = revision;
-    return { type: 'compact', revision: facts.revision };
+    metadata.compactRevision = revision;
+    return { type: 'compact', revision: metadata.revision };
   }
 
   #grant({ id, ttlSeconds }: LeaseGrantRequest): KvOutcome {
@@ -448,7 +448,7 @@ export class Model {
   }
 
   /** The corruption check for reads. It may differ by replica, as reads are not replicated. */
-  refuseIfDamaged(): void {
+  rejectIfCorrupt(): void {
     const own = this.memberId?.();
     const isOwn = (memberId: bigint): boolean => own === undefined || own === memberId;
     if (this.alarms.some(({ alarm, memberId }) => alarm === 'corrupt' && isOwn(memberId))) {
@@ -467,8 +467,8 @@ export class Model {
   }
 
   #readable(): Readable {
-    const { facts, counts, pages } = this.#parts;
-    const { revision, compactRevision } = facts;
+    const { metadata, counts, pages } = this.#parts;
+    const { revision, compactRevision } = metadata;
     return { view: this.#store, revision, compactRevision, counts, pages };
   }
 

@@ -10,7 +10,7 @@ import { compareBytes } from '../base/compare-bytes.ts';
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import { joinBytes } from '../base/join-bytes.ts';
 import { has } from '../base/prototypes.ts';
-import { findPlace, walkIndex } from './key-index.ts';
+import { findPlace, scanIndex } from './key-index.ts';
 import { type FoundKey, KeyWriter, type ModelParts } from './key-writer.ts';
 import { rangeEndOf } from './layout.ts';
 import { checkRevision, type Readable, readRange } from './range.ts';
@@ -217,8 +217,8 @@ function* execute(parts: ModelParts, writer: KeyWriter, path: Path): Steps<TxnOp
 
 /** The state as it is inside the transaction. */
 function readable(parts: ModelParts, { revision }: KeyWriter): Readable {
-  const { store: view, facts, counts, pages } = parts;
-  return { view, revision, compactRevision: facts.compactRevision, counts, pages };
+  const { store: view, metadata, counts, pages } = parts;
+  return { view, revision, compactRevision: metadata.compactRevision, counts, pages };
 }
 
 function checkPut(writer: KeyWriter, request: PutRequest): void {
@@ -307,7 +307,7 @@ export function liveEntries(
   const to = end === 'no end' ? undefined : end;
   if (to !== undefined && compareBytes(key, to) >= 0) return entries;
   const bounds = { from: key, to };
-  for (const pair of walkIndex(store, bounds)) {
+  for (const pair of scanIndex(store, bounds)) {
     const entry = decodeEntry(pair.entry);
     if (entry.deleted) continue;
     entries.push({ key: pair.key, place: pair.place.slice(), entry });

@@ -9,8 +9,8 @@ import { compareBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { StoreView } from '../ports/store.ts';
 import { countLive, type KeyCounts } from './key-counts.ts';
-import { type IndexPair, readEntry, walkIndex } from './key-index.ts';
-import { type KeyPages, type PagedPairs, roomBytes } from './key-pages.ts';
+import { type IndexPair, readEntry, scanIndex } from './key-index.ts';
+import { type KeyPages, type PagedPairs, paddingBytes } from './key-pages.ts';
 import { rangeEndOf, revisionKey, revisionsEnd } from './layout.ts';
 import { readPairs } from './pair-bytes.ts';
 import { decodeEntry, decodeRecord } from './record.ts';
@@ -73,7 +73,7 @@ export function readRange(state: Readable, request: RangeRequest): RangeResponse
   const enough = request.limit > 0 && cutFirst ? request.limit + 1 : Number.POSITIVE_INFINITY;
   const kvs: KeyValue[] = [];
   let met = 0;
-  for (const pair of walkIndex(state.view, { from, to, reverse })) {
+  for (const pair of scanIndex(state.view, { from, to, reverse })) {
     const found = lookAt(state.view, pair, plan, revision);
     if (found === 'absent') continue;
     met++;
@@ -93,7 +93,7 @@ const encoded = new WeakMap<RangeResponse, Uint8Array>();
 
 /**
  * A response's pairs in the encoding of `pair-bytes.ts`, if available, padded on both sides by
- * `roomBytes` of `key-pages.ts`. The sender of the response owns the buffer.
+ * `paddingBytes` of `key-pages.ts`. The sender of the response owns the buffer.
  */
 export function encodedPairs(response: RangeResponse): Uint8Array | undefined {
   return encoded.get(response);
@@ -109,7 +109,7 @@ export function encodedAnswer(
     type: 'range',
     revision,
     get kvs() {
-      kvs ??= readPairs(bytes, roomBytes, bytes.length - roomBytes);
+      kvs ??= readPairs(bytes, paddingBytes, bytes.length - paddingBytes);
       return kvs;
     },
     count,
@@ -154,7 +154,7 @@ function countAt(
   const changed = counts && changeSince(state, from, to, revision);
   if (counts !== undefined && changed !== undefined) return counts.count(from, to) - changed;
   let count = 0;
-  for (const { entry: bytes } of walkIndex(view, { from, to })) {
+  for (const { entry: bytes } of scanIndex(view, { from, to })) {
     const entry = decodeEntry(bytes);
     if (entry.latest.main <= revision) {
       if (!entry.deleted) count++;

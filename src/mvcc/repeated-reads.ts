@@ -7,7 +7,7 @@
  */
 import { compareBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
-import { walkIndex } from './key-index.ts';
+import { scanIndex } from './key-index.ts';
 import { type KeyInterval, keyInterval } from './key-intervals.ts';
 import { rangeRequest } from './make-request.ts';
 import { lookAt, planOf, type Readable } from './range.ts';
@@ -128,7 +128,7 @@ function costOf(state: Readable, { from, to, needsValues, range }: Read, bytesMa
   let keysLeft = isPresent && plan?.endsWithLimit && range!.limit > 0 ? range!.limit : Infinity;
   const visit = planOf(rangeRequest(from, { keysOnly: !needsValues }));
   let bytes = 0;
-  for (const pair of walkIndex(state.view, { from, to, reverse: plan?.reverse ?? false })) {
+  for (const pair of scanIndex(state.view, { from, to, reverse: plan?.reverse ?? false })) {
     const found = lookAt(state.view, pair, visit, revision);
     if (typeof found === 'string') continue;
     bytes += keyBytes + found.key.length + (needsValues ? found.value.length : 0);

@@ -12,7 +12,7 @@ import {
   type AuthUser,
   authRowKey,
   authRows,
-  encodeAuthFacts,
+  encodeAuthMetadata,
   encodeRole,
   encodeUser,
 } from './auth-table.ts';
@@ -33,7 +33,7 @@ export class StateImport {
     this.#store = store;
     this.#parts = partsOf(store);
     // Obsolete records still have to be swept, so `compactedThrough` is not advanced.
-    this.#parts.facts.compactRevision = compactRevision;
+    this.#parts.metadata.compactRevision = compactRevision;
   }
 
   /**
@@ -94,7 +94,7 @@ export class StateImport {
       );
       this.#store.put(authRowKey(authRows.role, role.name), encodeRole({ ...role, permissions }));
     }
-    this.#store.put(authRowKey(authRows.facts, ''), encodeAuthFacts(rules));
+    this.#store.put(authRowKey(authRows.facts, ''), encodeAuthMetadata(rules));
   }
 
   /**
@@ -108,15 +108,15 @@ export class StateImport {
     readonly revision: number;
     readonly keys: number;
   } {
-    const { facts, counts, index } = this.#parts;
-    facts.revision = Math.max(1, this.#last.main, facts.compactRevision) + bump.by;
-    if (!Number.isSafeInteger(facts.revision)) throw damaged('its revisions are too high');
-    if (bump.markCompacted) facts.compactRevision = facts.revision;
-    facts.layers = index.layers;
-    facts.save();
+    const { metadata, counts, index } = this.#parts;
+    metadata.revision = Math.max(1, this.#last.main, metadata.compactRevision) + bump.by;
+    if (!Number.isSafeInteger(metadata.revision)) throw damaged('its revisions are too high');
+    if (bump.markCompacted) metadata.compactRevision = metadata.revision;
+    metadata.layers = index.layers;
+    metadata.save();
     counts.save();
     this.#store.commit();
-    return { revision: facts.revision, keys: counts.total };
+    return { revision: metadata.revision, keys: counts.total };
   }
 }
 

@@ -100,7 +100,7 @@ export class EtcdOperation implements Operation {
     for (const endpoint of this.#target.endpoints) {
       try {
         const request = create(pb.MemberListRequestSchema);
-        return await this.#connections.askOne(endpoint, methods.list, request);
+        return await this.#connections.callEndpoint(endpoint, methods.list, request);
       } catch (error) {
         failure = codedError(error);
       }

@@ -43,12 +43,14 @@ export interface Place {
 /** Converts the error of a disk operation. `doing` is a phrase such as `reading`. */
 export function diskError(
   error: unknown,
-  facts: Place & { readonly doing: string; readonly inUse?: readonly string[] },
+  fields: Place & { readonly doing: string; readonly inUse?: readonly string[] },
 ): QuorateError {
   if (error instanceof QuorateError) return error;
   const system = systemCode(error);
-  const code = facts.inUse?.includes(system) ? 'file-in-use' : (diskCodes[system] ?? 'disk-failed');
-  const { doing, path, at = path } = facts;
+  const code = fields.inUse?.includes(system)
+    ? 'file-in-use'
+    : (diskCodes[system] ?? 'disk-failed');
+  const { doing, path, at = path } = fields;
   const details = { path: path || at, system };
   return new QuorateError(code, `${doing} ${at}: ${system || error}`, { cause: error, details });
 }
@@ -90,12 +92,12 @@ const socketCodes: Readonly<Record<string, ErrorCode>> = {
 /** Converts the error of a socket operation. `otherwise` is the code for unmapped errors. */
 export function socketError(
   error: unknown,
-  facts: { doing: string; otherwise: ErrorCode },
+  fields: { doing: string; otherwise: ErrorCode },
 ): QuorateError {
   if (error instanceof QuorateError) return error;
   const system = systemCode(error);
   const reason = isError(error) && error.message !== '' ? error.message : system;
-  return new QuorateError(socketCodes[system] ?? facts.otherwise, `${facts.doing}: ${reason}`, {
+  return new QuorateError(socketCodes[system] ?? fields.otherwise, `${fields.doing}: ${reason}`, {
     cause: error,
     details: { system },
   });

@@ -9,7 +9,7 @@ interface Waiting<T> {
 export class AsyncQueue<T> implements AsyncIterableIterator<T> {
   readonly #limit: number;
   readonly #stopped: () => void;
-  readonly #room: () => void;
+  readonly #onDrain: () => void;
   readonly #items: T[] = [];
   #end: { readonly error?: unknown } | undefined;
   #waiting: Waiting<T>[] = [];
@@ -20,9 +20,9 @@ export class AsyncQueue<T> implements AsyncIterableIterator<T> {
    * @param init.room called when a full queue has drained to half
    * @param init.stopped called once, when either side ends the queue
    */
-  constructor(init: { readonly limit: number; room?(): void; stopped?(): void }) {
+  constructor(init: { readonly limit: number; onDrain?(): void; stopped?(): void }) {
     this.#limit = init.limit;
-    this.#room = () => init.room?.();
+    this.#onDrain = () => init.onDrain?.();
     this.#stopped = () => init.stopped?.();
   }
 
@@ -58,7 +58,7 @@ export class AsyncQueue<T> implements AsyncIterableIterator<T> {
       this.#items.shift();
       if (this.#full && this.#items.length < this.#limit / 2) {
         this.#full = false;
-        this.#room();
+        this.#onDrain();
       }
       return Promise.resolve({ done: false, value: item as T });
     }

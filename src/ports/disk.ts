@@ -41,7 +41,7 @@ export const fileBytesMax = 2 ** 52;
 export type OpenMode = 'read' | 'write' | 'create';
 
 /** The result of {@link Disk.stat}. */
-export interface FileFacts {
+export interface FileInfo {
   readonly kind: 'file' | 'directory';
   /** The file's length; 0 for a directory. */
   readonly sizeBytes: number;
@@ -64,7 +64,7 @@ export interface Disk {
   /** Lists a directory, sorted by UTF-16 code unit. `file-not-found`. */
   list(path: string, answer: Answer<readonly string[]>): void;
   /** `file-not-found`. */
-  stat(path: string, answer: Answer<FileFacts>): void;
+  stat(path: string, answer: Answer<FileInfo>): void;
   /**
    * Opens a file. `file-not-found` (also when it is a directory); `file-exists` (mode `create`); `disk-full` (mode `create`).
    * A created file's name is durable only after its directory was synced.

@@ -12,21 +12,21 @@ export type LineLevel = Exclude<LogLevel, 'silent'>;
 /** Creates a logger that passes lines of level `least` and above to `write`, with all fields. */
 export function levelledLogger(
   least: LogLevel,
-  write: (level: LineLevel, facts: LogFacts, message: string) => void,
+  write: (level: LineLevel, fields: LogFacts, message: string) => void,
 ): Logger {
-  const withFacts = (bound: LogFacts): Logger => {
+  const withFields = (bound: LogFacts): Logger => {
     const writer =
       (level: LineLevel) =>
-      (facts: LogFacts, message: string): void => {
-        if (ranks[level] >= ranks[least]) write(level, { ...bound, ...facts }, message);
+      (fields: LogFacts, message: string): void => {
+        if (ranks[level] >= ranks[least]) write(level, { ...bound, ...fields }, message);
       };
     return {
       debug: writer('debug'),
       info: writer('info'),
       warn: writer('warn'),
       error: writer('error'),
-      child: (facts) => withFacts({ ...bound, ...facts }),
+      child: (fields) => withFields({ ...bound, ...fields }),
     };
   };
-  return withFacts({});
+  return withFields({});
 }

@@ -9,15 +9,15 @@ export type LogFacts = Readonly<Record<string, unknown>>;
 /** A pino-style logger. Its methods must not throw. */
 export interface Logger {
   /** Logs protocol details: many lines per second under load. */
-  debug(facts: LogFacts, message: string): void;
+  debug(fields: LogFacts, message: string): void;
   /** Logs notable events, such as elections and membership changes. */
-  info(facts: LogFacts, message: string): void;
+  info(fields: LogFacts, message: string): void;
   /** Logs possible problems, such as a slow disk or an unreachable peer. */
-  warn(facts: LogFacts, message: string): void;
+  warn(fields: LogFacts, message: string): void;
   /** Logs failures that stop the member or prevent it from serving requests. */
-  error(facts: LogFacts, message: string): void;
+  error(fields: LogFacts, message: string): void;
   /** Returns a logger that adds these fields to every line. */
-  child(facts: LogFacts): Logger;
+  child(fields: LogFacts): Logger;
 }
 
 /** A logger that discards everything. */

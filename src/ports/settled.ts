@@ -2,8 +2,8 @@
 import { QuorateError } from '../base/errors.ts';
 import type { Answer } from './callbacks.ts';
 
-export function settled<T>(ask: (answer: Answer<T>) => void): Promise<T> {
+export function settled<T>(start: (answer: Answer<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
-    ask((answer) => (answer instanceof QuorateError ? reject(answer) : resolve(answer)));
+    start((answer) => (answer instanceof QuorateError ? reject(answer) : resolve(answer)));
   });
 }

@@ -15,7 +15,7 @@ import {
   type ConfigurationState,
   emptyConfiguration,
 } from './configuration.ts';
-import { type MemberId, NOBODY } from './entry.ts';
+import { type MemberId, NO_MEMBER } from './entry.ts';
 import { Inflights } from './inflights.ts';
 import { Progress } from './progress.ts';
 
@@ -157,7 +157,7 @@ class Draft {
 
   take(steps: readonly ChangeStep[], context: ChangeContext): void {
     for (const { type, member } of steps) {
-      if (member === NOBODY) continue;
+      if (member === NO_MEMBER) continue;
       if (type === 'add-voter') this.#addVoter(member, context);
       else if (type === 'add-learner') this.#addLearner(member, context);
       else if (type === 'remove-member') this.#remove(member);

@@ -10,7 +10,7 @@
 export type MemberId = number;
 
 /** The placeholder for an absent member id: no leader or no vote. */
-export const NOBODY: MemberId = 0;
+export const NO_MEMBER: MemberId = 0;
 
 /** A configuration as stored in snapshots and reported in status. Lists are sorted ascending. */
 export interface ConfigurationState {

@@ -5,7 +5,7 @@
 import { assert } from '../base/assert.ts';
 import { isJoint, type Membership, restoreMembership } from './change.ts';
 import type { ConfigurationState } from './configuration.ts';
-import { type MemberId, NOBODY } from './entry.ts';
+import { type MemberId, NO_MEMBER } from './entry.ts';
 import { Lease } from './lease.ts';
 import { Log } from './log.ts';
 import type { Message } from './message.ts';
@@ -17,8 +17,8 @@ import type { Role } from './ready.ts';
 /** The recovery state of a member that lost log entries; see recovering.ts. */
 export interface Recovering {
   /** The id of its read index request and the tick when it was sent; 0 until then. */
-  askedId: number;
-  askedAtTick: number;
+  requestId: number;
+  requestedAtTick: number;
   /** The read index that a leader returned. */
   confirmed: number | undefined;
   /** Whether the member may have forgotten votes that it cast. */
@@ -36,7 +36,7 @@ export class Core {
   /** The latest term seen; it only grows. */
   term = 0;
   /** The member voted for in `term`. Once set, it is fixed for the term. */
-  vote: MemberId = NOBODY;
+  vote: MemberId = NO_MEMBER;
   /** The entries, and how far they are committed and applied. */
   readonly log: Log;
 
@@ -44,7 +44,7 @@ export class Core {
 
   role: Role = 'follower';
   /** The leader of `term`, if known. A term has at most one leader (§5.2). */
-  leader: MemberId = NOBODY;
+  leader: MemberId = NO_MEMBER;
   /** The last applied configuration and its members' progress. */
   membership: Membership;
   /**
@@ -72,8 +72,8 @@ export class Core {
   // Volatile state on leaders.
 
   heartbeatElapsedTicks = 0;
-  /** The leadership transfer target, or {@link NOBODY}. Proposals are rejected while it is set. */
-  transferTarget: MemberId = NOBODY;
+  /** The leadership transfer target, or {@link NO_MEMBER}. Proposals are rejected while it is set. */
+  transferTarget: MemberId = NO_MEMBER;
   /**
    * No configuration change may be proposed until this index is applied: it is the index of the
    * last one proposed, or, conservatively, the last index when the term began (§4.1).
@@ -130,7 +130,7 @@ export class Core {
     const { suspect } = settings;
     if (suspect !== undefined) {
       const votesLost = suspect === 'log-and-votes';
-      this.suspicion = { askedId: 0, askedAtTick: 0, confirmed: undefined, votesLost };
+      this.suspicion = { requestId: 0, requestedAtTick: 0, confirmed: undefined, votesLost };
     }
   }
 

@@ -1,6 +1,6 @@
 /** Leader election (§5.2, §5.4.1; thesis §9.6): campaigning, voting and counting votes. */
 import type { Core } from './core.ts';
-import { NOBODY, noPosition } from './entry.ts';
+import { NO_MEMBER, noPosition } from './entry.ts';
 import type { Vote, VoteReply } from './message.ts';
 import { jointVote } from './quorum.ts';
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from './roles.ts';
@@ -78,7 +78,7 @@ function votersAscending(core: Core): number[] {
 export function handleVote(core: Core, request: Vote): void {
   const free =
     core.vote === request.from ||
-    (core.vote === NOBODY && core.leader === NOBODY) ||
+    (core.vote === NO_MEMBER && core.leader === NO_MEMBER) ||
     (request.type === 'pre-vote' && request.term > core.term);
   const upToDate = core.log.isUpToDate({ term: request.lastTerm, index: request.lastIndex });
   const trusted = core.suspicion === undefined;
@@ -132,12 +132,12 @@ export function handleVoteReply(core: Core, reply: VoteReply): void {
   if ((reply.type === 'pre-vote-reply') !== (core.role === 'pre-candidate')) return;
   if (learnsCommit(core, reply) && hasUnappliedChange(core)) {
     // The voters may have changed: apply the change first, then campaign again.
-    return becomeFollower(core, core.term, NOBODY);
+    return becomeFollower(core, core.term, NO_MEMBER);
   }
   if (!core.votes.has(reply.from)) core.votes.set(reply.from, reply.granted);
   const { voters, votersOutgoing } = core.configuration;
   const result = jointVote(voters, votersOutgoing, (voter) => core.votes.get(voter));
-  if (result === 'lost') becomeFollower(core, core.term, NOBODY);
+  if (result === 'lost') becomeFollower(core, core.term, NO_MEMBER);
   if (result !== 'won') return;
   if (core.role === 'pre-candidate') return campaign(core, 'vote', 'timeout');
   // The quorum must include the candidate's own vote, which counts only once durable. Otherwise a
@@ -164,11 +164,11 @@ function learnsCommit({ log }: Core, { commit, granted }: VoteReply): boolean {
  * Vote stickiness (§6.2): a member that heard from a leader within the minimum election timeout
  * grants no votes, so a partitioned or removed member cannot depose a healthy leader.
  */
-export function hearsLeader(core: Core): boolean {
+export function hasRecentLeader(core: Core): boolean {
   const { settings } = core;
   if (!settings.checkQuorum) return false;
   if (keepsLease(core)) return true;
-  return core.leader !== NOBODY && core.electionElapsedTicks < settings.electionTicks;
+  return core.leader !== NO_MEMBER && core.electionElapsedTicks < settings.electionTicks;
 }
 
 /**

@@ -6,7 +6,7 @@
  */
 import type { ConfigurationState, MemberId } from './configuration.ts';
 
-export { type MemberId, NOBODY } from './configuration.ts';
+export { type MemberId, NO_MEMBER } from './configuration.ts';
 
 /** What an entry is for: the state machine, or the group's own configuration. */
 export type EntryType = 'normal' | 'configuration';
@@ -37,7 +37,7 @@ export const noPosition: Position = { term: 0, index: 0 };
 /** State that must be durable before any message that depends on it is sent (paper, figure 2). */
 export interface HardState {
   readonly term: number;
-  /** The member voted for in `term`, or {@link NOBODY}. */
+  /** The member voted for in `term`, or {@link NO_MEMBER}. */
   readonly vote: MemberId;
   /**
    * May lag the true commit index, but must be persisted with the entries that accompany it. It

@@ -4,10 +4,10 @@
  */
 import { assert } from '../base/assert.ts';
 import type { Core } from './core.ts';
-import { type MemberId, NOBODY } from './entry.ts';
+import { type MemberId, NO_MEMBER } from './entry.ts';
 
 /** The values that must not regress between steps. */
-export interface Standing {
+export interface Watermarks {
   term: number;
   vote: MemberId;
   leader: MemberId;
@@ -15,18 +15,18 @@ export interface Standing {
   applied: number;
 }
 
-export function standingOf({ term, vote, leader, log }: Core): Standing {
+export function watermarksOf({ term, vote, leader, log }: Core): Watermarks {
   return { term, vote, leader, committed: log.committed, applied: log.applied };
 }
 
 /** Checks the current state against `before`, then updates `before` to match it. */
-export function assertInvariants(core: Core, before: Standing): void {
+export function assertInvariants(core: Core, before: Watermarks): void {
   const { term, vote, leader, role, log } = core;
   assert(term >= before.term, () => `term decreased from ${before.term} to ${term}`);
   if (term === before.term) {
-    assert(before.vote === NOBODY || vote === before.vote, () => `two votes in term ${term}`);
+    assert(before.vote === NO_MEMBER || vote === before.vote, () => `two votes in term ${term}`);
     assert(
-      before.leader === NOBODY || leader === NOBODY || leader === before.leader,
+      before.leader === NO_MEMBER || leader === NO_MEMBER || leader === before.leader,
       () => `two leaders in term ${term}: ${before.leader} and ${leader}`,
     );
   }

@@ -6,7 +6,7 @@
 import { applyChange, type Membership } from './change.ts';
 import type { ConfigurationChange, ConfigurationState } from './configuration.ts';
 import type { Core } from './core.ts';
-import { NOBODY } from './entry.ts';
+import { NO_MEMBER } from './entry.ts';
 import { advanceCommit } from './leader-log.ts';
 import { answerConfirmed, confirmPostponed } from './reads.ts';
 import { becomeFollower } from './roles.ts';
@@ -35,7 +35,7 @@ export function rejoinAs(core: Core, membership: Membership): void {
   const leading = core.role === 'leader';
   if (!leading) return;
   if (!core.isVoter(core.id)) {
-    if (core.settings.stepDownOnRemoval) becomeFollower(core, core.term, NOBODY);
+    if (core.settings.stepDownOnRemoval) becomeFollower(core, core.term, NO_MEMBER);
     return;
   }
   if (advanceCommit(core)) {
@@ -48,7 +48,7 @@ export function rejoinAs(core: Core, membership: Membership): void {
     }
   }
   answerConfirmed(core);
-  if (core.transferTarget !== NOBODY && !core.isVoter(core.transferTarget)) {
-    core.transferTarget = NOBODY;
+  if (core.transferTarget !== NO_MEMBER && !core.isVoter(core.transferTarget)) {
+    core.transferTarget = NO_MEMBER;
   }
 }

@@ -5,14 +5,14 @@ import {
   ENTRY_OVERHEAD_BYTES,
   type Entry,
   type HardState,
-  NOBODY,
+  NO_MEMBER,
   type Snapshot,
 } from './entry.ts';
 import type { LogStorage } from './storage.ts';
 
 /** An in-memory log. Writes are considered stable immediately. */
 export class MemoryStorage implements LogStorage {
-  #hardState: HardState = { term: 0, vote: NOBODY, commit: 0 };
+  #hardState: HardState = { term: 0, vote: NO_MEMBER, commit: 0 };
   #configuration: ConfigurationState = emptyConfiguration;
   #snapshot: Snapshot | undefined;
   /** The term of the entry before the first, and its index. */

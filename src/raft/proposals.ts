@@ -3,7 +3,7 @@ import { QuorateError } from '../base/errors.ts';
 import { isJoint } from './change.ts';
 import type { ConfigurationChange } from './configuration.ts';
 import type { Core } from './core.ts';
-import { emptyBytes, NOBODY, type Proposal, payloadBytes } from './entry.ts';
+import { emptyBytes, NO_MEMBER, type Proposal, payloadBytes } from './entry.ts';
 import { appendAsLeader } from './leader-log.ts';
 import { broadcastAppends } from './sending.ts';
 import { decodeChange } from './wire/change.ts';
@@ -39,7 +39,7 @@ export function propose(
 ): Proposed | undefined {
   if (core.role === 'leader') return appendProposals(core, entries, requiredTerm);
   const { leader, id } = core;
-  if (leader === NOBODY) {
+  if (leader === NO_MEMBER) {
     throw new QuorateError('no-leader', `no leader is known in term ${core.term}`);
   }
   if (core.settings.disableProposalForwarding) {
@@ -81,7 +81,7 @@ function checkLeaderTakes(core: Core, entries: readonly Proposal[], requiredTerm
   if (core.progressOf(core.id) === undefined) {
     throw new QuorateError('removed', 'this leader is no longer part of its group');
   }
-  if (transferTarget !== NOBODY) {
+  if (transferTarget !== NO_MEMBER) {
     throw new QuorateError(
       'transferring',
       `leadership is being transferred to member ${transferTarget}`,

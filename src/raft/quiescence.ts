@@ -12,7 +12,7 @@
 import { acceptUpTo } from './appends.ts';
 import { isJoint } from './change.ts';
 import type { Core } from './core.ts';
-import { NOBODY } from './entry.ts';
+import { NO_MEMBER } from './entry.ts';
 import type { Input } from './input.ts';
 import type { Quiesce, QuiesceReply } from './message.ts';
 import type { Progress } from './progress.ts';
@@ -87,7 +87,7 @@ function allSettled(core: Core): boolean {
   const busy =
     log.applied !== last ||
     !log.unstable.empty ||
-    core.transferTarget !== NOBODY ||
+    core.transferTarget !== NO_MEMBER ||
     reads.size > 0 ||
     isJoint(membership.configuration);
   if (busy) return false;

@@ -13,7 +13,7 @@ import { checkInput } from './check-input.ts';
 import type { ConfigurationChange, ConfigurationState } from './configuration.ts';
 import { Core } from './core.ts';
 import type { Input } from './input.ts';
-import { assertInvariants, type Standing, standingOf } from './invariants.ts';
+import { assertInvariants, type Watermarks, watermarksOf } from './invariants.ts';
 import { handleChange } from './membership.ts';
 import { type RaftOptions, settingsFrom } from './options.ts';
 import { Output } from './output.ts';
@@ -47,7 +47,7 @@ export class Raft {
   /** The internal state, exposed for transcripts and tests. Do not modify it. */
   readonly core: Core;
   readonly #output: Output;
-  readonly #standing: Standing;
+  readonly #watermarks: Watermarks;
   /** The first failed assertion. Once it is set, nothing more is persisted or sent. */
   #failure: unknown;
 
@@ -55,7 +55,7 @@ export class Raft {
   constructor(options: RaftOptions) {
     this.core = new Core(settingsFrom(options));
     this.#output = new Output(this.core);
-    this.#standing = standingOf(this.core);
+    this.#watermarks = watermarksOf(this.core);
   }
 
   /**
@@ -133,7 +133,7 @@ export class Raft {
     }
     try {
       const result = action();
-      assertInvariants(this.core, this.#standing);
+      assertInvariants(this.core, this.#watermarks);
       return result;
     } catch (error) {
       // After any error other than a rejected input, the state can no longer be trusted.

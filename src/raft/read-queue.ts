@@ -24,7 +24,7 @@ interface Round {
   readonly requests: ReadRequest[];
 }
 
-interface Asked {
+interface ForwardedRead {
   readonly context: number;
   /** The value of `Core.ticksSinceStart` when the request was sent. */
   readonly atTick: number;
@@ -40,7 +40,7 @@ export class ReadQueue {
   /** Leader: the latest round's heartbeats are still unsent, so reads may join it. */
   roundOpen = false;
   /** Follower: reads forwarded to the leader, by read id, oldest first. */
-  asked = new Map<number, Asked>();
+  forwarded = new Map<number, ForwardedRead>();
   nextReadId = 1;
   /** Output. */
   states: ReadState[] = [];
@@ -48,7 +48,7 @@ export class ReadQueue {
 
   /** The number of pending reads. */
   get size(): number {
-    let size = this.postponed.length + this.asked.size;
+    let size = this.postponed.length + this.forwarded.size;
     for (const round of this.rounds) size += round.requests.length;
     return size;
   }
@@ -60,19 +60,19 @@ export class ReadQueue {
     };
     this.postponed.forEach(own);
     for (const round of this.rounds) round.requests.forEach(own);
-    for (const { context } of this.asked.values()) this.dropped.push(context);
+    for (const { context } of this.forwarded.values()) this.dropped.push(context);
     if (this.postponed.length > 0) this.postponed = [];
     if (this.rounds.length > 0) this.rounds = [];
-    this.asked.clear();
+    this.forwarded.clear();
     this.latestRound = 0;
     this.roundOpen = false;
   }
 
   /** Drops reads forwarded at or before `tick`, assuming that the request or reply was lost. */
-  dropAsked(tick: number): void {
-    for (const [readId, { context, atTick }] of this.asked) {
+  dropForwarded(tick: number): void {
+    for (const [readId, { context, atTick }] of this.forwarded) {
       if (atTick > tick) return;
-      this.asked.delete(readId);
+      this.forwarded.delete(readId);
       this.dropped.push(context);
     }
   }

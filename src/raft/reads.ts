@@ -14,7 +14,7 @@
  */
 import { QuorateError } from '../base/errors.ts';
 import type { Core } from './core.ts';
-import { NOBODY } from './entry.ts';
+import { NO_MEMBER } from './entry.ts';
 import type { HeartbeatReply, ReadIndex, ReadIndexReply } from './message.ts';
 import type { Progress } from './progress.ts';
 import { jointCommitted, jointVote } from './quorum.ts';
@@ -24,14 +24,14 @@ import { broadcastHeartbeats } from './sending.ts';
 /** Handles a read request from the host. */
 export function requestRead(core: Core, context: number, nowMs: number | undefined): void {
   const { reads, leader, id, incarnation } = core;
-  if (leader === NOBODY)
+  if (leader === NO_MEMBER)
     throw new QuorateError('no-leader', 'cannot serve the read: no leader is known');
   if (reads.size >= core.settings.pendingReadsMax) {
     throw new QuorateError('over-quota', `too many pending reads (${reads.size})`);
   }
   const readId = reads.nextReadId++;
   if (leader === id) return admit(core, { from: id, incarnation, readId, context }, nowMs);
-  reads.asked.set(readId, { context, atTick: core.ticksSinceStart });
+  reads.forwarded.set(readId, { context, atTick: core.ticksSinceStart });
   core.send({ type: 'read-index', from: id, to: leader, term: 0, incarnation, readId });
 }
 
@@ -120,12 +120,12 @@ function answer(core: Core, request: ReadRequest, index: number): void {
 /** Handles the leader's reply. Replies to an earlier incarnation or a dropped read are ignored. */
 export function handleReadIndexReply(core: Core, reply: ReadIndexReply): void {
   const { suspicion } = core;
-  if (suspicion?.askedId === reply.readId && reply.incarnation === core.incarnation) {
+  if (suspicion?.requestId === reply.readId && reply.incarnation === core.incarnation) {
     suspicion.confirmed ??= reply.index;
     return;
   }
-  const asked = core.reads.asked.get(reply.readId);
-  if (reply.incarnation !== core.incarnation || asked === undefined) return;
-  core.reads.asked.delete(reply.readId);
-  core.reads.states.push({ context: asked.context, index: reply.index });
+  const forwarded = core.reads.forwarded.get(reply.readId);
+  if (reply.incarnation !== core.incarnation || forwarded === undefined) return;
+  core.reads.forwarded.delete(reply.readId);
+  core.reads.states.push({ context: forwarded.context, index: reply.index });
 }

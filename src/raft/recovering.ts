@@ -34,7 +34,7 @@
  * later process. Peer links ensure this, because a new link closes the old one.
  */
 import type { Core } from './core.ts';
-import { NOBODY } from './entry.ts';
+import { NO_MEMBER } from './entry.ts';
 import { advanceCommit } from './leader-log.ts';
 import type { Progress } from './progress.ts';
 import { confirmPostponed } from './reads.ts';
@@ -43,8 +43,13 @@ import { broadcastAppends } from './sending.ts';
 
 /** Marks this member as suspect, at startup or while it is running. */
 export function becomeSuspect(core: Core, lost: { readonly votes: boolean }): void {
-  if (core.role !== 'follower') becomeFollower(core, core.term, NOBODY);
-  core.suspicion ??= { askedId: 0, askedAtTick: 0, confirmed: undefined, votesLost: lost.votes };
+  if (core.role !== 'follower') becomeFollower(core, core.term, NO_MEMBER);
+  core.suspicion ??= {
+    requestId: 0,
+    requestedAtTick: 0,
+    confirmed: undefined,
+    votesLost: lost.votes,
+  };
   core.quiet = false;
 }
 
@@ -52,10 +57,11 @@ export function becomeSuspect(core: Core, lost: { readonly votes: boolean }): vo
 export function tickSuspicion(core: Core): void {
   const { suspicion, log, settings } = core;
   if (suspicion === undefined) return;
-  const { confirmed, askedId, askedAtTick, votesLost } = suspicion;
+  const { confirmed, requestId, requestedAtTick, votesLost } = suspicion;
   if (confirmed === undefined) {
-    const waits = askedId !== 0 && core.ticksSinceStart - askedAtTick < settings.electionTicks;
-    if (!waits) askForIndex(core);
+    const waits =
+      requestId !== 0 && core.ticksSinceStart - requestedAtTick < settings.electionTicks;
+    if (!waits) requestReadIndex(core);
     return;
   }
   const durable = log.installing ? 0 : log.unstable.offset - 1;
@@ -63,15 +69,16 @@ export function tickSuspicion(core: Core): void {
 }
 
 /** Sends the request to the leader or, if none is known, to all voters. Only a leader replies. */
-function askForIndex(core: Core): void {
+function requestReadIndex(core: Core): void {
   const { suspicion, reads, id, incarnation, leader } = core;
   const { voters, votersOutgoing } = core.configuration;
   const readId = reads.nextReadId++;
-  suspicion!.askedId = readId;
-  suspicion!.askedAtTick = core.ticksSinceStart;
-  const asked = leader === NOBODY ? new Set([...voters, ...votersOutgoing]) : new Set([leader]);
-  asked.delete(id);
-  for (const to of asked) {
+  suspicion!.requestId = readId;
+  suspicion!.requestedAtTick = core.ticksSinceStart;
+  const recipients =
+    leader === NO_MEMBER ? new Set([...voters, ...votersOutgoing]) : new Set([leader]);
+  recipients.delete(id);
+  for (const to of recipients) {
     core.send({ type: 'read-index', from: id, to, term: 0, incarnation, readId });
   }
 }
@@ -82,15 +89,15 @@ function askForIndex(core: Core): void {
  */
 export function settleVotes(core: Core, term: number): void {
   if (core.suspicion === undefined) return;
-  if (term > core.term) becomeFollower(core, term, NOBODY);
+  if (term > core.term) becomeFollower(core, term, NO_MEMBER);
   // It may have voted for an unknown candidate in that term, so block further votes by voting for
   // itself.
-  if (term === core.term && core.vote === NOBODY) core.vote = core.id;
+  if (term === core.term && core.vote === NO_MEMBER) core.vote = core.id;
   core.suspicion.votesLost = false;
 }
 
 /** On the leader, records whether a member reports itself as suspect. */
-export function noteStanding(core: Core, from: Progress, suspect: boolean): void {
+export function noteSuspect(core: Core, from: Progress, suspect: boolean): void {
   if (from.suspect === suspect) return;
   if (suspect) {
     // Entries that it acknowledged earlier may be lost.

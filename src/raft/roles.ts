@@ -6,7 +6,7 @@
  */
 import { assert } from '../base/assert.ts';
 import type { Core } from './core.ts';
-import { emptyBytes, type MemberId, NOBODY, payloadBytes } from './entry.ts';
+import { emptyBytes, type MemberId, NO_MEMBER, payloadBytes } from './entry.ts';
 import { appendAsLeader } from './leader-log.ts';
 
 export function becomeFollower(core: Core, term: number, leader: MemberId): void {
@@ -19,7 +19,7 @@ export function becomeFollower(core: Core, term: number, leader: MemberId): void
 export function becomePreCandidate(core: Core): void {
   assert(core.role !== 'leader', 'a leader must not request pre-votes');
   core.votes.clear();
-  core.leader = NOBODY;
+  core.leader = NO_MEMBER;
   core.role = 'pre-candidate';
 }
 
@@ -50,12 +50,12 @@ function reset(core: Core, term: number): void {
   assert(term >= core.term, () => `the term cannot change to ${term} from ${core.term}`);
   if (term !== core.term) {
     core.term = term;
-    core.vote = NOBODY;
+    core.vote = NO_MEMBER;
   }
-  core.leader = NOBODY;
+  core.leader = NO_MEMBER;
   core.heartbeatElapsedTicks = 0;
   core.restartElectionTimer();
-  core.transferTarget = NOBODY;
+  core.transferTarget = NO_MEMBER;
   core.votes.clear();
   const last = core.log.lastIndex();
   for (const progress of core.membership.progress.values()) {

@@ -9,12 +9,12 @@ import type { Core } from './core.ts';
 import {
   handleVote,
   handleVoteReply,
-  hearsLeader,
+  hasRecentLeader,
   keepsLease,
   refuseLateVote,
   startElection,
 } from './election.ts';
-import { NOBODY } from './entry.ts';
+import { NO_MEMBER } from './entry.ts';
 import { handleHeartbeat, handleHeartbeatReply } from './heartbeats.ts';
 import type { Input } from './input.ts';
 import type { Message } from './message.ts';
@@ -23,7 +23,7 @@ import { type Proposed, propose } from './proposals.ts';
 import { handleQuiesce, handleQuiesceReply, noteActivity } from './quiescence.ts';
 import { handleReadIndex, handleReadIndexReply, requestRead } from './reads.ts';
 import type { Role } from './ready.ts';
-import { noteStanding } from './recovering.ts';
+import { noteSuspect } from './recovering.ts';
 import { becomeFollower } from './roles.ts';
 import { sendAppends } from './sending.ts';
 import { handleSnapshot, handleSnapshotReport } from './snapshots.ts';
@@ -104,13 +104,13 @@ function passesTermRule(core: Core, message: Rpc): boolean {
   if (mayStick && keepsLease(core)) return false;
   if (term === core.term) return true;
   if (isVote) {
-    if (mayStick && hearsLeader(core)) return false;
+    if (mayStick && hasRecentLeader(core)) return false;
     // A pre-vote does not change the receiver's term.
     if (type === 'pre-vote') return true;
   }
   // A granted pre-vote carries the requested term; a rejected one carries the voter's term.
   if (type === 'pre-vote-reply' && message.granted) return true;
-  becomeFollower(core, term, speaksAsLeader(type) ? message.from : NOBODY);
+  becomeFollower(core, term, speaksAsLeader(type) ? message.from : NO_MEMBER);
   return true;
 }
 
@@ -175,7 +175,7 @@ function withProgress<Type extends RpcType>(
   return (core, message) => {
     const progress = core.progressOf(message.from);
     if (progress === undefined) return;
-    noteStanding(core, progress, message.suspect === true);
+    noteSuspect(core, progress, message.suspect === true);
     handle(core, message, progress);
   };
 }
@@ -222,7 +222,7 @@ const leader: Handlers = {
   'read-index': (core, message) => {
     const progress = core.progressOf(message.from);
     // Stop counting the sender first, so that it cannot help confirm its own request.
-    if (message.suspect && progress !== undefined) noteStanding(core, progress, true);
+    if (message.suspect && progress !== undefined) noteSuspect(core, progress, true);
     handleReadIndex(core, message);
   },
   'read-index-reply': ignore,
@@ -242,7 +242,7 @@ const handlers: Record<Role, Handlers> = {
 
 function forgetLeader(core: Core): void {
   // With lease reads, the promise not to vote must hold, so the leader is not forgotten.
-  if (core.role === 'follower' && core.settings.reads !== 'lease') core.leader = NOBODY;
+  if (core.role === 'follower' && core.settings.reads !== 'lease') core.leader = NO_MEMBER;
 }
 
 /** Recent appends were probably lost, so probe to find where to resume. */

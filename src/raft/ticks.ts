@@ -2,7 +2,7 @@
 import { leaveJointIfDue } from './applying.ts';
 import type { Core } from './core.ts';
 import { startElection } from './election.ts';
-import { NOBODY } from './entry.ts';
+import { NO_MEMBER } from './entry.ts';
 import { proposeQuiet } from './quiescence.ts';
 import { jointVote } from './quorum.ts';
 import { tickSuspicion } from './recovering.ts';
@@ -12,7 +12,7 @@ import { broadcastHeartbeats } from './sending.ts';
 export function tick(core: Core, nowMs: number | undefined): void {
   core.ticksSinceStart++;
   // Expire lost reads so that they do not fill the queue. The host retries them.
-  core.reads.dropAsked(core.ticksSinceStart - core.settings.electionTicks);
+  core.reads.dropForwarded(core.ticksSinceStart - core.settings.electionTicks);
   tickSuspicion(core);
   if (core.quiet) return;
   core.ticksSinceLeader++;
@@ -35,7 +35,7 @@ function tickLeader(core: Core, nowMs: number | undefined): void {
     core.electionElapsedTicks = 0;
     if (checkQuorum) stepDownWithoutQuorum(core);
     // Abort a transfer that outlasted the election timeout, and accept proposals again.
-    core.transferTarget = NOBODY;
+    core.transferTarget = NO_MEMBER;
     leaveJointIfDue(core);
   }
   if (core.role !== 'leader' || core.heartbeatElapsedTicks < heartbeatTicks) return;
@@ -47,10 +47,10 @@ function tickLeader(core: Core, nowMs: number | undefined): void {
 function stepDownWithoutQuorum(core: Core): void {
   const { configuration, progress } = core.membership;
   const { voters, votersOutgoing } = configuration;
-  const heard = jointVote(voters, votersOutgoing, (voter) => {
+  const activity = jointVote(voters, votersOutgoing, (voter) => {
     const known = progress.get(voter);
     return voter === core.id || (known?.active === true && !known.suspect);
   });
-  if (heard !== 'won') becomeFollower(core, core.term, NOBODY);
+  if (activity !== 'won') becomeFollower(core, core.term, NO_MEMBER);
   for (const each of progress.values()) if (each.member !== core.id) each.active = false;
 }

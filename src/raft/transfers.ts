@@ -5,7 +5,7 @@
 import { assert } from '../base/assert.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { Core } from './core.ts';
-import { type MemberId, NOBODY } from './entry.ts';
+import { type MemberId, NO_MEMBER } from './entry.ts';
 import type { Transfer } from './message.ts';
 import { sendAppend, sendTimeoutNow } from './sending.ts';
 
@@ -21,7 +21,7 @@ export function transferLeadership(core: Core, target: MemberId): void {
     return startTransfer(core, target);
   }
   const { leader, id, term } = core;
-  if (leader === NOBODY)
+  if (leader === NO_MEMBER)
     throw new QuorateError('no-leader', 'cannot transfer leadership: no leader is known');
   core.send({ type: 'transfer', from: id, to: leader, term, target });
 }
@@ -39,7 +39,7 @@ function startTransfer(core: Core, target: MemberId): void {
   const progress = core.progressOf(target);
   assert(progress !== undefined, () => `no progress for voter ${target}`);
   if (core.transferTarget === target) return;
-  core.transferTarget = NOBODY;
+  core.transferTarget = NO_MEMBER;
   if (target === core.id) return;
   // The transfer has one election timeout.
   core.electionElapsedTicks = 0;

@@ -10,7 +10,7 @@ import type { Kv } from '../kv/api.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Compression } from '../ports/compression.ts';
 import type { HttpExchange, HttpHeaders } from '../ports/http.ts';
-import { answerText, answerWhenWhole, type FrontRules, refusalOf } from './http/front.ts';
+import { answerText, type FrontRules, refusalOf, respondAfterBody } from './http/front.ts';
 import { answerByGateway, refusalText } from './http/gateway.ts';
 import type { MetricSources } from './http/metric-sources.ts';
 import { ServerMetrics } from './http/metrics.ts';
@@ -148,7 +148,7 @@ function answerAndIgnore(
   headers: HttpHeaders = {},
 ): void {
   const type = text.startsWith('{') ? 'application/json' : 'text/plain; charset=utf-8';
-  answerWhenWhole(exchange, () => answerText(exchange, status, { text, type, headers }));
+  respondAfterBody(exchange, () => answerText(exchange, status, { text, type, headers }));
 }
 
 /** Responds to a CORS preflight request from an allowed origin. */

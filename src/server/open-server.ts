@@ -22,7 +22,7 @@ import type { ReadConsolePage } from '../ports/console-page.ts';
 import type { Http } from '../ports/http.ts';
 import type { Logger } from '../ports/logger.ts';
 import type { Ports } from '../ports/ports.ts';
-import type { ProcessFigures } from '../ports/process-figures.ts';
+import type { ProcessStats } from '../ports/process-stats.ts';
 import type { Signing } from '../ports/signing.ts';
 import type { TextFiles } from '../ports/text-files.ts';
 import { absentKv } from './absent-kv.ts';
@@ -45,7 +45,7 @@ export interface ServerPorts extends Ports {
   readonly signing: Signing;
   readonly bcrypt: Bcrypt;
   readonly readConsolePage: ReadConsolePage;
-  readonly processFigures: () => ProcessFigures;
+  readonly processStats: () => ProcessStats;
 }
 
 /** Server ports, with their disk latency metrics. */
@@ -136,8 +136,8 @@ export async function openServerOn(
   for (const warning of settings.warnings) logger.warn({}, warning);
   checkExposure(settings, logger);
   const reception = new Reception(ports, settings, frontOn(absentKv, ports, settings));
-  const givingUp = new AbortController();
-  const giveUp = (reason: unknown): void => givingUp.abort(reason);
+  const aborter = new AbortController();
+  const giveUp = (reason: unknown): void => aborter.abort(reason);
   const canceled = (): void => giveUp(new QuorateError('aborted', 'server startup was aborted'));
   opening.signal?.addEventListener('abort', canceled, { once: true });
   if (opening.signal?.aborted) canceled();
@@ -154,7 +154,7 @@ export async function openServerOn(
   try {
     await reception.openPages();
     await reception.tryToListen();
-    const { signal } = givingUp;
+    const { signal } = aborter;
     const server = await openBehind(reception, { ports, settings, timeline, signal, giveUp });
     stopWaiting();
     listens();
@@ -162,7 +162,7 @@ export async function openServerOn(
   } catch (error) {
     stopWaiting();
     await reception.close(0);
-    throw givingUp.signal.aborted ? givingUp.signal.reason : error;
+    throw aborter.signal.aborted ? aborter.signal.reason : error;
   } finally {
     opening.signal?.removeEventListener('abort', canceled);
   }
@@ -182,7 +182,7 @@ async function openBehind(
   const { ports, settings, timeline, signal, giveUp } = init;
   const { logger } = ports;
   const token = await tokenOptions(ports, settings);
-  if (settings.forceNewCluster) await goOnAlone(ports, logger);
+  if (settings.forceNewCluster) await forceNewCluster(ports, logger);
   const undo: (() => Promise<void>)[] = [];
   try {
     const served: { kv?: Kv } = {};
@@ -245,7 +245,7 @@ function frontOn(kv: Kv, ports: WatchedPorts, settings: ServerSettings, ui?: Ui)
     hostNames: knownNames(settings),
     origins: settings.origins,
     surroundings: {
-      process: ports.processFigures,
+      process: ports.processStats,
       disk: ports.diskTimes,
       peers: new PeerLinks(() => kv.peers(), ports.clock),
     },
@@ -253,7 +253,7 @@ function frontOn(kv: Kv, ports: WatchedPorts, settings: ServerSettings, ui?: Ui)
 }
 
 /** Applies `--force-new-cluster`. As in etcd, it does nothing if the directory has no member. */
-async function goOnAlone(ports: ServerPorts, logger: Logger): Promise<void> {
+async function forceNewCluster(ports: ServerPorts, logger: Logger): Promise<void> {
   try {
     const { name, groups } = await recoverLostMajorityOn(ports);
     const message =
@@ -302,9 +302,9 @@ async function publish(
   warnOfOthersMissing(server.member, settings, logger);
   const isLed = await untilReady(kv, urls, { clock, limitMs });
   if (!isLed) logger.warn({}, 'no leader: only serializable (local) reads are available');
-  const facts = { memberId: kv.memberId.toString(16), clusterId: kv.clusterId.toString(16) };
+  const fields = { memberId: kv.memberId.toString(16), clusterId: kv.clusterId.toString(16) };
   logger.info(
-    { ...facts, name: settings.name, clientUrls: urls },
+    { ...fields, name: settings.name, clientUrls: urls },
     'published member to the cluster',
   );
   logger.info({ clusterVersion }, 'enabled capabilities for version');

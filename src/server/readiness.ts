@@ -19,18 +19,18 @@ export async function untilCounted(
 ): Promise<void> {
   let stopListening = (): void => {};
   const counted = new Promise<void>((resolve, reject) => {
-    const look = (): void => {
+    const check = (): void => {
       if (kv.isVoter || kv.isLearner) resolve();
     };
-    const giveUp = (): void => reject(signal.reason);
-    signal.addEventListener('abort', giveUp, { once: true });
-    const stopHearing = member.onMembership(look);
+    const abort = (): void => reject(signal.reason);
+    signal.addEventListener('abort', abort, { once: true });
+    const stopHearing = member.onMembership(check);
     stopListening = () => {
       stopHearing();
-      signal.removeEventListener('abort', giveUp);
+      signal.removeEventListener('abort', abort);
     };
-    if (signal.aborted) giveUp();
-    look();
+    if (signal.aborted) abort();
+    check();
   });
   await counted.finally(stopListening);
 }

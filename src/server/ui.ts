@@ -7,7 +7,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { ReadConsolePage } from '../ports/console-page.ts';
 import type { HttpExchange } from '../ports/http.ts';
 import type { FrontPage } from './etcd-front.ts';
-import { answerText, answerWhenWhole } from './http/front.ts';
+import { answerText, respondAfterBody } from './http/front.ts';
 
 /** Options of a server's web console. */
 export interface UiOptions {
@@ -37,7 +37,7 @@ export class Ui implements FrontPage {
     // Redirect a browser that opens the server's root URL to the console.
     else if (path === '/' && method === 'GET' && String(headers.accept).includes('text/html')) {
       const answer = { text: '', headers: { location: '/ui/' } };
-      answerWhenWhole(exchange, () => answerText(exchange, 307, answer));
+      respondAfterBody(exchange, () => answerText(exchange, 307, answer));
     } else return false;
     return true;
   }

@@ -4,7 +4,7 @@ import { type Heard, hear } from '../../test/ports/streams-suite.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { PacketSocket } from '../ports/packets.ts';
 import type { Listener } from '../ports/streams.ts';
-import { streamPatienceMs } from './network.ts';
+import { streamTimeoutMs } from './network.ts';
 import type { SimNode } from './sim-node.ts';
 import { World } from './world.ts';
 
@@ -210,7 +210,7 @@ describe('streams', () => {
   test('time out after a long silence', () => {
     world.network.partition(['a'], ['b']);
     say(client, 'hello?');
-    world.runUntil(() => client.closed !== undefined, { limitMs: 2 * streamPatienceMs });
+    world.runUntil(() => client.closed !== undefined, { limitMs: 2 * streamTimeoutMs });
     expect(client.closed?.code).toBe('connection-timeout');
     // The server has sent nothing and so has not noticed: the connection is half-open.
     expect(server.closed).toBeUndefined();

@@ -41,7 +41,7 @@ export const healthyLink: LinkFaults = {
 export const retransmitMs: RangeMs = [200, 3_000];
 
 /** How long a stream may go without a response before it times out. */
-export const streamPatienceMs = 20_000;
+export const streamTimeoutMs = 20_000;
 
 /** The buffer that small copies share. */
 const slabBytes = 64 * 1024;

@@ -1,7 +1,7 @@
 /** The disk port of one simulated process, on a volume that outlives it. */
 import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import type { Answer, Done } from '../ports/callbacks.ts';
-import type { DirectoryLock, Disk, DiskFile, FileFacts, OpenMode, Space } from '../ports/disk.ts';
+import type { DirectoryLock, Disk, DiskFile, FileInfo, OpenMode, Space } from '../ports/disk.ts';
 import { checkRename, pathParts } from '../ports/disk-path.ts';
 import type { DiskOperation } from './disk-faults.ts';
 import { pageBytes } from './paged-bytes.ts';
@@ -40,8 +40,8 @@ export class SimDisk implements Disk {
     );
   }
 
-  stat(path: string, answer: Answer<FileFacts>): void {
-    this.#ask<FileFacts>('stat', path, answer, (parts) => {
+  stat(path: string, answer: Answer<FileInfo>): void {
+    this.#ask<FileInfo>('stat', path, answer, (parts) => {
       const node = this.#find(parts, path);
       return node.kind === 'file'
         ? { kind: 'file', sizeBytes: node.seen.sizeBytes }

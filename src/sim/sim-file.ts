@@ -145,9 +145,9 @@ export class SimFile implements DiskFile {
     assert(wanted <= transferBytesMax, () => `a write of ${wanted} bytes is too long`);
     if (!this.#ground.process.calls()) return;
     const begun = new BegunWrite(buffers, position, wanted);
-    this.#node.underWay.add(begun);
+    this.#node.inFlight.add(begun);
     this.#plan(operation, operation === 'sync' ? 'disk: durable write' : 'disk: write', () => {
-      this.#node.underWay.delete(begun);
+      this.#node.inFlight.delete(begun);
       const durably = operation === 'sync';
       done(this.#finish(begun.change(durably ? scratch : undefined), durably));
     });

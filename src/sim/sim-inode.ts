@@ -13,23 +13,23 @@ export const sectorBytes = 512;
 export const unsyncedMax = 1_000_000;
 
 /** A change of a file's content: bytes at a position, or a new size. */
-export type Change =
+export type FileChange =
   | { readonly kind: 'write'; readonly position: number; readonly bytes: Uint8Array }
   | { readonly kind: 'size'; readonly sizeBytes: number }
   | { readonly kind: 'allocate'; readonly sizeBytes: number };
 
 /** A change that writes. */
-export type Write = Extract<Change, { readonly kind: 'write' }>;
+export type Write = Extract<FileChange, { readonly kind: 'write' }>;
 
 /** A change in flight. `change()` returns what it would write now. */
 export interface BegunChange {
-  change(): Change;
+  change(): FileChange;
 }
 
 /** A completed but unsynced change, with its sequence number in the file. */
 interface Unsynced {
   readonly number: number;
-  change: Change;
+  change: FileChange;
 }
 
 /** A file's content. */
@@ -47,7 +47,7 @@ export class SimFileNode {
   #unsyncedFrom = Number.POSITIVE_INFINITY;
   #unsyncedEnd = 0;
   /** Changes in flight. */
-  readonly underWay = new Set<BegunChange>();
+  readonly inFlight = new Set<BegunChange>();
   /** Pages that differ between `seen` and `durable` because of unsynced changes. */
   readonly #dirty = new Set<number>();
   /** Pages shared only between `seen` and `durable`. */
@@ -64,7 +64,7 @@ export class SimFileNode {
   }
 
   /** Makes a change visible, not durable. */
-  apply(change: Change): void {
+  apply(change: FileChange): void {
     assert(this.#unsynced.length < unsyncedMax, 'a simulated file is never synced');
     applyTo(this.seen, change);
     this.#unsynced.push({ number: this.#done++, change });
@@ -142,9 +142,9 @@ export class SimFileNode {
   /** A power failure: each unsynced change is kept, lost or torn. */
   losePower(random: Random): void {
     for (const { change } of this.#unsynced) decide(this.durable, change, random);
-    for (const begun of this.underWay) decide(this.durable, begun.change(), random);
+    for (const begun of this.inFlight) decide(this.durable, begun.change(), random);
     this.#unsynced = [];
-    this.underWay.clear();
+    this.inFlight.clear();
     this.#markAllDirty();
     this.seen = this.durable.clone();
     this.handles = 0;
@@ -152,10 +152,10 @@ export class SimFileNode {
 
   /** A process crash without an OS crash: each change in flight either completes or is lost. */
   loseProcess(random: Random): void {
-    for (const begun of this.underWay) {
+    for (const begun of this.inFlight) {
       if (random.fraction() < 0.5) this.apply(begun.change());
     }
-    this.underWay.clear();
+    this.inFlight.clear();
     this.handles = 0;
   }
 
@@ -198,7 +198,7 @@ export class SimFileNode {
     if (last !== undefined) this.syncUpTo(last.number + 1);
   }
 
-  #settle(mark: number): Change[] {
+  #settle(mark: number): FileChange[] {
     let count = 0;
     while (count < this.#unsynced.length && this.#unsynced[count]!.number < mark) count++;
     return this.#unsynced.splice(0, count).map(({ change }) => change);
@@ -212,7 +212,7 @@ export class SimFileNode {
     for (const { change } of this.#unsynced) this.#markUnsynced(change);
   }
 
-  #markUnsynced(change: Change): void {
+  #markUnsynced(change: FileChange): void {
     for (const page of pagesOf(change)) this.#dirty.add(page);
     if (change.kind === 'write') {
       this.#unsyncedFrom = Math.min(this.#unsyncedFrom, change.position);
@@ -239,7 +239,7 @@ export class SimDirectoryNode {
 /** The target of a directory entry. */
 export type SimNodeOnDisk = SimFileNode | SimDirectoryNode;
 
-function pagesOf(change: Change): number[] {
+function pagesOf(change: FileChange): number[] {
   const pages: number[] = [];
   if (change.kind === 'size') return pages;
   const from = change.kind === 'write' ? change.position : 0;
@@ -248,14 +248,14 @@ function pagesOf(change: Change): number[] {
   return pages;
 }
 
-function applyTo(content: PagedBytes, change: Change): void {
+function applyTo(content: PagedBytes, change: FileChange): void {
   if (change.kind === 'write') content.write(change.bytes, change.position);
   else if (change.kind === 'size') content.truncate(change.sizeBytes);
   else content.allocate(change.sizeBytes);
 }
 
 /** Keeps a change, loses it, or keeps any of its sectors. */
-function decide(content: PagedBytes, change: Change, random: Random): void {
+function decide(content: PagedBytes, change: FileChange, random: Random): void {
   const fate = random.below(3);
   if (fate === 0) return;
   if (fate === 1 || change.kind !== 'write') {

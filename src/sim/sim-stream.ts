@@ -21,7 +21,7 @@ import { type Piece, StreamPipe } from './stream-pipe.ts';
 const windowBytes = 256 * 1024;
 
 /** The maximum size of a delivered chunk. */
-const pieceBytesMax = 64 * 1024;
+const chunkBytesMax = 64 * 1024;
 
 /** The probability of a random split, which exposes code that treats a chunk as a message. */
 const splitChance = 0.1;
@@ -52,7 +52,7 @@ export class SimStream implements Stream {
   /** Written but not yet sent. */
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
-  #underWayBytes = 0;
+  #inFlightBytes = 0;
   #full = false;
   /** Received but not yet delivered to the program. */
   #arrived: Piece[] = [];
@@ -80,7 +80,7 @@ export class SimStream implements Stream {
     this.#pipe = new StreamPipe(
       end.network,
       { from: end.host, to: other.host },
-      (piece) => this.#peer!.#arrive(piece),
+      (chunk) => this.#peer!.#arrive(chunk),
       () => this.fail('connection-timeout', 'the peer stopped responding'),
     );
   }
@@ -140,7 +140,7 @@ export class SimStream implements Stream {
   destroy(): void {
     if (this.#over || !this.#end.process.calls()) return;
     this.#leave();
-    this.#tellClosed(null);
+    this.#notifyClosed(null);
   }
 
   pause(): void {
@@ -158,7 +158,7 @@ export class SimStream implements Stream {
     if (this.#over) return;
     this.#stop();
     this.#pipe.close();
-    this.#tellClosed(new QuorateError(code, message));
+    this.#notifyClosed(new QuorateError(code, message));
   }
 
   /** Closes a connection that the OS accepted but the listener rejects. */
@@ -201,7 +201,7 @@ export class SimStream implements Stream {
     this.#end.forget(this);
   }
 
-  #tellClosed(error: QuorateError | null): void {
+  #notifyClosed(error: QuorateError | null): void {
     this.#end.process.plan(0, 'stream: closed', () => {
       if (this.#open) this.#events?.closed(error);
     });
@@ -209,10 +209,10 @@ export class SimStream implements Stream {
 
   /** Sends as much as the window allows, then the end if it is due. */
   #pump(): void {
-    while (this.#queue.length > 0 && this.#underWayBytes < windowBytes) {
-      const piece = this.#nextPiece();
-      this.#queuedBytes -= piece.length;
-      this.#underWayBytes += piece.length;
+    while (this.#queue.length > 0 && this.#inFlightBytes < windowBytes) {
+      const chunk = this.#nextChunk();
+      this.#queuedBytes -= chunk.length;
+      this.#inFlightBytes += chunk.length;
       const { network, host } = this.#end;
       const faults = network.faultsBetween(host, this.#peer!.#end.host);
       if (network.happens(faults.resetChance)) {
@@ -220,7 +220,7 @@ export class SimStream implements Stream {
         this.fail('connection-reset', 'the connection broke');
         return;
       }
-      this.#pipe.send(piece);
+      this.#pipe.send(chunk);
     }
     if (this.#ending && !this.#endSent && this.#queue.length === 0) {
       this.#endSent = true;
@@ -230,9 +230,9 @@ export class SimStream implements Stream {
   }
 
   /** The next chunk to send: several buffers coalesced, or part of one. */
-  #nextPiece(): Uint8Array {
+  #nextChunk(): Uint8Array {
     const { random } = this.#end.network;
-    const limit = random.fraction() < splitChance ? 1 + random.below(1024) : pieceBytesMax;
+    const limit = random.fraction() < splitChance ? 1 + random.below(1024) : chunkBytesMax;
     const first = this.#queue[0]!;
     if (first.length > limit) {
       this.#queue[0] = first.subarray(limit);
@@ -246,28 +246,28 @@ export class SimStream implements Stream {
       length += more;
     }
     if (count === 1) return this.#queue.shift()!;
-    const piece = new Uint8Array(length);
+    const chunk = new Uint8Array(length);
     let at = 0;
     for (const buffer of this.#queue.splice(0, count)) {
-      piece.set(buffer, at);
+      chunk.set(buffer, at);
       at += buffer.length;
     }
-    return piece;
+    return chunk;
   }
 
   /** Receives a chunk from the peer's pipe. */
-  #arrive(piece: Piece): void {
+  #arrive(chunk: Piece): void {
     const { network, host, process } = this.#end;
     if (this.#over || !process.alive) {
       // The socket is gone, so the OS responds with a reset.
-      if (piece !== null) this.#peer!.#resetSoon(host);
+      if (chunk !== null) this.#peer!.#resetSoon(host);
       return;
     }
     const from = this.#peer!.#end.host;
     const content =
-      piece === null ? null : network.deliver(piece, network.faultsBetween(from, host));
-    network.scheduler.note(piece?.length ?? -1, () => {
-      return `stream ${from.name} → ${host.name}, ${piece === null ? 'end' : `${piece.length} bytes`}`;
+      chunk === null ? null : network.deliver(chunk, network.faultsBetween(from, host));
+    network.scheduler.note(chunk?.length ?? -1, () => {
+      return `stream ${from.name} → ${host.name}, ${chunk === null ? 'end' : `${chunk.length} bytes`}`;
     });
     this.#arrived.push(content);
     process.receive('stream: received', () => this.#take());
@@ -276,14 +276,14 @@ export class SimStream implements Stream {
   /** Delivers received data to the program, unless the stream is paused. */
   #take(): void {
     while (this.#open && !this.#paused && !this.#over && this.#arrived.length > 0) {
-      const piece = this.#arrived.shift()!;
-      if (piece === null) {
+      const chunk = this.#arrived.shift()!;
+      if (chunk === null) {
         this.#endReceived = true;
         this.#events?.ended?.();
         this.#closeIfBothEnded();
       } else {
-        this.#peer!.#confirm(piece.length, this.#end.host);
-        this.#events?.received(piece);
+        this.#peer!.#confirm(chunk.length, this.#end.host);
+        this.#events?.received(chunk);
       }
     }
   }
@@ -291,13 +291,13 @@ export class SimStream implements Stream {
   #closeIfBothEnded(): void {
     if (this.#over || !this.#endSent || !this.#endReceived) return;
     this.#stop();
-    this.#tellClosed(null);
+    this.#notifyClosed(null);
   }
 
   /** The peer consumed bytes, which opens the window: after a delay if the writer is blocked. */
   #confirm(bytes: number, from: Host): void {
     if (this.#queue.length === 0 && !this.#full) {
-      this.#underWayBytes -= bytes;
+      this.#inFlightBytes -= bytes;
       return;
     }
     this.#unconfirmedBytes += bytes;
@@ -310,7 +310,7 @@ export class SimStream implements Stream {
         return;
       }
       this.#confirming = false;
-      this.#underWayBytes -= this.#unconfirmedBytes;
+      this.#inFlightBytes -= this.#unconfirmedBytes;
       this.#unconfirmedBytes = 0;
       if (this.#over || !this.#end.process.alive) return;
       this.#pump();

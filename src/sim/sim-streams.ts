@@ -21,7 +21,7 @@ import type { SimProcess } from './sim-process.ts';
 import { SimStream } from './sim-stream.ts';
 
 /** The retransmission interval of the connection handshake. */
-const askAgainMs = 1_000;
+const retryMs = 1_000;
 
 /** The first local port for outgoing connections, and the size of the range. */
 const localPortMin = 10_000;
@@ -240,7 +240,7 @@ class Attempt {
     this.#network.scheduler.plan(delayMs + there, null, 'stream: ask', () => {
       if (this.#settled || !this.#process.alive) return;
       const reached = target.hasPower && this.#network.reaches(this.#host.name, target.name);
-      if (!reached) this.#ask(ip, askAgainMs);
+      if (!reached) this.#ask(ip, retryMs);
       else this.#arrive(target, { host: ip, port: this.#options.address.port });
     });
   }
@@ -309,7 +309,7 @@ class Attempt {
       if (this.#network.reaches(target.name, this.#host.name)) {
         this.#process.receive('streams: connected', arrive);
       } else if (!this.#settled && this.#process.alive) {
-        this.#network.scheduler.plan(askAgainMs, null, 'stream: answer', go);
+        this.#network.scheduler.plan(retryMs, null, 'stream: answer', go);
       }
     };
     this.#network.scheduler.plan(delayMs, null, 'stream: answer', go);

@@ -12,8 +12,8 @@ import type { AnyDefinition } from '../machine/definition.ts';
 import type { Group } from '../member/groups/group.ts';
 import type { TypedGroup } from '../member/groups/typed-group.ts';
 import type { Random } from '../ports/random.ts';
-import type { MachineWords } from './report/last-commands.ts';
-import { typedCommand, typedState } from './report/typed-words.ts';
+import type { MachineDescriber } from './report/last-commands.ts';
+import { typedCommand, typedState } from './report/typed-descriptions.ts';
 import { type FaultKind, faultKinds, planOf } from './run/plan.ts';
 import type { Subject } from './run/run.ts';
 import { Tally } from './run/tally.ts';
@@ -147,7 +147,7 @@ export class SimulationFailure extends Error {
 export interface MachineKind<Service> {
   readonly open: Subject<Service>['application']['open'];
   readonly fresh: (() => Machine) | undefined;
-  readonly words?: Pick<MachineWords, 'command' | 'state'>;
+  readonly words?: Pick<MachineDescriber, 'command' | 'state'>;
   /** A machine without a member, for the user's check. */
   readonly alone: (machine: Machine) => Service;
 }

@@ -3,7 +3,7 @@
  * machine that is down. Like TCP, it retransmits with backoff and eventually times out.
  */
 import type { EventTicket } from './event-heap.ts';
-import { type Host, retransmitMs, type SimNetwork, streamPatienceMs } from './network.ts';
+import { type Host, retransmitMs, type SimNetwork, streamTimeoutMs } from './network.ts';
 
 /** Bytes, or `null` for the end of the stream. */
 export type Piece = Uint8Array | null;
@@ -20,9 +20,9 @@ export class StreamPipe {
   readonly #network: SimNetwork;
   readonly #from: Host;
   readonly #to: Host;
-  readonly #deliver: (piece: Piece) => void;
-  readonly #giveUp: () => void;
-  #pieces: Travelling[] = [];
+  readonly #deliver: (chunk: Piece) => void;
+  readonly #abort: () => void;
+  #chunks: Travelling[] = [];
   #lastArrivalMs = 0;
   #stalledSinceMs: number | null = null;
   #retryMs = retransmitMs[0];
@@ -32,32 +32,32 @@ export class StreamPipe {
   constructor(
     network: SimNetwork,
     ends: { from: Host; to: Host },
-    deliver: (piece: Piece) => void,
+    deliver: (chunk: Piece) => void,
     giveUp: () => void,
   ) {
     this.#network = network;
     this.#from = ends.from;
     this.#to = ends.to;
     this.#deliver = deliver;
-    this.#giveUp = giveUp;
+    this.#abort = giveUp;
   }
 
   send(piece: Piece): void {
-    if (this.#closed || this.#pieces.length >= piecesMax) return;
+    if (this.#closed || this.#chunks.length >= piecesMax) return;
     const { scheduler } = this.#network;
     const faults = this.#network.faultsBetween(this.#from, this.#to);
     let delayMs = this.#network.delayMs(faults);
     if (this.#network.happens(faults.lossChance)) delayMs += retransmitMs[0];
     const arrivesMs = Math.max(this.#lastArrivalMs, scheduler.nowMs + delayMs);
     this.#lastArrivalMs = arrivesMs;
-    this.#pieces.push({ piece, arrivesMs });
-    if (this.#pieces.length === 1) this.#await(arrivesMs - scheduler.nowMs);
+    this.#chunks.push({ piece, arrivesMs });
+    if (this.#chunks.length === 1) this.#await(arrivesMs - scheduler.nowMs);
   }
 
   /** Drops the chunks in flight. */
   close(): void {
     this.#closed = true;
-    this.#pieces = [];
+    this.#chunks = [];
     if (this.#ticket !== null) this.#network.scheduler.cancel(this.#ticket);
   }
 
@@ -70,9 +70,9 @@ export class StreamPipe {
     const { nowMs } = this.#network.scheduler;
     if (this.#to.process === null || !this.#network.reaches(this.#from.name, this.#to.name)) {
       this.#stalledSinceMs ??= nowMs;
-      if (nowMs - this.#stalledSinceMs >= streamPatienceMs) {
+      if (nowMs - this.#stalledSinceMs >= streamTimeoutMs) {
         this.close();
-        this.#giveUp();
+        this.#abort();
         return;
       }
       this.#await(this.#retryMs);
@@ -81,8 +81,8 @@ export class StreamPipe {
     }
     this.#stalledSinceMs = null;
     this.#retryMs = retransmitMs[0];
-    const { piece } = this.#pieces.shift()!;
-    const next = this.#pieces[0];
+    const { piece } = this.#chunks.shift()!;
+    const next = this.#chunks[0];
     if (next !== undefined) this.#await(Math.max(0, next.arrivesMs - nowMs));
     this.#deliver(piece);
   };

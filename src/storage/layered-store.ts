@@ -87,7 +87,7 @@ export class LayeredStore implements StoreView {
   /** Whether the in-flight batch is being written incrementally. */
   #writesLong = false;
   /** Counts restores, so that the completion of an earlier flush does not affect the new state. */
-  #life = 0;
+  #generation = 0;
   #failure: QuorateError | undefined;
   #waiting: Done | undefined;
 
@@ -239,7 +239,7 @@ export class LayeredStore implements StoreView {
    * flush, so a crash during the restore leaves a store that is recognizably incomplete.
    */
   beginRestore(): void {
-    this.#life++;
+    this.#generation++;
     this.#active = new SortedTable();
     this.#activeBytes = 0;
     this.#below = [];
@@ -299,11 +299,11 @@ export class LayeredStore implements StoreView {
 
   /** Empties the store, hiding its contents until that completes. */
   #clear(): void {
-    const life = this.#life;
+    const generation = this.#generation;
     this.#masked = true;
     this.#writing = true;
     this.#store.clear((error) => {
-      if (life !== this.#life) return;
+      if (generation !== this.#generation) return;
       this.#writing = false;
       if (error !== null) this.#failure = error;
       else this.#masked = false;
@@ -319,18 +319,18 @@ export class LayeredStore implements StoreView {
     assert(isIdle, 'a flush is already in progress');
     this.#freeze();
     if (!this.#writing) return this.#send(mark, done);
-    const life = this.#life;
+    const generation = this.#generation;
     this.#waiting = (error) => {
-      if (error === null && life === this.#life) this.#send(mark, done);
+      if (error === null && generation === this.#generation) this.#send(mark, done);
       else done(error);
     };
   }
 
   #send(mark: StoreMark | undefined, done: Done): void {
     this.#writing = true;
-    const life = this.#life;
+    const generation = this.#generation;
     this.#hand(mark, (error) => {
-      if (life !== this.#life) {
+      if (generation !== this.#generation) {
         done(error);
         return;
       }
@@ -414,8 +414,8 @@ export function holdsState(store: OrderedStore): boolean {
 }
 
 function isEmpty(store: OrderedStore): boolean {
-  const walk = store.range({});
-  const empty = walk.next().done === true;
-  walk.return?.();
+  const iterator = store.range({});
+  const empty = iterator.next().done === true;
+  iterator.return?.();
   return empty;
 }

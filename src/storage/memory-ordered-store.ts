@@ -27,7 +27,7 @@ export class MemoryOrderedStore implements OrderedStore {
   }
 
   range(range: StoreRange): IterableIterator<StorePair> {
-    return walk(this.#table, range);
+    return iterator(this.#table, range);
   }
 
   write(batch: readonly StoreWrite[], done: Done): void {
@@ -47,7 +47,7 @@ export class MemoryOrderedStore implements OrderedStore {
     const view = this.#table.snapshot();
     return {
       get: (key) => view.get(key),
-      range: (range) => walk(view, range),
+      range: (range) => iterator(view, range),
       close: () => {},
     };
   }
@@ -62,7 +62,7 @@ export class MemoryOrderedStore implements OrderedStore {
   }
 }
 
-function* walk(view: SortedView<Uint8Array>, range: StoreRange): Generator<StorePair> {
+function* iterator(view: SortedView<Uint8Array>, range: StoreRange): Generator<StorePair> {
   for (const cursor = view.cursor(range); cursor.valid; cursor.advance()) {
     yield { key: cursor.key, value: cursor.value };
   }

@@ -41,7 +41,7 @@ export class MergedCursor implements TableCursor<Layered> {
   }
 
   advance(): void {
-    passOver(this.#sources, this.#first!);
+    skip(this.#sources, this.#first!);
     this.#first = firstOf(this.#sources, 1);
   }
 }
@@ -60,7 +60,7 @@ function firstOf(
 }
 
 /** Advances a source, and those below that have the same key. */
-function passOver(sources: readonly TableCursor<Layered>[], first: TableCursor<Layered>): void {
+function skip(sources: readonly TableCursor<Layered>[], first: TableCursor<Layered>): void {
   const { key } = first;
   for (const source of sources) {
     if (source !== first && source.valid && compareBytes(source.key, key) === 0) source.advance();
@@ -98,7 +98,7 @@ export class MergedIterator implements IterableIterator<StorePair> {
       const first = firstOf(this.#sources, this.#sign);
       if (first === undefined) return { done: true, value: undefined };
       const { key, value } = first;
-      passOver(this.#sources, first);
+      skip(this.#sources, first);
       if (value !== null) return { done: false, value: { key, value } };
     }
   }
@@ -114,8 +114,8 @@ class StoreCursor implements TableCursor<Layered> {
   readonly #walk: IterableIterator<StorePair> | undefined;
   #pair: StorePair | undefined;
 
-  constructor(walk: IterableIterator<StorePair> | undefined) {
-    this.#walk = walk;
+  constructor(iterator: IterableIterator<StorePair> | undefined) {
+    this.#walk = iterator;
     this.advance();
   }
 

@@ -44,10 +44,10 @@ function* chunksOf(snapshot: StoreSnapshot): Generator<Uint8Array, void> {
         writer.number(field.length);
         length += numberBytes(field.length);
         for (let from = 0; from < field.length; ) {
-          const piece = field.subarray(from, from + chunkBytes);
-          writer.raw(piece);
-          length += piece.length;
-          from += piece.length;
+          const chunk = field.subarray(from, from + chunkBytes);
+          writer.raw(chunk);
+          length += chunk.length;
+          from += chunk.length;
           if (length >= chunkBytes) yield take();
         }
       }

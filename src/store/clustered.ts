@@ -4,10 +4,10 @@
  */
 import { CancelController, whenFired } from '../base/cancel-signal.ts';
 import { QuorateError } from '../base/errors.ts';
-import type { Guest } from '../cluster/guest.ts';
+import type { ClusterConnection } from '../cluster/cluster-connection.ts';
 import { type ClusterPorts, openReplica } from '../cluster/open-replica.ts';
 import type { ClusterMemberOptions } from '../cluster/options.ts';
-import type { ClusterReplica, Seat } from '../cluster/replica.ts';
+import type { ClusterReplica, ManagedMember } from '../cluster/replica.ts';
 import type { Member } from '../member/member.ts';
 import type { Tuning } from '../member/startup-options.ts';
 import type { Backend, BackendCloseOptions } from './backends/backend.ts';
@@ -38,7 +38,7 @@ class Clustered {
   readonly #opened = new CancelController();
   #replica: ClusterReplica | undefined;
   #member: Member | undefined;
-  #remote: { readonly guest: Guest; readonly backend: RemoteBackend } | undefined;
+  #remote: { readonly connection: ClusterConnection; readonly backend: RemoteBackend } | undefined;
   #running: Promise<void> = Promise.resolve();
 
   constructor(init: ClusteredInit) {
@@ -65,10 +65,10 @@ class Clustered {
   async #run(): Promise<void> {
     const { ports, options, tuning } = this.#init;
     try {
-      const onGuest = (guest: Guest | undefined, isReady: boolean) =>
-        this.#useGuest(guest, isReady);
-      this.#replica = await openReplica(ports, options, { tuning, stop: this.#stop, onGuest });
-      while (!this.#stop.aborted) await this.#serveOn(await this.#replica.nextSeat());
+      const onConnection = (connection: ClusterConnection | undefined, isReady: boolean) =>
+        this.#useConnection(connection, isReady);
+      this.#replica = await openReplica(ports, options, { tuning, stop: this.#stop, onConnection });
+      while (!this.#stop.aborted) await this.#serveOn(await this.#replica.nextMember());
     } catch (error) {
       if (this.#opened.aborted && !this.#stop.aborted) {
         this.backend.logger.error({ err: error }, 'the store has stopped');
@@ -81,7 +81,7 @@ class Clustered {
   }
 
   /** Resolves when the member has been removed, or has closed with the store. */
-  async #serveOn({ member, manager }: Seat): Promise<void> {
+  async #serveOn({ member, manager }: ManagedMember): Promise<void> {
     this.#member = member;
     try {
       if (this.#stop.aborted) return await member.close();
@@ -105,15 +105,16 @@ class Clustered {
     if (error !== null) member.logger.info({ reason: error.message }, 'no longer a member');
   }
 
-  #useGuest(guest: Guest | undefined, isReady: boolean): void {
-    if (guest !== this.#remote?.guest) {
+  #useConnection(connection: ClusterConnection | undefined, isReady: boolean): void {
+    if (connection !== this.#remote?.connection) {
       // This backend holds only a client, which the replica closes itself.
       void this.#remote?.backend.close();
       const { clock, random, logger } = this.backend;
-      const backend = guest && new RemoteBackend({ clock, random, logger, client: guest.client });
-      this.#remote = guest && { guest, backend: backend! };
+      const backend =
+        connection && new RemoteBackend({ clock, random, logger, client: connection.client });
+      this.#remote = connection && { connection, backend: backend! };
     }
-    this.backend.use(this.#remote?.backend, guest ? '' : 'the cluster is not running');
+    this.backend.use(this.#remote?.backend, connection ? '' : 'the cluster is not running');
     if (isReady) this.#becomeReady();
   }
 
@@ -121,7 +122,7 @@ class Clustered {
     const remote = this.#remote;
     this.#remote = undefined;
     await remote?.backend.close();
-    await this.#replica!.dismissGuest();
+    await this.#replica!.releaseConnection();
   }
 
   #becomeReady(): void {

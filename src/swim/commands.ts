@@ -29,7 +29,7 @@ export class Commands {
   readonly #serf: SerfLayer;
   readonly #departure: Departure;
   /** Outgoing queries in flight, by the driver's request id. */
-  readonly #asked = new Map<number, QueryKey>();
+  readonly #pending = new Map<number, QueryKey>();
 
   constructor(parts: {
     context: Context;
@@ -74,7 +74,7 @@ export class Commands {
         return;
       }
       case 'user-event':
-        this.#serf.events.tell(input.name, input.payload, input.coalesce ?? false);
+        this.#serf.events.broadcast(input.name, input.payload, input.coalesce ?? false);
         return;
       case 'query':
         this.#ask(input);
@@ -86,7 +86,7 @@ export class Commands {
         this.#serf.queries.answer(input.query, input.payload);
         return;
       case 'keys':
-        this.#serf.internal.askKeys(input.operation, input.relayFactor ?? 0, (outcome) =>
+        this.#serf.internal.queryKeys(input.operation, input.relayFactor ?? 0, (outcome) =>
           this.#done(input.request, outcome),
         );
         return;
@@ -153,22 +153,22 @@ export class Commands {
     }
     const { request } = input;
     let ended = false;
-    const key = this.#serf.queries.ask({
+    const key = this.#serf.queries.start({
       ...input,
       acked: (from) => this.#context.emit({ type: 'query-ack', request, from }),
       answered: (from, payload) =>
         this.#context.emit({ type: 'query-response', request, from, payload }),
       done: (acks, responses) => {
         ended = true;
-        this.#asked.delete(request);
+        this.#pending.delete(request);
         this.#done(request, { type: 'query', acks, responses });
       },
     });
-    if (!ended) this.#asked.set(request, key);
+    if (!ended) this.#pending.set(request, key);
   }
 
   #cancel(request: number): void {
-    const key = this.#asked.get(request);
+    const key = this.#pending.get(request);
     if (key !== undefined) this.#serf.queries.cancel(key);
   }
 }

@@ -86,7 +86,9 @@ export class Disseminator {
     const { nowMs, settings } = this.#context;
     this.#roundTimer = undefined;
     this.#lastRoundMs = nowMs;
-    const targets = this.#table.pick(settings.gossipNodes, (record) => this.#hears(record));
+    const targets = this.#table.pick(settings.gossipNodes, (record) =>
+      this.#receivesGossip(record),
+    );
     for (const target of targets) {
       this.#sendNews(target);
       for (let packets = 1; packets < burstPacketsMax && this.#hasUnsent; packets++) {
@@ -111,7 +113,7 @@ export class Disseminator {
   }
 
   /** Dead members still receive gossip for a while, so they can refute. Those that left do not. */
-  #hears(record: MemberRecord): boolean {
+  #receivesGossip(record: MemberRecord): boolean {
     if (record.name === this.#self || record.state === 'left') return false;
     if (record.state !== 'dead') return true;
     const { nowMs, settings } = this.#context;

@@ -256,7 +256,7 @@ export class GossipCore implements GossipMachine {
       host: {
         pingOverTcp: (ping) => this.#exchanges.pingOverTcp(ping),
         send: (to, message) => this.#disseminator.send(to, message),
-        askMajority: (claimant) => this.#serf.internal.resolveConflict(claimant),
+        startVote: (claimant) => this.#serf.internal.resolveConflict(claimant),
       },
     });
   }
@@ -329,7 +329,7 @@ export class GossipCore implements GossipMachine {
   #packet(from: Address, bytes: Uint8Array): void {
     this.#context.count('packets-received');
     this.#codec.open(bytes, {
-      repeated: (body) => this.#repeats.heard(body, this.#context.nowMs),
+      repeated: (body) => this.#repeats.isRepeat(body, this.#context.nowMs),
       message: (message) => this.#message(message, from),
       dropped: (reason) => this.#context.count(`packet-${reason}`),
     });

@@ -77,7 +77,7 @@ export class InternalQueries {
   }
 
   /** Changes or lists the keys of all members. */
-  askKeys(
+  queryKeys(
     operation: KeyOperation,
     relayFactor: number,
     done: (outcome: Outcome & { type: 'keys' }) => void,
@@ -93,7 +93,7 @@ export class InternalQueries {
     let ended = false;
     // Our own response may arrive synchronously, before `key` is assigned.
     let key: QueryKey | undefined;
-    key = this.#queries.ask({
+    key = this.#queries.start({
       name: internalPrefix + queryName,
       payload: encodeKeyRequest(operation.kind === 'list' ? undefined : operation.key),
       relayFactor,
@@ -117,13 +117,13 @@ export class InternalQueries {
   /** Resolves a name conflict by asking the other members which address they have for our name. */
   resolveConflict(claimant: Address): void {
     const { self } = this.#membership();
-    if (this.#resolving || !this.#queries.hasRoom) return;
+    if (this.#resolving || !this.#queries.hasCapacity) return;
     const where = `${claimant.host}:${claimant.port}`;
     this.#context.log('error', `our name '${self.name}' is also used at ${where}`);
     if (!this.#context.settings.resolveNameConflicts) return;
     this.#resolving = true;
     let [responses, ours] = [0, 0];
-    this.#queries.ask({
+    this.#queries.start({
       name: `${internalPrefix}conflict`,
       payload: textEncoder.encode(self.name),
       answered: (_, payload) => {

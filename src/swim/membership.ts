@@ -307,7 +307,7 @@ export class Membership {
       this.#accept(record, message);
       return;
     }
-    if (isGone(record)) this.#tellItIsGone(record);
+    if (isGone(record)) this.#notifyGone(record);
   }
 
   #accept(record: MemberRecord, message: Omit<AliveMessage, 'type'>): void {
@@ -328,7 +328,7 @@ export class Membership {
    * member restarted with a low incarnation and does not know that it must refute. Notifying it
    * directly saves waiting for a push/pull with a member that remembers it (memberlist #311).
    */
-  #tellItIsGone(record: MemberRecord): void {
+  #notifyGone(record: MemberRecord): void {
     if (!this.#mayCorrect(record.name)) return;
     const { name, incarnation } = record;
     const from = record.state === 'left' ? name : this.self.name;

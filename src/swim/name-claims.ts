@@ -28,7 +28,7 @@ export interface NameClaimsHost {
   }): void;
   send(to: Address, message: Uint8Array): void;
   /** Starts a majority vote on which of two members owns our name. */
-  askMajority(claimant: Address): void;
+  startVote(claimant: Address): void;
 }
 
 export class NameClaims {
@@ -68,7 +68,7 @@ export class NameClaims {
       ended: (answered) => {
         this.#checking = false;
         if (this.#membership.hasLeft) return;
-        if (answered) this.#host.askMajority(claim.address);
+        if (answered) this.#host.startVote(claim.address);
         else this.#takeOver(claim);
       },
     });

@@ -193,7 +193,7 @@ export class Prober {
       sequence,
       sentMs: nowMs,
       deadlineMs: nowMs + intervalMs,
-      timer: this.#context.after(settings.probeTimeoutMs, () => this.#askOthers()),
+      timer: this.#context.after(settings.probeTimeoutMs, () => this.#probeIndirectly()),
       direct: true,
       nacksExpected: 0,
       nacks: 0,
@@ -211,7 +211,7 @@ export class Prober {
     this.#disseminator.send(record.address, encodeCompound([ping, suspect]), checksum);
   }
 
-  #askOthers(): void {
+  #probeIndirectly(): void {
     const probe = this.#probe!;
     const { record, sequence } = probe;
     const { nowMs, settings } = this.#context;

@@ -32,7 +32,7 @@ import {
 const relayFactorMax = 5;
 
 /** An outgoing query. */
-export interface Question {
+export interface OutgoingQuery {
   readonly name: string;
   readonly payload: Uint8Array;
   readonly filter?: QueryFilter;
@@ -44,8 +44,8 @@ export interface Question {
   readonly done: (acks: number, responses: number) => void;
 }
 
-interface Asked {
-  readonly question: Question;
+interface PendingQuery {
+  readonly query: OutgoingQuery;
   readonly acks: Set<string>;
   readonly responses: Set<string>;
   readonly timer: Timer;
@@ -78,7 +78,7 @@ export class Queries {
   readonly #membership: () => Membership;
   readonly #host: QueriesHost;
   readonly #seen = new SeenRing<number>((a, b) => a === b);
-  readonly #asked = new Map<string, Asked>();
+  readonly #pending = new Map<string, PendingQuery>();
   readonly #open = new Map<string, Open>();
 
   constructor(parts: {
@@ -104,8 +104,8 @@ export class Queries {
   }
 
   /** Whether another outgoing query can start. */
-  get hasRoom(): boolean {
-    return this.#asked.size < this.#context.settings.queriesMax;
+  get hasCapacity(): boolean {
+    return this.#pending.size < this.#context.settings.queriesMax;
   }
 
   /**
@@ -113,7 +113,7 @@ export class Queries {
    *
    * @throws QuorateError `gossip-too-large`, `gossip-overloaded`, `invalid-config`
    */
-  ask(question: Question): QueryKey {
+  start(question: OutgoingQuery): QueryKey {
     const { queryBytesMax, queriesMax } = this.#context.settings;
     for (const [tag, expression] of question.filter?.tags ?? []) {
       if (this.#host.patterns.compile(expression) !== undefined) continue;
@@ -142,14 +142,19 @@ export class Queries {
         { details: { bytes: bytes.length, bytesMax: queryBytesMax } },
       );
     }
-    if (!this.hasRoom) {
+    if (!this.hasCapacity) {
       throw new QuorateError(
         'gossip-overloaded',
         `too many queries in flight (limit: ${queriesMax})`,
       );
     }
     const timer = this.#context.after(timeoutMs, () => this.cancel(query));
-    this.#asked.set(keyText(query), { question, acks: new Set(), responses: new Set(), timer });
+    this.#pending.set(keyText(query), {
+      query: question,
+      acks: new Set(),
+      responses: new Set(),
+      timer,
+    });
     this.clock.tick();
     this.#take(query, bytes);
     return { lamportTime: query.lamportTime, id: query.id };
@@ -157,43 +162,43 @@ export class Queries {
 
   /** Ends an outgoing query if it is still running. */
   cancel(key: QueryKey): void {
-    const asked = this.#asked.get(keyText(key));
-    if (asked === undefined) return;
-    this.#asked.delete(keyText(key));
-    asked.timer.cancel();
-    asked.question.done(asked.acks.size, asked.responses.size);
+    const pending = this.#pending.get(keyText(key));
+    if (pending === undefined) return;
+    this.#pending.delete(keyText(key));
+    pending.timer.cancel();
+    pending.query.done(pending.acks.size, pending.responses.size);
   }
 
   /** Ends all outgoing queries. */
   stop(): void {
-    for (const { question, acks, responses, timer } of this.#asked.values()) {
+    for (const { query, acks, responses, timer } of this.#pending.values()) {
       timer.cancel();
-      question.done(acks.size, responses.size);
+      query.done(acks.size, responses.size);
     }
-    this.#asked.clear();
+    this.#pending.clear();
     this.#open.clear();
   }
 
   /** Handles a gossiped query. `bytes` is its encoded form. */
-  heard(query: QueryMessage, bytes: Uint8Array): void {
+  receive(query: QueryMessage, bytes: Uint8Array): void {
     this.#take({ ...query, payload: query.payload.slice() }, bytes);
   }
 
   /** Handles an ack or a response to an outgoing query. */
   responded(response: QueryResponseMessage): void {
-    const asked = this.#asked.get(keyText(response));
-    if (asked === undefined) {
+    const pending = this.#pending.get(keyText(response));
+    if (pending === undefined) {
       this.#context.count('responses-late');
       return;
     }
     const isAck = (response.flags & responseFlags.acknowledge) !== 0;
-    const heard = isAck ? asked.acks : asked.responses;
+    const heard = isAck ? pending.acks : pending.responses;
     // Relays deliver duplicates.
     if (heard.has(response.from)) return;
     if (heard.size >= this.#context.settings.membersMax) return;
     heard.add(response.from);
-    if (isAck) asked.question.acked?.(response.from);
-    else asked.question.answered?.(response.from, response.payload.slice());
+    if (isAck) pending.query.acked?.(response.from);
+    else pending.query.answered?.(response.from, response.payload.slice());
   }
 
   /**

@@ -7,13 +7,13 @@ const suspect = (incarnation: number) => encodeSuspect({ incarnation, node: 'a',
 
 test('detects a duplicate for a few seconds, without matching other messages', () => {
   const filter = new RepeatFilter();
-  expect(filter.heard(suspect(1), 0)).toBe(false);
-  expect(filter.heard(suspect(1), 1_900)).toBe(true);
-  expect(filter.heard(suspect(2), 1_900)).toBe(false);
-  expect(filter.heard(suspect(1), 3_900)).toBe(true);
-  expect(filter.heard(suspect(2), 6_000)).toBe(false);
+  expect(filter.isRepeat(suspect(1), 0)).toBe(false);
+  expect(filter.isRepeat(suspect(1), 1_900)).toBe(true);
+  expect(filter.isRepeat(suspect(2), 1_900)).toBe(false);
+  expect(filter.isRepeat(suspect(1), 3_900)).toBe(true);
+  expect(filter.isRepeat(suspect(2), 6_000)).toBe(false);
   // After an idle period all entries expire, however few generations have passed.
-  expect(filter.heard(suspect(2), 60_000)).toBe(false);
+  expect(filter.isRepeat(suspect(2), 60_000)).toBe(false);
 });
 
 test('filters only idempotent messages', () => {
@@ -35,23 +35,23 @@ test('filters only idempotent messages', () => {
     meta: new Uint8Array(0),
     versions: Uint8Array.of(1, 5, 2, 2, 5, 5),
   });
-  expect([join, join, alive, alive].map((body) => filter.heard(body, 0))).toEqual([
+  expect([join, join, alive, alive].map((body) => filter.isRepeat(body, 0))).toEqual([
     false,
     true,
     false,
     true,
   ]);
   for (const body of [response, encodeNack(1), new Uint8Array(0)]) {
-    expect(filter.heard(body, 0)).toBe(false);
-    expect(filter.heard(body, 0)).toBe(false);
+    expect(filter.isRepeat(body, 0)).toBe(false);
+    expect(filter.isRepeat(body, 0)).toBe(false);
   }
 });
 
 test('stays bounded under a flood', () => {
   const filter = new RepeatFilter();
   for (let incarnation = 0; incarnation < 30_000; incarnation++) {
-    expect(filter.heard(suspect(incarnation), 0)).toBe(false);
+    expect(filter.isRepeat(suspect(incarnation), 0)).toBe(false);
   }
-  expect(filter.heard(suspect(29_999), 0)).toBe(true);
-  expect(filter.heard(suspect(1), 0)).toBe(false);
+  expect(filter.isRepeat(suspect(29_999), 0)).toBe(true);
+  expect(filter.isRepeat(suspect(1), 0)).toBe(false);
 });

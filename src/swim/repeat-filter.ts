@@ -22,7 +22,7 @@ export class RepeatFilter {
   #youngSinceMs = 0;
 
   /** Records these bytes and returns whether they were seen recently. */
-  heard(body: Uint8Array, nowMs: number): boolean {
+  isRepeat(body: Uint8Array, nowMs: number): boolean {
     if (!isNews(body)) return false;
     if (nowMs - this.#youngSinceMs >= generationMs || this.#young.size >= generationMax) {
       // After a long idle period, both generations have expired.

@@ -117,10 +117,10 @@ export class SerfLayer {
         if (this.members.joinIntent(message.node, message.lamportTime)) this.#passOn(payload);
         break;
       case 'user-event':
-        this.events.heard(message);
+        this.events.receive(message);
         break;
       case 'query':
-        this.queries.heard(message, payload);
+        this.queries.receive(message, payload);
         break;
       case 'query-response':
         this.queries.responded(message);

@@ -90,7 +90,7 @@ export class SerfMembers {
       known.status = 'alive';
       known.prune = false;
       known.returning = false;
-      this.#tell('join', known);
+      this.#emit('join', known);
       return;
     }
     const early = this.#earlyIntents.get(record.name);
@@ -106,7 +106,7 @@ export class SerfMembers {
       snapshot: undefined,
     };
     this.#members.set(record.name, member);
-    this.#tell('join', member);
+    this.#emit('join', member);
   }
 
   /** A member's tags or address changed. */
@@ -114,7 +114,7 @@ export class SerfMembers {
     const member = this.#members.get(record.name);
     if (member === undefined) return;
     member.record = record;
-    this.#tell('update', member);
+    this.#emit('update', member);
   }
 
   /** Called when SWIM declares a member dead or the member announces its leave. */
@@ -125,7 +125,7 @@ export class SerfMembers {
     const left = member.status === 'leaving' || record.state === 'left';
     member.status = left ? 'left' : 'failed';
     member.goneMs = this.#context.nowMs;
-    this.#tell(left ? 'leave' : 'failed', member);
+    this.#emit(left ? 'leave' : 'failed', member);
     if (left && member.prune) this.#erase(member);
   }
 
@@ -152,7 +152,7 @@ export class SerfMembers {
       member.prune = intent.prune;
     } else if (member.status === 'failed') {
       member.status = 'left';
-      this.#tell('leave', member);
+      this.#emit('leave', member);
     }
     if (intent.prune) {
       // A member that is still leaving is pruned once it is gone.
@@ -268,7 +268,7 @@ export class SerfMembers {
     const { name } = member.record;
     this.#members.delete(name);
     this.#forgotten(name);
-    this.#tell('reap', member);
+    this.#emit('reap', member);
   }
 
   #keepEarly(type: 'join' | 'leave', node: string, lamportTime: number): boolean {
@@ -288,7 +288,7 @@ export class SerfMembers {
     this.#queue.add({ bytes: encodeUser(message) });
   }
 
-  #tell(change: MemberChange, member: SerfMember): void {
+  #emit(change: MemberChange, member: SerfMember): void {
     member.snapshot = undefined;
     this.#context.emit({ type: 'member', change, member: snapshotOf(member) });
   }

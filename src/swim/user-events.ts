@@ -51,7 +51,7 @@ export class UserEvents {
    * @throws QuorateError `gossip-too-large`, or `gossip-overloaded` if so many events with this
    * name are queued that another would evict one.
    */
-  tell(name: string, payload: Uint8Array, coalesce: boolean): void {
+  broadcast(name: string, payload: Uint8Array, coalesce: boolean): void {
     const { userEventBytesMax, userEventsPerNameMax } = this.#context.settings;
     const bytes = encoder.encode(name).length + payload.length;
     if (bytes > userEventBytesMax) {
@@ -72,7 +72,7 @@ export class UserEvents {
   }
 
   /** Handles a gossiped event. */
-  heard(event: UserEventMessage): void {
+  receive(event: UserEventMessage): void {
     this.#take({ ...event, payload: event.payload.slice() }, true);
   }
 

@@ -10,7 +10,7 @@ import { silentLogger as logger } from '../../src/ports/logger.ts';
 import { messageKinds } from '../../src/primitives/native/protocol.ts';
 import { ManualClock } from '../../src/store/backends/manual-clock.ts';
 import { RemoteBackend } from '../../src/store/backends/remote-backend.ts';
-import { storeQuestions } from '../../src/store/backends/store-calls.ts';
+import { storeRequestKinds } from '../../src/store/backends/store-calls.ts';
 
 /** A connection to a member that never responds. */
 function stalled() {
@@ -39,7 +39,7 @@ it('sends renewals and batches when other calls fill every slot and the queue', 
   void backend.keepLease(1n, limits);
   void backend.native(Uint8Array.of(messageKinds.commands), limits);
   await clock.settle();
-  expect(kinds.slice(200)).toEqual([storeQuestions.keepLease, storeQuestions.native]);
+  expect(kinds.slice(200)).toEqual([storeRequestKinds.keepLease, storeRequestKinds.native]);
 });
 
 it('leaves slots for reads when each wait needs a poll of its own', async () => {
@@ -48,5 +48,5 @@ it('leaves slots for reads when each wait needs a poll of its own', async () => 
     void backend.native(Uint8Array.of(messageKinds.poll), limits);
   void backend.range(rangeRequest('key'), limits);
   await clock.settle();
-  expect(kinds).toContain(storeQuestions.range);
+  expect(kinds).toContain(storeRequestKinds.range);
 });

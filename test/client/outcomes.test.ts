@@ -25,7 +25,7 @@ it.each([true, false])(
       1_000,
     );
     const call = { group: 'g', bytes: Uint8Array.of(), session: {} as never };
-    const error = request.ask('propose', call).catch((thrown: unknown) => thrown);
+    const error = request.request('propose', call).catch((thrown: unknown) => thrown);
     await clock.advance(100);
     expect(await error).toMatchObject({ code: 'entry-too-large', maybeApplied: wasSent });
   },
@@ -57,7 +57,7 @@ it.each([
       1_000,
     );
     const result = request
-      .ask('operator', { group: '', bytes: Uint8Array.of() }, namesMember)
+      .request('operator', { group: '', bytes: Uint8Array.of() }, namesMember)
       .catch(({ code }) => code);
     await clock.advance(900);
     expect(await result).toBe(outcome);

@@ -2,7 +2,7 @@
 import { BucketAccess } from '../../src/cluster/bucket-access.ts';
 import { type ClusterRestore, planRestore } from '../../src/cluster/operator-restore.ts';
 import type { ClusterOptions } from '../../src/cluster/options.ts';
-import { type ClusterRecord, RecordStore, recordKey } from '../../src/cluster/record.ts';
+import { type ClusterRecord, RecordRepository, recordKey } from '../../src/cluster/record.ts';
 import type { ManagedStatus } from '../../src/member/cluster/manager.ts';
 import type { Member } from '../../src/member/member.ts';
 import type { Tuning } from '../../src/member/startup-options.ts';
@@ -162,7 +162,7 @@ export class ClusterWorld {
     return new Promise((resolve, reject) => {
       this.world.node(name).run((ports) => {
         const opened = { bucket: this.bucket.of(name, ports.clock), location: 'BUCKET' };
-        const records = new RecordStore(new BucketAccess(opened, ports));
+        const records = new RecordRepository(new BucketAccess(opened, ports));
         planRestore({ ports, records, keys: [], access: { secret }, ...options })
           .then(async ({ apply, ...outcome }) => {
             await apply();

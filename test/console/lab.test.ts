@@ -1,6 +1,6 @@
 /** The laboratory's playback speed and member layout. */
 import { expect, it } from 'vitest';
-import { fieldOf, seatsOf, wayBetween, wideFrame } from '../../web/lab/seats.ts';
+import { fieldOf, positionsOf, wayBetween, wideFrame } from '../../web/lab/geometry.ts';
 import { paceOf } from '../../web/lab/state/pace.ts';
 
 it('slows time so that the quickest message can be followed, and cuts idle time short', () => {
@@ -21,7 +21,7 @@ it('lays members out in a ring or a field, without overlap and within the frame'
   const { width, height, radius } = wideFrame;
   const far = (count: number): string[] => Array.from({ length: count }, (_, at) => `m${at + 1}`);
   const pictures = [
-    ...[1, 3, 4, 5, 6, 7].map((count) => ({ seats: seatsOf(far(count), wideFrame), radius })),
+    ...[1, 3, 4, 5, 6, 7].map((count) => ({ seats: positionsOf(far(count), wideFrame), radius })),
     { seats: fieldOf(far(100), { width, height, radius: 9 }), radius: 9 },
     { seats: fieldOf(far(100), { width, height, radius: 9 }, true), radius: 9 },
   ];

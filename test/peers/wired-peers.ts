@@ -71,7 +71,7 @@ export class WiredProcess implements PeerHandler {
     payload,
     answer,
   ) => answer({ ok: true, value: payload });
-  newcomer?: (link: number, refuse: () => void) => void;
+  unknownMember?: (link: number, refuse: () => void) => void;
   readonly #network: WiredNetwork;
 
   constructor(network: WiredNetwork, address: string, options: ProcessOptions, seed: number) {
@@ -86,7 +86,7 @@ export class WiredProcess implements PeerHandler {
     this.#network = network;
     this.address = address;
     this.certificate = options.certificate;
-    if (options.newcomer !== undefined) this.newcomer = options.newcomer;
+    if (options.newcomer !== undefined) this.unknownMember = options.newcomer;
     this.peers = new Peers({
       self,
       settings: { ...peerDefaults, ...options.settings },

@@ -310,7 +310,7 @@ const others: readonly PlantedBug[] = [
     plants: [
       {
         module: 'engine/group/state',
-        find: 'const known = this.sessions.look(session);',
+        find: 'const known = this.sessions.lookUp(session);',
         replace: "const known = { type: 'new' };",
       },
     ],

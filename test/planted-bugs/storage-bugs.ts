@@ -122,7 +122,7 @@ export const storageBugs: readonly PlantedBug[] = [
       },
       {
         module: 'engine/cluster/first-start',
-        find: '(founder.incarnation ?? life) === life',
+        find: '(founder.incarnation ?? incarnation) === incarnation',
         replace: 'true',
       },
     ],

@@ -5,7 +5,7 @@
  * unsynced one. Reads of entries and snapshots may be temporarily unavailable.
  */
 import { type ConfigurationState, emptyConfiguration } from '../../src/raft/configuration.ts';
-import { type Entry, type HardState, NOBODY, type Snapshot } from '../../src/raft/entry.ts';
+import { type Entry, type HardState, NO_MEMBER, type Snapshot } from '../../src/raft/entry.ts';
 import { MemoryStorage } from '../../src/raft/memory-storage.ts';
 import type { LogStorage } from '../../src/raft/storage.ts';
 import { decodeState, encodeState, type MachineState } from './machine.ts';
@@ -30,7 +30,7 @@ export class Disk implements LogStorage {
     this.#isAway = isAway;
     if (foundation === undefined) return;
     const { term, index } = foundation;
-    const hardState = { term, vote: NOBODY, commit: index };
+    const hardState = { term, vote: NO_MEMBER, commit: index };
     this.write({ hardState, entries: [], snapshot: foundation, mustSync: true });
   }
 

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { AppearanceChoices } from '../parts/appearance.tsx';
 import { Notice } from '../parts/basics.tsx';
 import { Mark } from '../parts/mark.tsx';
-import { ringMax } from './seats.ts';
+import { ringMax } from './geometry.ts';
 import { session } from './state/laboratory.ts';
 import { head, moment } from './state/player.ts';
 import { openFile, problem } from './state/recordings.ts';

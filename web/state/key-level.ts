@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { TreeLevel, TreeNode } from '../../src/console/protocol.ts';
 import { base64Of, bytesOf } from './bytes.ts';
-import { type KeyRange, separatorBytes, startsWith } from './key-ranges.ts';
+import { type EtcdRange, separatorBytes, startsWith } from './key-ranges.ts';
 import { update } from './live.ts';
 import { CallError, call } from './server.ts';
 
@@ -18,7 +18,7 @@ export interface OpenLevel {
 const pagesRenewedMax = 5;
 
 /** @param range the part of the prefix that the user may read */
-export function useLevel(prefix: Uint8Array, range: KeyRange): OpenLevel {
+export function useLevel(prefix: Uint8Array, range: EtcdRange): OpenLevel {
   const [state, setState] = useState<{ nodes?: TreeNode[]; next?: string; problem?: CallError }>(
     {},
   );

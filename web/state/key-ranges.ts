@@ -15,7 +15,7 @@ export function separateBy(text: string): void {
 }
 
 /** A key range, with etcd's semantics. */
-export interface KeyRange {
+export interface EtcdRange {
   readonly key: Base64;
   readonly end: Base64;
 }
@@ -23,7 +23,7 @@ export interface KeyRange {
 const noEnd = base64Of(Uint8Array.of(0));
 
 /** The readable ranges: all keys, or those that the user's roles allow. */
-export const readable = computed<readonly KeyRange[]>(() => {
+export const readable = computed<readonly EtcdRange[]>(() => {
   const user = session.value?.user;
   if (user === undefined || user.everything) return [{ key: '', end: noEnd }];
   return user.permissions
@@ -32,7 +32,7 @@ export const readable = computed<readonly KeyRange[]>(() => {
 });
 
 /** The range of all keys with a prefix. */
-export function rangeOfPrefix(prefix: Uint8Array): KeyRange {
+export function rangeOfPrefix(prefix: Uint8Array): EtcdRange {
   const last = prefix.findLastIndex((byte) => byte !== 0xff);
   const end = prefix.slice(0, last + 1);
   if (last < 0) return { key: base64Of(prefix), end: noEnd };
@@ -41,7 +41,7 @@ export function rangeOfPrefix(prefix: Uint8Array): KeyRange {
 }
 
 /** The prefix that the range covers exactly, or undefined for a single key or any other range. */
-export function prefixOf(range: KeyRange): Uint8Array | undefined {
+export function prefixOf(range: EtcdRange): Uint8Array | undefined {
   const key = bytesOf(range.key);
   return rangeOfPrefix(key).end === range.end ? key : undefined;
 }

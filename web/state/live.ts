@@ -8,7 +8,7 @@ import type {
   MemberState,
   Update,
 } from '../../src/console/protocol.ts';
-import { rememberFigures } from './figures.ts';
+import { recordMetrics } from './metrics.ts';
 import { CallError, request } from './server.ts';
 import { logout, session } from './session.ts';
 
@@ -89,7 +89,7 @@ async function read(response: Response, signal: AbortSignal): Promise<void> {
       text = text.slice(end + 2);
       const latest = JSON.parse(event.replace(/^data: /, '')) as Update;
       offline.value = undefined;
-      rememberFigures(latest);
+      recordMetrics(latest);
       if (latest.managed !== undefined) isManaged.value = true;
       update.value = latest;
     }

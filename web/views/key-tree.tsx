@@ -4,7 +4,7 @@ import type { TreeNode } from '../../src/console/protocol.ts';
 import { bytesOf, bytesOfLine, lineOf } from '../state/bytes.ts';
 import { useLevel } from '../state/key-level.ts';
 import {
-  type KeyRange,
+  type EtcdRange,
   prefixOf,
   rangeOfPrefix,
   readable,
@@ -30,7 +30,7 @@ export function KeyTree() {
 }
 
 /** A key range that a role grants, shown as its own tree root. */
-function Granted({ range }: { readonly range: KeyRange }) {
+function Granted({ range }: { readonly range: EtcdRange }) {
   const key = bytesOf(range.key);
   if (range.end === '') return <Leaf name={lineOf(key)} path={key} depth={0} />;
   const prefix = prefixOf(range);
@@ -41,7 +41,7 @@ function Granted({ range }: { readonly range: KeyRange }) {
 
 interface LevelProps {
   readonly prefix: Uint8Array;
-  readonly range: KeyRange;
+  readonly range: EtcdRange;
   readonly depth: number;
 }
 

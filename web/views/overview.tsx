@@ -4,19 +4,19 @@ import type { Update } from '../../src/console/protocol.ts';
 import { Notice, Section } from '../parts/basics.tsx';
 import { Chart, type Line } from '../parts/chart.tsx';
 import { Dialog } from '../parts/dialog.tsx';
-import { type Moment, moments } from '../state/figures.ts';
 import { hasMember, leader, managed, members, reports, update } from '../state/live.ts';
+import { type Moment, moments } from '../state/metrics.ts';
 import { call } from '../state/server.ts';
 import { mayAdminister, mayChangeMembers, session } from '../state/session.ts';
 import { words } from '../words/words.ts';
 import { Groups } from './groups-table.tsx';
+import { MaintenanceTools } from './maintenance.tsx';
 import { type MemberChange, MemberDialog } from './member-dialogs.tsx';
 import { MembersTable } from './members-table.tsx';
 import { Quorum } from './quorum.tsx';
 import { Roles } from './roles.tsx';
-import { StoreFigures } from './store-figures.tsx';
+import { StoreMetrics } from './store-metrics.tsx';
 import { Timeline } from './timeline.tsx';
-import { UpkeepTools } from './upkeep.tsx';
 
 export function Overview() {
   const text = words.value;
@@ -53,10 +53,10 @@ export function Overview() {
         </Section>
         {session.value?.hasStore === true && (
           <Section title={text.store}>
-            <StoreFigures />
+            <StoreMetrics />
             {mayAdminister.value && (
               <div class="tools">
-                <UpkeepTools />
+                <MaintenanceTools />
               </div>
             )}
           </Section>

@@ -8,14 +8,14 @@ export function Quorum() {
   const { voters, needed, isThere, present: count } = quorum.value;
   const leads = leader.value;
   // Reachable voters come first, so that the underline shows whether they form a majority.
-  const seats = [...voters].sort(
+  const positions = [...voters].sort(
     (a, b) => Number(present.value.has(b.number)) - Number(present.value.has(a.number)),
   );
   return (
     <div class="quorum">
       <div class="seats" aria-hidden="true">
         <div class="row">
-          {seats.map(({ number }) => (
+          {positions.map(({ number }) => (
             <i
               key={number}
               class={

@@ -42,10 +42,10 @@ export type BackupKind = (typeof backupKinds)[number];
 /** The kinds of a group's content frames, in stream order. */
 export type ContentKind = 'engine' | 'chunk' | 'entries' | 'pairs';
 
-export const backupPieceHeadBytes = 9;
+export const backupFrameHeaderBytes = 9;
 
 /** The maximum payload size of a frame. A larger length indicates corruption. */
-export const backupPieceBytesMax = 64 * 2 ** 20;
+export const backupFrameBytesMax = 64 * 2 ** 20;
 
 /** Content is split into frames of this size. */
 export const backupCutBytes = 256 * 2 ** 10;
@@ -101,21 +101,21 @@ export function backupChecksum(head: Uint8Array, content: Uint8Array, before: nu
 }
 
 /** Encodes a frame and returns it with its checksum. */
-export function encodeBackupPiece(
+export function encodeBackupFrame(
   kind: BackupKind,
   content: Uint8Array,
   before: number,
 ): { readonly bytes: Uint8Array; readonly checksum: number } {
-  const bytes = new Uint8Array(backupPieceHeadBytes + content.length);
+  const bytes = new Uint8Array(backupFrameHeaderBytes + content.length);
   bytes[0] = backupKinds.indexOf(kind);
   writeUint32(bytes, 1, content.length);
   const checksum = backupChecksum(bytes, content, before);
   writeUint32(bytes, 5, checksum);
-  bytes.set(content, backupPieceHeadBytes);
+  bytes.set(content, backupFrameHeaderBytes);
   return { bytes, checksum };
 }
 
-export function backupDamaged(offset: number, what: string): QuorateError {
+export function corruptBackupError(offset: number, what: string): QuorateError {
   return new QuorateError('backup-damaged', `the backup is corrupt at byte ${offset}: ${what}`, {
     details: { offset },
   });

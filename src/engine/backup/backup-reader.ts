@@ -15,16 +15,16 @@ import {
   type BackupHead,
   type BackupKind,
   backupChecksum,
-  backupDamaged,
   backupFormat,
+  backupFrameBytesMax,
+  backupFrameHeaderBytes,
   backupKinds,
-  backupPieceBytesMax,
-  backupPieceHeadBytes,
   type ContentKind,
+  corruptBackupError,
 } from './backup-format.ts';
 
 /** A parsed frame of a backup. */
-export type BackupPiece =
+export type BackupFrame =
   | { readonly kind: 'backup'; readonly head: BackupHead }
   | { readonly kind: 'group'; readonly head: BackupGroupHead }
   /** A view, not a copy. */
@@ -53,7 +53,7 @@ export class BackupReader {
    * Yields the frames that these bytes complete.
    * @throws QuorateError `backup-damaged`, `format-too-new`
    */
-  *push(bytes: Uint8Array): Generator<BackupPiece, void> {
+  *push(bytes: Uint8Array): Generator<BackupFrame, void> {
     let all = bytes;
     if (this.#rest.length > 0) {
       all = new Uint8Array(this.#rest.length + bytes.length);
@@ -61,13 +61,13 @@ export class BackupReader {
       all.set(bytes, this.#rest.length);
     }
     let at = 0;
-    while (all.length - at >= backupPieceHeadBytes) {
+    while (all.length - at >= backupFrameHeaderBytes) {
       const length = readUint32(all, at + 1);
-      if (length > backupPieceBytesMax) {
+      if (length > backupFrameBytesMax) {
         const isFirst = this.#state === 'nothing';
-        throw this.#damaged(isFirst ? 'not a Quorate backup file' : 'invalid chunk length');
+        throw this.#corruptError(isFirst ? 'not a Quorate backup file' : 'invalid chunk length');
       }
-      const totalBytes = backupPieceHeadBytes + length;
+      const totalBytes = backupFrameHeaderBytes + length;
       if (all.length - at < totalBytes) break;
       yield this.#take(all.subarray(at, at + totalBytes));
       at += totalBytes;
@@ -79,29 +79,29 @@ export class BackupReader {
   /** Ends the input. @throws QuorateError `backup-damaged` if the backup is truncated */
   finish(): BackupEnd {
     if (this.#end === undefined || this.#rest.length > 0)
-      throw this.#damaged('unexpected end of data');
+      throw this.#corruptError('unexpected end of data');
     return this.#end;
   }
 
-  #take(bytes: Uint8Array): BackupPiece {
-    if (this.#state === 'ended') throw this.#damaged('unexpected data after the end marker');
-    const content = bytes.subarray(backupPieceHeadBytes);
+  #take(bytes: Uint8Array): BackupFrame {
+    if (this.#state === 'ended') throw this.#corruptError('unexpected data after the end marker');
+    const content = bytes.subarray(backupFrameHeaderBytes);
     const checksum = backupChecksum(bytes, content, this.#checksum);
     const kind = backupKinds[bytes[0]!];
     if (kind === undefined || checksum !== readUint32(bytes, 5)) {
       const what =
         this.#state === 'nothing' ? 'not a Quorate backup file' : 'chunk checksum mismatch';
-      throw this.#damaged(what);
+      throw this.#corruptError(what);
     }
     this.#checksum = checksum;
     if ((kind === 'backup') !== (this.#state === 'nothing'))
-      throw this.#damaged('chunks are out of order');
-    const piece = this.#piece(kind, content);
+      throw this.#corruptError('chunks are out of order');
+    const frame = this.#frame(kind, content);
     if (kind !== 'end') this.#sum.update(bytes);
-    return piece;
+    return frame;
   }
 
-  #piece(kind: BackupKind, content: Uint8Array): BackupPiece {
+  #frame(kind: BackupKind, content: Uint8Array): BackupFrame {
     switch (kind) {
       case 'backup': {
         this.#state = 'between';
@@ -121,7 +121,7 @@ export class BackupReader {
         const totals = this.#json(content) as unknown as BackupGroupTotals;
         for (const each of ['engine', 'chunk', 'entries', 'pairs'] as const) {
           if (totals[each] !== this.#totals[each])
-            throw this.#damaged(`${each} records are missing`);
+            throw this.#corruptError(`${each} records are missing`);
         }
         return { kind, totals };
       }
@@ -130,7 +130,7 @@ export class BackupReader {
         this.#state = 'ended';
         const end = this.#json(content) as unknown as BackupEnd;
         if (end.groups !== this.#groups || end.sha256 !== hexOf(this.#sum.finish())) {
-          throw this.#damaged('SHA-256 checksum mismatch');
+          throw this.#corruptError('SHA-256 checksum mismatch');
         }
         this.#end = end;
         return { kind, end };
@@ -138,7 +138,7 @@ export class BackupReader {
       default: {
         this.#expect('group');
         const order = contentKinds.indexOf(kind);
-        if (order < this.#lastKind) throw this.#damaged('chunks are out of order');
+        if (order < this.#lastKind) throw this.#corruptError('chunks are out of order');
         this.#lastKind = order;
         this.#totals[kind] += content.length;
         return { kind, content };
@@ -150,7 +150,7 @@ export class BackupReader {
     const head = this.#json(content);
     const { quorate, format } = head;
     if (quorate !== 'backup' || typeof format !== 'number')
-      throw this.#damaged('not a Quorate backup file');
+      throw this.#corruptError('not a Quorate backup file');
     if (format > backupFormat) {
       const text = `the backup has format version ${format}, but this release supports only up to ${backupFormat}: upgrade Quorate`;
       throw new QuorateError('format-too-new', text, { details: { format } });
@@ -163,7 +163,7 @@ export class BackupReader {
     const head = this.#json(content) as unknown as BackupGroupHead;
     const { name, id, index, term } = head;
     const numbers = [id, index, term].every((each) => Number.isSafeInteger(each) && each >= 0);
-    if (typeof name !== 'string' || !numbers) throw this.#damaged('missing group metadata');
+    if (typeof name !== 'string' || !numbers) throw this.#corruptError('missing group metadata');
     return head;
   }
 
@@ -171,15 +171,15 @@ export class BackupReader {
     try {
       return parseJson(new TextDecoder().decode(content)) as Record<string, unknown>;
     } catch {
-      throw this.#damaged('a header is not valid JSON');
+      throw this.#corruptError('a header is not valid JSON');
     }
   }
 
   #expect(state: 'between' | 'group'): void {
-    if (this.#state !== state) throw this.#damaged('chunks are out of order');
+    if (this.#state !== state) throw this.#corruptError('chunks are out of order');
   }
 
-  #damaged(what: string): QuorateError {
-    return backupDamaged(this.#offset, what);
+  #corruptError(what: string): QuorateError {
+    return corruptBackupError(this.#offset, what);
   }
 }

@@ -10,7 +10,7 @@ import {
   backupCutBytes,
   backupFormat,
   type ContentKind,
-  encodeBackupPiece,
+  encodeBackupFrame,
 } from './backup-format.ts';
 
 export class BackupWriter {
@@ -40,7 +40,7 @@ export class BackupWriter {
     assert(this.#totals !== undefined, 'backup data was written outside a group');
     this.#totals[kind] += bytes.length;
     for (let at = 0; at < bytes.length; at += backupCutBytes) {
-      yield this.#piece(kind, bytes.subarray(at, at + backupCutBytes));
+      yield this.#frame(kind, bytes.subarray(at, at + backupCutBytes));
     }
   }
 
@@ -56,15 +56,15 @@ export class BackupWriter {
     assert(this.#totals === undefined, 'the backup ended with a group still open');
     this.sha256 = hexOf(this.#sum.finish());
     const content = encodeJson({ groups: this.#groups, sha256: this.sha256 });
-    return encodeBackupPiece('end', content, this.#checksum).bytes;
+    return encodeBackupFrame('end', content, this.#checksum).bytes;
   }
 
   #json(kind: BackupKind, value: object): Uint8Array {
-    return this.#piece(kind, encodeJson(value));
+    return this.#frame(kind, encodeJson(value));
   }
 
-  #piece(kind: BackupKind, content: Uint8Array): Uint8Array {
-    const { bytes, checksum } = encodeBackupPiece(kind, content, this.#checksum);
+  #frame(kind: BackupKind, content: Uint8Array): Uint8Array {
+    const { bytes, checksum } = encodeBackupFrame(kind, content, this.#checksum);
     this.#checksum = checksum;
     this.#sum.update(bytes);
     return bytes;

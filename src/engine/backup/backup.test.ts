@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { crypto } from '../../../test/backup/crypto.ts';
 import { encodeJson } from '../../base/json-bytes.ts';
-import { type BackupKind, encodeBackupPiece } from './backup-format.ts';
-import { type BackupPiece, BackupReader } from './backup-reader.ts';
+import { type BackupKind, encodeBackupFrame } from './backup-format.ts';
+import { type BackupFrame, BackupReader } from './backup-reader.ts';
 import { BackupWriter } from './backup-writer.ts';
 
 function joined(parts: readonly Uint8Array[]): Uint8Array {
@@ -23,9 +23,9 @@ function small(): Uint8Array {
 }
 
 /** Parses a complete backup in chunks of `step` bytes. */
-function read(bytes: Uint8Array, step = bytes.length): BackupPiece[] {
+function read(bytes: Uint8Array, step = bytes.length): BackupFrame[] {
   const reader = new BackupReader(crypto.createSha256());
-  const pieces: BackupPiece[] = [];
+  const pieces: BackupFrame[] = [];
   for (let at = 0; at < bytes.length; at += step) {
     pieces.push(...reader.push(bytes.subarray(at, at + step)));
   }
@@ -38,7 +38,7 @@ function chained(...pieces: readonly (readonly [BackupKind, object])[]): Uint8Ar
   let checksum = 0;
   return joined(
     pieces.map(([kind, value]) => {
-      const piece = encodeBackupPiece(kind, encodeJson(value), checksum);
+      const piece = encodeBackupFrame(kind, encodeJson(value), checksum);
       checksum = piece.checksum;
       return piece.bytes;
     }),

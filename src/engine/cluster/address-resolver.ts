@@ -18,8 +18,8 @@ export interface Hints {
 }
 
 /** The delay between probes. It doubles while no new member is found. */
-const ASK_MS_MIN = 250;
-const ASK_MS_MAX = 10_000;
+const PROBE_MS_MIN = 250;
+const PROBE_MS_MAX = 10_000;
 const ANSWER_MS_MAX = 2000;
 const STRANGE_MS = 60_000;
 
@@ -32,9 +32,9 @@ export class AddressResolver {
   /** When to retry addresses that reached this member itself or an unrelated process. */
   readonly #laterMs = new Map<string, number>();
   #next = 0;
-  #askMs = 0;
-  #waitMs = ASK_MS_MIN;
-  #isAsking = false;
+  #nextRequestMs = 0;
+  #waitMs = PROBE_MS_MIN;
+  #isProbing = false;
 
   constructor(context: Context, hints: Hints, found: (answer: Joined) => void) {
     this.#context = context;
@@ -48,12 +48,12 @@ export class AddressResolver {
   }
 
   /** While any member is disconnected, probes the next address that might reach it. */
-  look(records: ReadonlyMap<MemberId, PeerRecord>): void {
+  poll(records: ReadonlyMap<MemberId, PeerRecord>): void {
     const { nowMs, peers, self } = this.#context;
-    if (this.#isAsking || nowMs < this.#askMs) return;
+    if (this.#isProbing || nowMs < this.#nextRequestMs) return;
     const others = [...records].filter(([id, { removed }]) => id !== self && !removed);
     if (others.every(([id]) => peers.isUp(id))) {
-      this.#waitMs = ASK_MS_MIN;
+      this.#waitMs = PROBE_MS_MIN;
       return;
     }
     const connected = others.filter(([id]) => peers.isUp(id));
@@ -62,35 +62,35 @@ export class AddressResolver {
       return !taken.has(address) && nowMs >= (this.#laterMs.get(address) ?? 0);
     });
     const address = open[this.#next++ % open.length];
-    if (address !== undefined) this.#ask(address);
+    if (address !== undefined) this.#probe(address);
   }
 
-  #ask(address: string): void {
+  #probe(address: string): void {
     const { peers, nowMs } = this.#context;
-    this.#isAsking = true;
+    this.#isProbing = true;
     const link = peers.dialAddress(address);
-    const question = {
+    const request = {
       kind: callKinds.members,
       payload: emptyBytes,
       deadlineMs: nowMs + ANSWER_MS_MAX,
     };
-    peers.callLink(link, question, (result) => {
-      const who = peers.answering(link);
-      this.#isAsking = false;
-      this.#askMs = this.#context.nowMs + this.#waitMs;
-      this.#waitMs = Math.min(2 * this.#waitMs, ASK_MS_MAX);
+    peers.callLink(link, request, (result) => {
+      const responder = peers.answering(link);
+      this.#isProbing = false;
+      this.#nextRequestMs = this.#context.nowMs + this.#waitMs;
+      this.#waitMs = Math.min(2 * this.#waitMs, PROBE_MS_MAX);
       peers.closeLink(link);
-      this.#answered(address, who, result);
+      this.#answered(address, responder, result);
     });
   }
 
-  #answered(address: string, who: MemberId | undefined, result: CallResult): void {
+  #answered(address: string, responder: MemberId | undefined, result: CallResult): void {
     if (!result.ok) {
       const isStrange = result.error.code === 'wrong-member';
       if (isStrange) this.#laterMs.set(address, this.#context.nowMs + STRANGE_MS);
-    } else if (who !== undefined && this.#byId.get(who) !== address) {
-      this.#byId.set(who, address);
-      this.#waitMs = ASK_MS_MIN;
+    } else if (responder !== undefined && this.#byId.get(responder) !== address) {
+      this.#byId.set(responder, address);
+      this.#waitMs = PROBE_MS_MIN;
       this.#found(decodeJoined(result.value));
     }
   }

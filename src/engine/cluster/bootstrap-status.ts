@@ -23,12 +23,12 @@ export interface BootstrapStatus {
   };
 }
 
-export function encodeBootstrapStatus(standing: BootstrapStatus): Uint8Array {
-  return encodeJson(standing);
+export function encodeBootstrapStatus(status: BootstrapStatus): Uint8Array {
+  return encodeJson(status);
 }
 
 /** Decodes a peer's status from a call result, or returns the error. */
-export function standingIn(result: CallResult): BootstrapStatus | QuorateError {
+export function statusIn(result: CallResult): BootstrapStatus | QuorateError {
   if (!result.ok) return result.error;
   try {
     return decodeBootstrapStatus(result.value);

@@ -11,9 +11,9 @@ import type { Event } from '../event.ts';
 import type { CallResult, Question } from '../peers/calls.ts';
 import type { Self } from '../peers/handshake.ts';
 import { type PeerHandler, type PeerSettings, Peers } from '../peers/peers.ts';
-import { encodeBootstrapStatus, standingIn } from './bootstrap-status.ts';
-import { type Heard, judge, type Own, type Verdict } from './first-start.ts';
-import type { Founder } from './founding.ts';
+import { encodeBootstrapStatus, statusIn } from './bootstrap-status.ts';
+import { judge, type Own, type PeerStatus, type Verdict } from './first-start.ts';
+import type { Founder } from './initial-state.ts';
 import { WaitingNotice, whySilent } from './waiting-notice.ts';
 
 export interface BootstrapInit {
@@ -31,20 +31,20 @@ export interface BootstrapInit {
   readonly decided: (verdict: Exclude<Verdict, { readonly type: 'wait' }>) => void;
 }
 
-const ASK_AGAIN_MS = 250;
+const RETRY_MS = 250;
 const ANSWER_MS_MAX = 1500;
 
-interface Asked extends Heard {
-  said: Heard['said'];
+interface PolledPeer extends PeerStatus {
+  status: PeerStatus['status'];
   link: number | undefined;
   /** When to send the next request. Infinity while one is in flight. */
-  askMs: number;
+  nextRequestMs: number;
 }
 
 export class Bootstrap implements PeerHandler {
   readonly #init: BootstrapInit;
   readonly #peers: Peers;
-  readonly #asked: readonly Asked[];
+  readonly #polled: readonly PolledPeer[];
   readonly #notice: WaitingNotice;
   #nowMs: number;
   #isOver = false;
@@ -54,9 +54,14 @@ export class Bootstrap implements PeerHandler {
     this.#nowMs = init.nowMs;
     this.#notice = new WaitingNotice(init.nowMs);
     const { own, founders } = init;
-    this.#asked = founders
+    this.#polled = founders
       .filter(({ name }) => name !== own.name)
-      .map((founder) => ({ founder, said: 'no response yet', link: undefined, askMs: 0 }));
+      .map((founder) => ({
+        founder,
+        status: 'no response yet',
+        link: undefined,
+        nextRequestMs: 0,
+      }));
     const { settings, random, mac } = init.peers;
     this.#peers = new Peers({
       self: { clusterId: 0, member: 0, incarnation: own.incarnation, features: knownFeatures, mac },
@@ -71,51 +76,52 @@ export class Bootstrap implements PeerHandler {
     if (event.type === 'tick') {
       this.#nowMs = event.nowMs;
       this.#peers.tick(event.nowMs);
-      for (const asked of this.#asked) if (event.nowMs >= asked.askMs) this.#ask(asked);
-      if (!this.#isOver && this.#notice.isDue(event.nowMs)) this.#sayWaiting();
+      for (const peer of this.#polled)
+        if (event.nowMs >= peer.nextRequestMs) this.#requestStatus(peer);
+      if (!this.#isOver && this.#notice.isDue(event.nowMs)) this.#logWaiting();
     } else if (event.type.startsWith('link-')) {
       this.#peers.handle(event as Parameters<Peers['handle']>[0]);
     }
     for (const effect of this.#peers.flush()) this.#init.effects.push(effect);
   }
 
-  #ask(asked: Asked): void {
+  #requestStatus(peer: PolledPeer): void {
     if (this.#isOver) return;
-    const { address, name } = asked.founder;
-    asked.link ??= this.#peers.dialAddress(address, name);
-    asked.askMs = Number.POSITIVE_INFINITY;
+    const { address, name } = peer.founder;
+    peer.link ??= this.#peers.dialAddress(address, name);
+    peer.nextRequestMs = Number.POSITIVE_INFINITY;
     const { address: _, ...own } = this.#init.own;
     const payload = encodeBootstrapStatus(own);
-    const question = { kind: callKinds.standing, payload, deadlineMs: this.#nowMs + ANSWER_MS_MAX };
-    this.#peers.callLink(asked.link, question, (result) => this.#answered(asked, result));
+    const request = { kind: callKinds.standing, payload, deadlineMs: this.#nowMs + ANSWER_MS_MAX };
+    this.#peers.callLink(peer.link, request, (result) => this.#answered(peer, result));
   }
 
-  #answered(asked: Asked, result: CallResult): void {
+  #answered(peer: PolledPeer, result: CallResult): void {
     if (this.#isOver) return;
-    asked.askMs = this.#nowMs + ASK_AGAIN_MS;
-    const said = standingIn(result);
-    asked.said = said instanceof QuorateError ? whySilent(said) : said;
-    if (typeof asked.said === 'string') {
-      this.#peers.closeLink(asked.link!);
-      asked.link = undefined;
+    peer.nextRequestMs = this.#nowMs + RETRY_MS;
+    const status = statusIn(result);
+    peer.status = status instanceof QuorateError ? whySilent(status) : status;
+    if (typeof peer.status === 'string') {
+      this.#peers.closeLink(peer.link!);
+      peer.link = undefined;
     }
-    const verdict = judge(this.#init.own, this.#asked);
+    const verdict = judge(this.#init.own, this.#polled);
     if (verdict.type === 'wait') return;
     this.#isOver = true;
     this.#peers.close();
-    if (verdict.type === 'join') this.#sayOneMore();
+    if (verdict.type === 'join') this.#warnUnlisted();
     this.#init.decided(verdict);
   }
 
-  #sayWaiting(): void {
-    const verdict = judge(this.#init.own, this.#asked);
+  #logWaiting(): void {
+    const verdict = judge(this.#init.own, this.#polled);
     if (verdict.type !== 'wait') return;
     const message = `cannot bootstrap or join a cluster yet: waiting for ${verdict.for.join(', ')}`;
     this.#init.effects.push({ type: 'log', level: 'warn', facts: {}, message });
   }
 
   /** Warns about an unlisted name, which often changes on every start, as a container's does. */
-  #sayOneMore(): void {
+  #warnUnlisted(): void {
     const { own, founders, effects } = this.#init;
     const names = founders.map(({ name }) => name);
     if (names.includes(own.name)) return;

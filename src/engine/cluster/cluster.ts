@@ -30,7 +30,7 @@ export interface Presence {
 }
 
 /** Ticks between periodic reconciliations. A change triggers one without this delay. */
-const LOOK_EVERY_TICKS = 4;
+const RECONCILE_EVERY_TICKS = 4;
 
 export interface ClusterInit {
   readonly system: SystemMachine;
@@ -54,7 +54,7 @@ export class Cluster {
   #registering = false;
   /** Registration happens once per process, so that it does not undo a later address change. */
   #registered = false;
-  #ticksToLook = 0;
+  #ticksToReconcile = 0;
 
   constructor(context: Context, init: ClusterInit) {
     this.#context = context;
@@ -63,7 +63,7 @@ export class Cluster {
     this.#removedGroups = init.removedGroups;
     this.#membersAhead = init.membersAtJoin;
     this.#addressResolver = new AddressResolver(context, init.hints, ({ members }) =>
-      this.heard(members),
+      this.mergeMembers(members),
     );
   }
 
@@ -78,10 +78,10 @@ export class Cluster {
   }
 
   tick(): void {
-    if (--this.#ticksToLook > 0) return;
-    this.#ticksToLook = LOOK_EVERY_TICKS;
+    if (--this.#ticksToReconcile > 0) return;
+    this.#ticksToReconcile = RECONCILE_EVERY_TICKS;
     this.#register();
-    this.#addressResolver.look(this.#records);
+    this.#addressResolver.poll(this.#records);
     const { members } = this.system.state;
     const learners = members.filter(({ awaitsPromotion }) => awaitsPromotion);
     const wanted = { members: idsOf(members), learners: idsOf(learners) };
@@ -96,11 +96,11 @@ export class Cluster {
   }
 
   /** Merges a peer's member list, which may include members missing from the local state. */
-  heard(members: readonly MemberRecord[]): void {
+  mergeMembers(members: readonly MemberRecord[]): void {
     const byId = new Map([...this.#membersAhead, ...members].map((member) => [member.id, member]));
     const { nextMemberId } = this.system.state;
     this.#membersAhead = [...byId.values()].filter(({ id }) => id >= nextMemberId);
-    this.#tellPeers();
+    this.#updatePeers();
   }
 
   /** Called when a group's configuration changes. */
@@ -117,20 +117,20 @@ export class Cluster {
     // Persist the commit index, so that removed or replaced members stay rejected after a power
     // loss.
     this.#context.log.keepCommit(SYSTEM_GROUP);
-    this.look();
+    this.update();
     this.#context.emit({ type: 'membership' });
-    if (this.#removedGroups.look()) this.#context.emit({ type: 'turn' });
+    if (this.#removedGroups.update()) this.#context.emit({ type: 'turn' });
   }
 
   /** Updates the peer links, and stops this member once it is removed from all of its groups. */
-  look(): void {
-    this.#ticksToLook = 0;
+  update(): void {
+    this.#ticksToReconcile = 0;
     this.#context.peers.require(this.#context.system.state.features);
-    this.#tellPeers();
+    this.#updatePeers();
     if (this.#isOut()) this.#context.stop(removedError(this.#context.self));
   }
 
-  #tellPeers(): void {
+  #updatePeers(): void {
     this.#records = this.#peerRecords();
     this.#context.peers.setPeers(this.#records);
   }

@@ -15,7 +15,7 @@
  * others' pre-votes and answers only the best, by an order that all of them share.
  */
 import type { QuorateError } from '../../base/errors.ts';
-import { type MemberId, NOBODY } from '../../raft/entry.ts';
+import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import type { Vote } from '../../raft/message.ts';
 import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
@@ -56,7 +56,11 @@ export class Failover {
     );
     if (led.length === 0) return;
     if (code === 'connection-refused') {
-      this.#context.say('info', { peer }, 'the leader refuses connections; starting an election');
+      this.#context.logLine(
+        'info',
+        { peer },
+        'the leader refuses connections; starting an election',
+      );
       for (const replica of led) this.#begin(replica);
       return;
     }
@@ -103,7 +107,9 @@ export class Failover {
   /** Undefined once there is a leader or a new term. */
   #electionOf({ id, leader, isHeld, raft }: Replica): Election | undefined {
     const election = this.#elections.get(id);
-    return leader === NOBODY && !isHeld && election?.term === raft.core.term ? election : undefined;
+    return leader === NO_MEMBER && !isHeld && election?.term === raft.core.term
+      ? election
+      : undefined;
   }
 
   #answerBest(replica: Replica, { requests, ticks }: Election): void {

@@ -7,13 +7,13 @@
  * followers reject the pre-vote. If the candidate's log is too old to win, the normal timeout
  * elects another.
  */
-import { NOBODY } from '../../raft/entry.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
 import type { GroupId } from '../ids.ts';
 
 /** Ticks between campaigns, which leaves time for a response. */
-const ASK_EACH_TICKS = 2;
+const CAMPAIGN_EVERY_TICKS = 2;
 
 export class FirstElections {
   readonly #context: Context;
@@ -36,12 +36,12 @@ export class FirstElections {
     for (const [id, waiting] of this.#waiting) {
       const replica = replicas.get(id);
       // A new term means that a member has campaigned, so the normal election rules take over.
-      const isOver = replica?.leader !== NOBODY || replica.raft.core.term !== waiting.term;
+      const isOver = replica?.leader !== NO_MEMBER || replica.raft.core.term !== waiting.term;
       if (isOver || waiting.ticks >= settings.electionTicks) {
         this.#waiting.delete(id);
         continue;
       }
-      const isDue = waiting.ticks++ % ASK_EACH_TICKS === 0 && !replica.isHeld;
+      const isDue = waiting.ticks++ % CAMPAIGN_EVERY_TICKS === 0 && !replica.isHeld;
       if (isDue && chosen(replica, here) === self) replica.step({ type: 'campaign' });
     }
   }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { BootstrapStatus } from './bootstrap-status.ts';
-import { type Heard, judge, type Verdict } from './first-start.ts';
-import { foundingState } from './founding.ts';
+import { judge, type PeerStatus, type Verdict } from './first-start.ts';
+import { bootstrapState } from './initial-state.ts';
 
 const founders = ['a', 'b', 'c'];
 const empty = (name: string, incarnation: number): BootstrapStatus => {
@@ -9,9 +9,9 @@ const empty = (name: string, incarnation: number): BootstrapStatus => {
 };
 const own = { ...empty('a', 10), address: 'a:1' };
 
-function verdict(said: Record<string, Heard['said']>, self = own): Verdict {
-  const heard = Object.entries(said).map(([name, each]) => {
-    return { founder: { name, address: `${name}:1` }, said: each };
+function verdict(status: Record<string, PeerStatus['status']>, self = own): Verdict {
+  const heard = Object.entries(status).map(([name, each]) => {
+    return { founder: { name, address: `${name}:1` }, status: each };
   });
   return judge(self, heard);
 }
@@ -27,7 +27,7 @@ function member(
   const members = Object.entries(lives).map(([name, [id, incarnation]]) => {
     return { id, name, incarnation };
   });
-  const cluster = { members, beginning: foundingState(first, 7) };
+  const cluster = { members, beginning: bootstrapState(first, 7) };
   return { name: 'b', incarnation: 11, cluster };
 }
 

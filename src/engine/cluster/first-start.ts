@@ -9,13 +9,18 @@
  */
 
 import type { BootstrapStatus } from './bootstrap-status.ts';
-import { clusterIdOfLives, type Founder, foundingState, hasOtherToken } from './founding.ts';
+import {
+  bootstrapState,
+  clusterIdOfIncarnations,
+  type Founder,
+  hasOtherToken,
+} from './initial-state.ts';
 import type { SystemState } from './system-machine.ts';
 
 /** A peer's status, or the reason why it has not responded. */
-export interface Heard {
+export interface PeerStatus {
   readonly founder: Founder;
-  readonly said: BootstrapStatus | string;
+  readonly status: BootstrapStatus | string;
 }
 
 /** The status that this process reports to its peers, plus its address. */
@@ -32,22 +37,22 @@ export type Verdict =
   | { readonly type: 'other-token' }
   | { readonly type: 'wait'; readonly for: readonly string[] };
 
-export function judge(own: Own, heard: readonly Heard[]): Verdict {
-  const clusters = heard.flatMap(({ said }) => {
-    return typeof said === 'string' || said.cluster === undefined ? [] : [said.cluster];
+export function judge(own: Own, statuses: readonly PeerStatus[]): Verdict {
+  const clusters = statuses.flatMap(({ status }) => {
+    return typeof status === 'string' || status.cluster === undefined ? [] : [status.cluster];
   });
-  if (clusters.length === 0) return judgeEmpty(own, heard);
+  if (clusters.length === 0) return judgeEmpty(own, statuses);
   const isOther = ({ beginning }: (typeof clusters)[number]): boolean =>
     hasOtherToken(own.token ?? '', beginning);
   if (clusters.some(isOther)) return { type: 'other-token' };
-  const lives = clusters.map(({ members }) => members.find(({ name }) => name === own.name));
-  if (lives.includes(undefined)) return { type: 'join' };
-  const isKnown = lives.some((life) => life?.incarnation === own.incarnation);
-  const isKnownAsOther = lives.some((life) => life?.incarnation !== undefined);
+  const records = clusters.map(({ members }) => members.find(({ name }) => name === own.name));
+  if (records.includes(undefined)) return { type: 'join' };
+  const isKnown = records.some((record) => record?.incarnation === own.incarnation);
+  const isKnownAsOther = records.some((record) => record?.incarnation !== undefined);
   if (isKnownAsOther && !isKnown) return { type: 'lost-disk' };
   // Older releases bootstrap without recording incarnations. An offline peer may know that this
   // member has since run with a directory that is now lost.
-  const awaited = isKnown ? [] : heard.filter(({ said }) => typeof said === 'string');
+  const awaited = isKnown ? [] : statuses.filter(({ status }) => typeof status === 'string');
   if (awaited.length > 0) return { type: 'wait', for: awaited.map(described) };
   const beginning = clusters.map((cluster) => beginningFor(own, cluster)).find(Boolean);
   return beginning === undefined ? { type: 'join' } : { type: 'found', state: beginning };
@@ -58,39 +63,39 @@ export function judge(own: Own, heard: readonly Heard[]): Verdict {
  * replaced an initial member of the same name is not: it has its own id.
  */
 function beginningFor(
-  { name, incarnation: life }: Own,
+  { name, incarnation }: Own,
   { members, beginning }: NonNullable<BootstrapStatus['cluster']>,
 ): SystemState | undefined {
   const founder = beginning?.members.find((each) => each.name === name);
-  const isSame = founder !== undefined && (founder.incarnation ?? life) === life;
+  const isSame = founder !== undefined && (founder.incarnation ?? incarnation) === incarnation;
   return isSame && members.some(({ id }) => id === founder.id) ? beginning : undefined;
 }
 
-function judgeEmpty(own: Own, heard: readonly Heard[]): Verdict {
-  const awaited = heard.flatMap((each) => {
-    const said = whyNot(own, each);
-    return said === undefined ? [] : [described({ ...each, said })];
+function judgeEmpty(own: Own, statuses: readonly PeerStatus[]): Verdict {
+  const awaited = statuses.flatMap((each) => {
+    const status = whyNot(own, each);
+    return status === undefined ? [] : [described({ ...each, status })];
   });
   if (awaited.length > 0) return { type: 'wait', for: awaited };
   const { name, address, incarnation, founders = [], token = '' } = own;
   const [first] = [...founders].sort();
   if (first !== name) return { type: 'wait', for: [`${first} to bootstrap the cluster`] };
-  const others = heard.map(({ founder, said }) => {
-    return { ...founder, incarnation: (said as BootstrapStatus).incarnation };
+  const others = statuses.map(({ founder, status }) => {
+    return { ...founder, incarnation: (status as BootstrapStatus).incarnation };
   });
   const all = [{ name, address, incarnation }, ...others];
-  return { type: 'found', state: foundingState(all, clusterIdOfLives(token, all)) };
+  return { type: 'found', state: bootstrapState(all, clusterIdOfIncarnations(token, all)) };
 }
 
-function described({ founder, said }: Heard): string {
-  return `${founder.name} at ${founder.address} (${said as string})`;
+function described({ founder, status }: PeerStatus): string {
+  return `${founder.name} at ${founder.address} (${status as string})`;
 }
 
 /** Why this process cannot bootstrap with a peer yet, or undefined if it can. */
-function whyNot(own: BootstrapStatus, { founder, said }: Heard): string | undefined {
-  if (typeof said === 'string') return said;
-  if (said.name !== founder.name) return `that address belongs to ${said.name}`;
-  const [ours, theirs] = [own, said].map(({ founders = [] }) => [...founders].sort().join(', '));
+function whyNot(own: BootstrapStatus, { founder, status }: PeerStatus): string | undefined {
+  if (typeof status === 'string') return status;
+  if (status.name !== founder.name) return `that address belongs to ${status.name}`;
+  const [ours, theirs] = [own, status].map(({ founders = [] }) => [...founders].sort().join(', '));
   if (ours !== theirs) return `it is configured with different peers: ${theirs || 'none'}`;
-  return own.token === said.token ? undefined : 'it has a different clusterToken';
+  return own.token === status.token ? undefined : 'it has a different clusterToken';
 }

@@ -37,9 +37,9 @@ export function encodeFirstView(view: FirstView): Uint8Array {
 export function decodeFirstView(content: Uint8Array): FirstView | QuorateError {
   const { buffer, byteOffset, length } = content;
   const json = content.subarray(CHECKSUM_BYTES);
-  const whole =
+  const isIntact =
     length > CHECKSUM_BYTES && new DataView(buffer, byteOffset).getUint32(0, true) === crc32c(json);
-  if (!whole) {
+  if (!isIntact) {
     return new QuorateError('identity-damaged', `the file ${FIRST_VIEW_FILE} is corrupt`, {
       details: { path: FIRST_VIEW_FILE, offset: 0 },
     });

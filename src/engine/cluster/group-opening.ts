@@ -1,7 +1,7 @@
 /** Opens a group on this member: finds or creates it, loads its machine and starts the replica. */
 
 import { QuorateError } from '../../base/errors.ts';
-import { NOBODY, type Position } from '../../raft/entry.ts';
+import { NO_MEMBER, type Position } from '../../raft/entry.ts';
 import { Raft } from '../../raft/raft.ts';
 import type { Context } from '../context.ts';
 import { asCoded, deletedError } from '../errors.ts';
@@ -99,16 +99,16 @@ export class GroupOpening {
     const again = this.#again.splice(0).filter(({ ticket }) => this.#waiting.has(ticket));
     for (const request of again) this.open(request);
     if (this.#waiting.size === 0) this.#notice = undefined;
-    else if (this.#notice?.isDue(this.#context.nowMs) === true) this.#sayWaiting();
+    else if (this.#notice?.isDue(this.#context.nowMs) === true) this.#logWaiting();
   }
 
-  #sayWaiting(): void {
+  #logWaiting(): void {
     const { missing: awaited } = this.#parts.majority;
     const groups = [...this.#waiting.values()];
     const leader =
-      this.#context.system.leader === NOBODY ? 'a leader' : 'a response from a majority';
+      this.#context.system.leader === NO_MEMBER ? 'a leader' : 'a response from a majority';
     const whom = awaited.length === 0 ? leader : `a majority of the members: ${awaited.join(', ')}`;
-    this.#context.say(
+    this.#context.logLine(
       'warn',
       { groups, awaited },
       `cannot open ${groups.join(', ')} yet: waiting for ${whom}`,

@@ -26,8 +26,8 @@ export function decodeJoin(payload: Uint8Array): JoinCall {
     Array.isArray(features);
   if (!sound)
     throw new QuorateError('malformed-message', 'a join request is missing required fields');
-  const facts = { tags, features } as Pick<JoinCall, 'tags' | 'features'>;
-  return { name, address, incarnation: incarnation as number, ...facts };
+  const fields = { tags, features } as Pick<JoinCall, 'tags' | 'features'>;
+  return { name, address, incarnation: incarnation as number, ...fields };
 }
 
 /** The join response: the new member's id and its peers. */

@@ -10,8 +10,8 @@ import type { CallResult, Question } from '../peers/calls.ts';
 import type { Self } from '../peers/handshake.ts';
 import type { RefusalOrigin } from '../peers/peer-handler.ts';
 import { type PeerHandler, type PeerSettings, Peers } from '../peers/peers.ts';
-import { type BootstrapStatus, encodeBootstrapStatus, standingIn } from './bootstrap-status.ts';
-import { hasOtherToken, otherTokenError } from './founding.ts';
+import { type BootstrapStatus, encodeBootstrapStatus, statusIn } from './bootstrap-status.ts';
+import { hasOtherToken, otherTokenError } from './initial-state.ts';
 import { decodeJoined, type JoinCall, type Joined } from './join-call.ts';
 import { WaitingNotice, whySilent } from './waiting-notice.ts';
 
@@ -19,7 +19,7 @@ export interface JoiningInit {
   /** The join request to send. */
   readonly call: JoinCall;
   /** The status reported to peers that have no cluster either. */
-  readonly standing: BootstrapStatus;
+  readonly status: BootstrapStatus;
   /** The expected cluster token, or empty if none is configured. */
   readonly token: string;
   /** The cluster to join, or 0 for any. */
@@ -41,7 +41,7 @@ export interface JoiningInit {
 }
 
 /** The delay before retrying a failed attempt. */
-const ASK_AGAIN_MS = 500;
+const RETRY_MS = 500;
 const ANSWER_MS_MAX = 2000;
 
 /** Sends join requests to a cluster's members in turn, until one admits this process. */
@@ -50,9 +50,9 @@ export class Joining implements PeerHandler {
   readonly #peers: Peers;
   #next = 0;
   #link: number | undefined;
-  #asked = false;
+  #isInFlight = false;
   #nowMs: number;
-  #askMs = 0;
+  #nextRequestMs = 0;
   /** The last error for each address. */
   readonly #tried = new Map<string, string>();
   #address = '';
@@ -76,14 +76,14 @@ export class Joining implements PeerHandler {
     if (event.type === 'tick') {
       this.#nowMs = event.nowMs;
       this.#peers.tick(event.nowMs);
-      if (event.nowMs >= this.#askMs) this.#dial();
-      if (this.#notice.isDue(event.nowMs)) this.#sayWaiting();
+      if (event.nowMs >= this.#nextRequestMs) this.#dial();
+      if (this.#notice.isDue(event.nowMs)) this.#logWaiting();
     } else if (event.type.startsWith('link-')) {
       this.#peers.handle(event as Parameters<Peers['handle']>[0]);
-      this.#ask();
+      this.#requestStatus();
       // The connection failed, so try the next address soon.
-      const lost = event.type === 'link-closed' && event.link === this.#link && !this.#asked;
-      if (lost) this.#askMs = Math.min(this.#askMs, this.#nowMs + ASK_AGAIN_MS);
+      const lost = event.type === 'link-closed' && event.link === this.#link && !this.#isInFlight;
+      if (lost) this.#nextRequestMs = Math.min(this.#nextRequestMs, this.#nowMs + RETRY_MS);
       if (lost && event.error !== null) this.#tried.set(this.#address, whySilent(event.error));
     }
     for (const effect of this.#peers.flush()) this.#init.effects.push(effect);
@@ -92,14 +92,14 @@ export class Joining implements PeerHandler {
   #dial(): void {
     const addresses = this.#init.addresses();
     if (addresses.length === 0) return;
-    this.#askMs = this.#nowMs + ANSWER_MS_MAX;
-    this.#asked = false;
+    this.#nextRequestMs = this.#nowMs + ANSWER_MS_MAX;
+    this.#isInFlight = false;
     if (this.#link !== undefined) this.#peers.closeLink(this.#link);
     this.#address = addresses[this.#next++ % addresses.length]!;
     this.#link = this.#peers.dialAddress(this.#address);
   }
 
-  #sayWaiting(): void {
+  #logWaiting(): void {
     const addresses = this.#init.addresses();
     const tried = addresses.map((at) => `${at} (${this.#tried.get(at) ?? 'no response yet'})`);
     const whom = tried.length === 0 ? 'a member that discovery has yet to find' : tried.join(', ');
@@ -107,36 +107,36 @@ export class Joining implements PeerHandler {
     this.#init.effects.push({ type: 'log', level: 'warn', facts: { addresses }, message });
   }
 
-  #ask(): void {
-    if (this.#link === undefined || this.#asked || !this.#peers.isLinkUp(this.#link)) return;
-    this.#asked = true;
-    if (this.#init.token === '') return this.#askToEnter();
-    this.#call(callKinds.standing, encodeBootstrapStatus(this.#init.standing), (result) => {
-      const said = standingIn(result);
-      const { cluster } = said instanceof QuorateError ? {} : said;
+  #requestStatus(): void {
+    if (this.#link === undefined || this.#isInFlight || !this.#peers.isLinkUp(this.#link)) return;
+    this.#isInFlight = true;
+    if (this.#init.token === '') return this.#requestEntry();
+    this.#call(callKinds.standing, encodeBootstrapStatus(this.#init.status), (result) => {
+      const status = statusIn(result);
+      const { cluster } = status instanceof QuorateError ? {} : status;
       // If the peer does not report its initial state, as in older releases, join anyway.
-      if (!hasOtherToken(this.#init.token, cluster?.beginning)) return this.#askToEnter();
+      if (!hasOtherToken(this.#init.token, cluster?.beginning)) return this.#requestEntry();
       this.#init.failed(otherTokenError());
     });
   }
 
-  #askToEnter(): void {
-    if (!this.#init.replaces) return this.#askToJoin();
+  #requestEntry(): void {
+    if (!this.#init.replaces) return this.#requestJoin();
     this.#call(callKinds.replace, encodeJson(this.#init.call), (result) => {
       // Older releases do not know this call, but admit any process whose name is not taken.
       const mayJoin = result.ok || result.error.code === 'unknown-member';
-      if (mayJoin) this.#askToJoin();
+      if (mayJoin) this.#requestJoin();
       else this.#answered(result);
     });
   }
 
-  #askToJoin(): void {
+  #requestJoin(): void {
     this.#call(callKinds.join, encodeJson(this.#init.call), (result) => this.#answered(result));
   }
 
   #call(kind: number, payload: Uint8Array, done: (result: CallResult) => void): void {
     const deadlineMs = this.#nowMs + ANSWER_MS_MAX;
-    this.#askMs = deadlineMs;
+    this.#nextRequestMs = deadlineMs;
     this.#peers.callLink(this.#link!, { kind, payload, deadlineMs }, done);
   }
 
@@ -146,7 +146,7 @@ export class Joining implements PeerHandler {
       this.#init.joined(decodeJoined(result.value));
     } else if (result.error.retryable || this.#isReplacing(result.error)) {
       this.#tried.set(this.#address, result.error.message);
-      this.#askMs = this.#nowMs + ASK_AGAIN_MS;
+      this.#nextRequestMs = this.#nowMs + RETRY_MS;
     } else {
       this.#init.failed(result.error);
     }
@@ -161,7 +161,7 @@ export class Joining implements PeerHandler {
 
   call({ kind }: Question, answer: (result: CallResult) => void): void {
     if (kind === callKinds.standing) {
-      return answer({ ok: true, value: encodeBootstrapStatus(this.#init.standing) });
+      return answer({ ok: true, value: encodeBootstrapStatus(this.#init.status) });
     }
     answer({
       ok: false,

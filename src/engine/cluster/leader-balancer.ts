@@ -5,7 +5,7 @@
  *
  * The system group is never moved, since there is only one.
  */
-import { type MemberId, NOBODY } from '../../raft/entry.ts';
+import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
 import { type GroupId, SYSTEM_GROUP } from '../ids.ts';
@@ -29,7 +29,8 @@ export class LeaderBalancer {
     if (nowMs - this.#atMs < settings.spreadLeadersMs) return;
     this.#atMs = nowMs;
     const groups = spreadLeaders(this.#context);
-    if (groups.length > 0) this.#context.say('debug', { groups }, 'rebalancing group leadership');
+    if (groups.length > 0)
+      this.#context.logLine('debug', { groups }, 'rebalancing group leadership');
   }
 }
 
@@ -39,7 +40,7 @@ function spreadLeaders({ self, replicas }: Context): readonly GroupId[] {
   const own: Replica[] = [];
   for (const replica of replicas.values()) {
     const { id, leader, role } = replica;
-    if (id === SYSTEM_GROUP || leader === NOBODY) continue;
+    if (id === SYSTEM_GROUP || leader === NO_MEMBER) continue;
     leads.set(leader, (leads.get(leader) ?? 0) + 1);
     if (role === 'leader') own.push(replica);
   }
@@ -62,7 +63,7 @@ function poorest(
   self: MemberId,
   leads: ReadonlyMap<MemberId, number>,
 ): MemberId | undefined {
-  if (raft.core.transferTarget !== NOBODY) return undefined;
+  if (raft.core.transferTarget !== NO_MEMBER) return undefined;
   const led = (member: MemberId): number => leads.get(member) ?? 0;
   const { progress, configuration, lastIndex } = raft.status();
   const [best] = progress

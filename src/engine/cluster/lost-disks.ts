@@ -4,7 +4,7 @@
  * the old id. It then joins normally and votes once it has caught up.
  */
 import { QuorateError } from '../../base/errors.ts';
-import { emptyBytes, type MemberId, NOBODY } from '../../raft/entry.ts';
+import { emptyBytes, type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';
 import type { Context } from '../context.ts';
 import { asCoded, noLeaderError } from '../errors.ts';
@@ -35,13 +35,13 @@ export interface LostDisksInit {
 }
 
 /** A replacement process seen within this time is assumed to be running or about to return. */
-const HEARD_MS_MAX = 60_000;
+const SEEN_MS_MAX = 60_000;
 
 export class LostDisks {
   readonly #context: Context;
   readonly #init: LostDisksInit;
   /** For each member, when a process with its name but a different directory was last seen. */
-  readonly #heardMs = new Map<MemberId, number>();
+  readonly #seenMs = new Map<MemberId, number>();
   /** The last member removed for replacement, which may not have rejoined yet. */
   #replaced: { readonly name: string; readonly untilMs: number } | undefined;
   #notice: WaitingNotice | undefined;
@@ -52,10 +52,10 @@ export class LostDisks {
   }
 
   /** Handles a status request from a process with an empty directory. */
-  standing(payload: Uint8Array): Uint8Array {
+  status(payload: Uint8Array): Uint8Array {
     const { system, beginning, presence } = this.#init;
-    const asking = decodeBootstrapStatus(payload);
-    const old = this.#formerLife(asking);
+    const caller = decodeBootstrapStatus(payload);
+    const old = this.#formerIncarnation(caller);
     if (old !== undefined) this.#note(old);
     const members = system.state.members.map(({ id, name, incarnation }) => {
       return { id, name, incarnation };
@@ -70,33 +70,33 @@ export class LostDisks {
    * join, and until then fails with an error that gives the reason.
    * @throws QuorateError
    */
-  replace(question: Question, answer: (result: CallResult) => void): void {
+  replace(request: Question, answer: (result: CallResult) => void): void {
     if (this.#init.isOperated) {
       const text =
         'this cluster does not replace members automatically: an operator must remove the member and add it again';
       throw new QuorateError('name-taken', text);
     }
-    const call = decodeJoin(question.payload);
-    if (question.from === NOBODY && !this.#init.admits(call.address)) {
+    const call = decodeJoin(request.payload);
+    if (request.from === NO_MEMBER && !this.#init.admits(call.address)) {
       throw new QuorateError(
         'unknown-member',
         `no member with the address ${call.address} has been added: add it to the cluster before starting it`,
       );
     }
-    const old = this.#formerLife(call);
+    const old = this.#formerIncarnation(call);
     const { leader, role } = this.#context.system;
     if (old !== undefined) {
       // A request forwarded by a member has already been checked.
-      if (question.from === NOBODY) this.#checkProof(question, old);
+      if (request.from === NO_MEMBER) this.#checkProof(request, old);
       this.#note(old);
     }
     const lost = this.#lostMajority();
     if (lost !== undefined) throw new QuorateError('no-leader', lost);
-    if (role !== 'leader') return this.#passOn(question, leader, answer);
+    if (role !== 'leader') return this.#passOn(request, leader, answer);
     const { nowMs, settings } = this.#context;
     this.#context.catchUp((outcome) => {
       if (!outcome.ok) return answer({ ok: false, error: asCoded(outcome.error) });
-      this.#letGo(call, answer);
+      this.#removeFormer(call, answer);
     }, nowMs + settings.callMsMax);
   }
 
@@ -106,7 +106,7 @@ export class LostDisks {
     leader: MemberId,
     answer: (result: CallResult) => void,
   ): void {
-    if (leader === NOBODY || from !== NOBODY) throw noLeaderError(SYSTEM_GROUP, leader);
+    if (leader === NO_MEMBER || from !== NO_MEMBER) throw noLeaderError(SYSTEM_GROUP, leader);
     this.#context.call(leader, callKinds.replace, payload.slice(), (result) => {
       const isOld = !result.ok && result.error.code === 'malformed-message';
       const text = 'the leader runs an older release that cannot replace members: upgrade it';
@@ -114,10 +114,10 @@ export class LostDisks {
     });
   }
 
-  #letGo(call: JoinCall, answer: (result: CallResult) => void): void {
+  #removeFormer(call: JoinCall, answer: (result: CallResult) => void): void {
     const notYet = (why: string): void =>
       answer({ ok: false, error: new QuorateError('unsafe-change', why) });
-    const old = this.#formerLife(call);
+    const old = this.#formerIncarnation(call);
     if (old === undefined) {
       const [leaving] = this.#leaving();
       if (leaving !== undefined) return notYet(`member ${leaving} is still being removed`);
@@ -133,10 +133,10 @@ export class LostDisks {
         `${name} was last seen ${seconds} s ago: it can be replaced only after ${replaceAfterMs} ms offline`,
       );
     }
-    const other = this.#underWay(name);
+    const other = this.#changeInFlight(name);
     if (other !== undefined) return notYet(`the replacement of member ${other} must finish first`);
-    this.#replaced = { name, untilMs: nowMs + HEARD_MS_MAX };
-    this.#context.say(
+    this.#replaced = { name, untilMs: nowMs + SEEN_MS_MAX };
+    this.#context.logLine(
       'warn',
       { id, name },
       'a member lost its data directory; removing its old id',
@@ -149,7 +149,7 @@ export class LostDisks {
   }
 
   /** The member that has the caller's name but a different incarnation. */
-  #formerLife(call: Pick<JoinCall, 'name' | 'incarnation'>): MemberRecord | undefined {
+  #formerIncarnation(call: Pick<JoinCall, 'name' | 'incarnation'>): MemberRecord | undefined {
     const { members } = this.#init.system.state;
     return members.find(({ name, incarnation }) => {
       return name === call.name && incarnation !== call.incarnation;
@@ -169,20 +169,20 @@ export class LostDisks {
    * The member that must finish rejoining first. Replacing one at a time ensures that a majority
    * always has all the data.
    */
-  #underWay(name: string): string | undefined {
+  #changeInFlight(name: string): string | undefined {
     const { members } = this.#init.system.state;
     const { peers } = this.#context;
     const replicas = [...this.#context.replicas.values()];
     const votes = (id: MemberId): boolean =>
       replicas.every(({ configuration }) => configuration.voters.includes(id));
-    const newcomer = members.find((each) => {
+    const joiner = members.find((each) => {
       const isOnItsWay = !each.awaitsPromotion && peers.isUp(each.id) && !votes(each.id);
       return each.name !== name && isOnItsWay;
     });
     const { name: last, untilMs } = this.#replaced ?? { name, untilMs: 0 };
     const isBack = last === name || members.some((each) => each.name === last);
     if (!isBack && this.#context.nowMs < untilMs) return last;
-    return newcomer?.name;
+    return joiner?.name;
   }
 
   /** @throws QuorateError `wrong-secret`, `wrong-member` */
@@ -204,7 +204,7 @@ export class LostDisks {
 
   #note({ id }: MemberRecord): void {
     const { nowMs } = this.#context;
-    this.#heardMs.set(id, nowMs);
+    this.#seenMs.set(id, nowMs);
     const lost = this.#lostMajority();
     if (lost === undefined) {
       this.#notice = undefined;
@@ -212,7 +212,7 @@ export class LostDisks {
     }
     const isFirst = this.#notice === undefined;
     this.#notice ??= new WaitingNotice(nowMs);
-    if (isFirst || this.#notice.isDue(nowMs)) this.#context.say('error', {}, lost);
+    if (isFirst || this.#notice.isDue(nowMs)) this.#context.logLine('error', {}, lost);
   }
 
   /** Recovery instructions, if so many disks are lost that the cluster has no quorum. */
@@ -235,7 +235,7 @@ export class LostDisks {
    */
   #isLost(id: MemberId): boolean {
     const { nowMs, peers, settings } = this.#context;
-    const heardMs = this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY;
-    return nowMs - heardMs < HEARD_MS_MAX && peers.silentMs(id) >= settings.replaceAfterMs;
+    const seenMs = this.#seenMs.get(id) ?? Number.NEGATIVE_INFINITY;
+    return nowMs - seenMs < SEEN_MS_MAX && peers.silentMs(id) >= settings.replaceAfterMs;
   }
 }

@@ -4,7 +4,7 @@
  * can still be removed.
  */
 import type { QuorateError } from '../../base/errors.ts';
-import { type MemberId, NOBODY } from '../../raft/entry.ts';
+import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
 import type { SystemMachine } from './system-machine.ts';
@@ -12,14 +12,14 @@ import type { SystemMachine } from './system-machine.ts';
 /** Long enough for a restarting member to return. */
 const GONE_AFTER_MS = 30_000;
 /** Long enough for a broken link to reconnect, if nothing else is wrong. */
-const SAY_AFTER_MS = 4000;
+const WARN_AFTER_MS = 4000;
 
 export class Majority {
   readonly #context: Context;
   readonly #system: SystemMachine;
   /** When the quorum was lost; undefined while there is one. */
   #lostMs: number | undefined;
-  #isSaid = false;
+  #hasWarned = false;
   /** The names in the last warning about unreachable voters. */
   #gone = '';
 
@@ -35,7 +35,7 @@ export class Majority {
 
   /** Why a group cannot commit, as an error message suffix; empty if no cause is known. */
   obstacle(replica: Replica): string {
-    if (replica.leader !== NOBODY) return '';
+    if (replica.leader !== NO_MEMBER) return '';
     const missing = this.#missingIn(replica);
     if (missing.length === 0) return ': the group has no leader';
     return `: the group has no leader, and there is no connection to ${missing.join(', ')}`;
@@ -46,41 +46,41 @@ export class Majority {
     const { nowMs, system } = this.#context;
     const { voters, votersOutgoing } = system.configuration;
     if (this.#reaches(voters) && this.#reaches(votersOutgoing)) {
-      if (this.#isSaid)
-        this.#context.say(
+      if (this.#hasWarned)
+        this.#context.logLine(
           'info',
           {},
           'quorum restored: a majority of the members is reachable again',
         );
       this.#lostMs = undefined;
-      this.#isSaid = false;
-      this.#lookForGone();
+      this.#hasWarned = false;
+      this.#checkFaultTolerance();
       return;
     }
     this.#lostMs ??= nowMs;
-    if (this.#isSaid || nowMs - this.#lostMs < SAY_AFTER_MS) return;
-    this.#isSaid = true;
+    if (this.#hasWarned || nowMs - this.#lostMs < WARN_AFTER_MS) return;
+    this.#hasWarned = true;
     const { missing } = this;
     const text = `quorum lost, so writes cannot be committed: there is no connection to ${missing.join(', ')}`;
-    this.#context.say('warn', { missing }, text);
+    this.#context.logLine('warn', { missing }, text);
   }
 
   /** Warns if one more failure would lose the quorum. Only the system group's leader logs this. */
-  #lookForGone(): void {
+  #checkFaultTolerance(): void {
     const { peers, system } = this.#context;
     const { voters } = system.configuration;
     const away = voters.filter((id) => !this.#isReached(id));
     const isNear = 2 * (voters.length - away.length - 1) <= voters.length;
     const gone = away.filter((id) => peers.silentMs(id) >= GONE_AFTER_MS);
     const names = gone.map((id) => this.#system.member(id)?.name ?? `member ${id}`).join(', ');
-    const told = isNear && system.role === 'leader' ? names : '';
-    const isNews = told !== '' && told !== this.#gone;
-    this.#gone = told;
+    const reported = isNear && system.role === 'leader' ? names : '';
+    const isNews = reported !== '' && reported !== this.#gone;
+    this.#gone = reported;
     if (!isNews) return;
     const text =
       `the cluster has ${voters.length} voters, and ${names} cannot be reached: one more ` +
       'failure would lose the quorum. Remove members that are permanently gone';
-    this.#context.say('warn', { gone }, text);
+    this.#context.logLine('warn', { gone }, text);
   }
 
   #reaches(voters: readonly MemberId[]): boolean {
@@ -99,8 +99,9 @@ export class Majority {
     const errors = new Map(this.#context.peers.status().map((each) => [each.peer, each.lastError]));
     return [...missing].map((id) => {
       const known = this.#system.member(id) ?? this.#system.formerMember(id);
-      const who = known === undefined ? `member ${id}` : `${known.name} at ${known.address}`;
-      return `${who} (${whyAway(errors.get(id))})`;
+      const description =
+        known === undefined ? `member ${id}` : `${known.name} at ${known.address}`;
+      return `${description} (${whyAway(errors.get(id))})`;
     });
   }
 }

@@ -5,7 +5,7 @@
  * Group ids increase and are never reused, so an unused id below the next one is permanently
  * deleted, however far this member lags.
  */
-import { NOBODY } from '../../raft/entry.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
 import type { Appends } from '../appends.ts';
 import type { Context } from '../context.ts';
 import { deletedError } from '../errors.ts';
@@ -43,7 +43,7 @@ export class RemovedGroups {
   }
 
   /** Called when the system group's state changes. Returns whether {@link run} is now due. */
-  look(): boolean {
+  update(): boolean {
     this.due = this.#keepers.system.removedGroupCount !== this.#seen;
     return this.due;
   }
@@ -63,7 +63,7 @@ export class RemovedGroups {
       else this.#remove(id, replica);
     }
     if (isComplete) this.#seen = system.removedGroupCount;
-    this.look();
+    this.update();
   }
 
   #remove(group: GroupId, replica: Replica | undefined): void {
@@ -89,6 +89,6 @@ export class RemovedGroups {
     transfers.removed(group, error);
     replica.failAll(error.code, error.message);
     const { term } = replica.raft.core;
-    this.#context.emit({ type: 'leadership', group, role: 'follower', term, leader: NOBODY });
+    this.#context.emit({ type: 'leadership', group, role: 'follower', term, leader: NO_MEMBER });
   }
 }

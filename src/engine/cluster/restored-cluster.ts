@@ -16,7 +16,7 @@ import type { MemberId, Position } from '../../raft/entry.ts';
 import type { KeptMark } from '../group/machine.ts';
 import { origin } from '../group/origin.ts';
 import { encodeKeptState, GroupState } from '../group/state.ts';
-import { clusterIdFrom, type Founder, foundingState } from './founding.ts';
+import { bootstrapState, clusterIdFrom, type Founder } from './initial-state.ts';
 import type { SystemState } from './system-machine.ts';
 
 /** The first position of a group that was restored. */
@@ -37,7 +37,7 @@ export function restoredCluster(init: {
   readonly restored: string;
 }): RestoredCluster {
   const { founders, token, groupName, restored } = init;
-  const founding = foundingState(
+  const founding = bootstrapState(
     founders,
     clusterIdFrom(stringifyJson([token, restored]), founders),
   );

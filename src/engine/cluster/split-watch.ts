@@ -130,10 +130,10 @@ export class SplitWatch {
     this.problem = split.length === 0 ? undefined : describe(split);
     if (this.problem === undefined) {
       if (before !== undefined)
-        this.#context.say('info', {}, 'no configured peer belongs to another cluster any more');
+        this.#context.logLine('info', {}, 'no configured peer belongs to another cluster any more');
     } else if (this.problem !== before || nowMs - this.#loggedMs >= LOG_EVERY_MS) {
       this.#loggedMs = nowMs;
-      this.#context.say('error', { code: 'wrong-cluster', peers: split }, this.problem);
+      this.#context.logLine('error', { code: 'wrong-cluster', peers: split }, this.problem);
     }
   }
 

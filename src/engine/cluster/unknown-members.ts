@@ -21,12 +21,12 @@ export class UnknownMembers {
   }
 
   /** @param refuse closes the link if its peer is still not a known member */
-  ask(link: LinkId, refuse: () => void): void {
+  verify(link: LinkId, refuse: () => void): void {
     const { peers, nowMs, settings } = this.#context;
     const deadlineMs = nowMs + settings.callMsMax;
-    const question = { kind: callKinds.members, payload: emptyBytes, deadlineMs };
-    peers.callLink(link, question, (result) => {
-      if (result.ok) this.#cluster.heard(decodeJoined(result.value).members);
+    const request = { kind: callKinds.members, payload: emptyBytes, deadlineMs };
+    peers.callLink(link, request, (result) => {
+      if (result.ok) this.#cluster.mergeMembers(decodeJoined(result.value).members);
       refuse();
     });
   }

@@ -146,7 +146,7 @@ export interface Machine {
    */
   facts?(): MachineFacts;
   /** Throws if the machine cannot restore such a state. Called before any data arrives. */
-  check?(facts: MachineFacts): void;
+  check?(fields: MachineFacts): void;
   /**
    * Validates a remote client's command before it is appended, and returns an error if the machine
    * does not know it. Commands from members are not checked.
@@ -176,5 +176,5 @@ export interface Machine {
    * Handles a remote client's query and must not modify the state. Called once a linearizable read
    * is safe, or immediately for a local read.
    */
-  query?(question: Uint8Array): Outcome;
+  query?(request: Uint8Array): Outcome;
 }

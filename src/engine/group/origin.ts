@@ -1,6 +1,6 @@
 /** Every group starts with a snapshot at index 1 that holds its initial configuration. */
 import { emptyConfiguration } from '../../raft/configuration.ts';
-import { emptyBytes, type MemberId, NOBODY, type Position } from '../../raft/entry.ts';
+import { emptyBytes, type MemberId, NO_MEMBER, type Position } from '../../raft/entry.ts';
 import type { GroupLog } from '../log/group-log.ts';
 import type { MemberLog } from '../log/member-log.ts';
 
@@ -29,7 +29,7 @@ export function beginAtOrigin(
     const later = term > origin.term;
     const hardState = {
       term: later ? term : origin.term,
-      vote: later ? vote : NOBODY,
+      vote: later ? vote : NO_MEMBER,
       commit: origin.index,
     };
     log.append({ group: group.id, entries: [], snapshot: origin, hardState });

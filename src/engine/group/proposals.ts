@@ -257,8 +257,8 @@ export class Proposals {
   #end({ sequence, ticket, mayBeBehind }: Pending, error: QuorateError): void {
     this.#pending.take(sequence);
     const isUnknown = mayBeBehind && !error.maybeApplied;
-    const told = isUnknown ? unknown(error.code, error.message) : error;
-    this.#answer(ticket, { ok: false, error: told });
+    const reported = isUnknown ? unknown(error.code, error.message) : error;
+    this.#answer(ticket, { ok: false, error: reported });
   }
 }
 

@@ -58,7 +58,7 @@ export class Reads {
   }
 
   /** Batches the queued reads. Returns the batch id for the read index request. */
-  ask(): number {
+  startBatch(): number {
     const batch = this.#nextBatch++;
     this.#batches.set(batch, { waiting: this.#queue, index: undefined });
     this.#queue = [];

@@ -233,7 +233,7 @@ export class Replica {
   }
 
   /** Resumes work that was waiting for a snapshot or for a flush of the machine's store. */
-  goOn(): void {
+  resume(): void {
     this.#busy.add(this);
   }
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { ByteReader } from '../../base/binary.ts';
-import { decodeOutcome, encodeOutcome } from './answers.ts';
 import { noGuards } from './envelope.ts';
 import type { Machine } from './machine.ts';
+import { decodeOutcome, encodeOutcome } from './outcome-codec.ts';
 import { type SessionLimits, Sessions } from './sessions.ts';
 import { decodeKeptState, encodeKeptState, GroupState } from './state.ts';
 
@@ -27,35 +27,35 @@ describe('sessions', () => {
   it('return the cached result for a retry, and recognize a new command', () => {
     const sessions = new Sessions(limits);
     const first = { client: 'a', sequence: 1 };
-    expect(sessions.look(first)).toEqual({ type: 'new' });
+    expect(sessions.lookUp(first)).toEqual({ type: 'new' });
     sessions.keep(first, answer(7));
-    expect(sessions.look(first)).toEqual({ type: 'answered', answer: answer(7) });
-    expect(sessions.look({ client: 'a', sequence: 3 })).toEqual({ type: 'new' });
-    expect(sessions.look({ client: 'a', sequence: 2 })).toEqual({ type: 'new' });
+    expect(sessions.lookUp(first)).toEqual({ type: 'answered', answer: answer(7) });
+    expect(sessions.lookUp({ client: 'a', sequence: 3 })).toEqual({ type: 'new' });
+    expect(sessions.lookUp({ client: 'a', sequence: 2 })).toEqual({ type: 'new' });
   });
 
   it('report an evicted command as expired, never as new', () => {
     const sessions = new Sessions(limits);
     for (let n = 1; n <= 6; n++) sessions.keep({ client: 'a', sequence: n }, answer(n));
-    expect(sessions.look({ client: 'a', sequence: 2 })).toEqual({ type: 'expired' });
-    expect(sessions.look({ client: 'a', sequence: 3 }).type).toBe('answered');
+    expect(sessions.lookUp({ client: 'a', sequence: 2 })).toEqual({ type: 'expired' });
+    expect(sessions.lookUp({ client: 'a', sequence: 3 }).type).toBe('answered');
     for (const client of ['b', 'c', 'd']) sessions.keep({ client, sequence: 1 }, answer(1));
     expect(sessions.size).toBe(3);
-    expect(sessions.look({ client: 'a', sequence: 1 })).toEqual({ type: 'expired' });
-    expect(sessions.look({ client: 'a', sequence: 7 })).toEqual({ type: 'expired' });
+    expect(sessions.lookUp({ client: 'a', sequence: 1 })).toEqual({ type: 'expired' });
+    expect(sessions.lookUp({ client: 'a', sequence: 7 })).toEqual({ type: 'expired' });
   });
 
   it('reject an unknown client that does not start at sequence 1', () => {
-    expect(new Sessions(limits).look({ client: 'a', sequence: 2 })).toEqual({ type: 'expired' });
+    expect(new Sessions(limits).lookUp({ client: 'a', sequence: 2 })).toEqual({ type: 'expired' });
   });
 
   it('evict the least recently used session, counting a retry as use', () => {
     const sessions = new Sessions(limits);
     for (const client of ['a', 'b', 'c']) sessions.keep({ client, sequence: 1 }, answer(1));
-    sessions.look({ client: 'a', sequence: 1 });
+    sessions.lookUp({ client: 'a', sequence: 1 });
     sessions.keep({ client: 'd', sequence: 1 }, answer(1));
-    expect(sessions.look({ client: 'a', sequence: 1 }).type).toBe('answered');
-    expect(sessions.look({ client: 'b', sequence: 1 }).type).toBe('expired');
+    expect(sessions.lookUp({ client: 'a', sequence: 1 }).type).toBe('answered');
+    expect(sessions.lookUp({ client: 'b', sequence: 1 }).type).toBe('expired');
   });
 
   it('stay within the byte limit', () => {
@@ -75,7 +75,7 @@ describe('sessions', () => {
     const copy = new Sessions(limits);
     copy.decode(new ByteReader(bytes));
     expect(encoded(copy)).toEqual(bytes);
-    expect(copy.look({ client: 'a', sequence: 1 }).type).toBe('expired');
+    expect(copy.lookUp({ client: 'a', sequence: 1 }).type).toBe('expired');
     const parts: number[] = [];
     for (let part = later.next(); part.done !== true; part = later.next()) {
       parts.push(...part.value);

@@ -94,7 +94,7 @@ export class Sessions {
   }
 
   /** Looks up a command and marks its session as recently used. */
-  look({ client, sequence }: SessionMark): Known {
+  lookUp({ client, sequence }: SessionMark): Known {
     const session = this.#sessions.get(client);
     if (session === undefined) {
       return sequence === 1 && !this.#forgotten.has(hashOf(client)) ? isNew : isExpired;

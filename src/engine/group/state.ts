@@ -8,10 +8,10 @@ import { type Features, noFeatures } from '../../base/features.ts';
 import { joinBytes } from '../../base/join-bytes.ts';
 import type { ConfigurationState, MemberId } from '../../raft/configuration.ts';
 import type { GroupId } from '../ids.ts';
-import { decodeFor, encodeFor } from './answers.ts';
 import type { Envelope } from './envelope.ts';
 import { readFeatures, writeFeatures } from './feature-names.ts';
 import type { CommandContext, Machine, Outcome, Position } from './machine.ts';
+import { decodeFor, encodeFor } from './outcome-codec.ts';
 import { Sessions, sessionLimits } from './sessions.ts';
 
 /** Format versions of the encoded state. The second is written only once a feature is active. */
@@ -32,7 +32,7 @@ export class GroupState {
     if (machine.workAhead === undefined) return false;
     const { requiredTerm, session } = guards;
     if (requiredTerm !== 0 && requiredTerm !== position.term) return false;
-    if (session !== undefined && this.sessions.look(session).type !== 'new') return false;
+    if (session !== undefined && this.sessions.lookUp(session).type !== 'new') return false;
     return machine.workAhead(body, position);
   }
 
@@ -50,7 +50,7 @@ export class GroupState {
       return { ok: false, error: new QuorateError('stale-term', text, { details }) };
     }
     if (session === undefined) return machine.apply(body, context);
-    const known = this.sessions.look(session);
+    const known = this.sessions.lookUp(session);
     if (known.type === 'answered') return decodeFor(machine, known.answer);
     if (known.type === 'expired') return expired;
     const outcome = machine.apply(body, context);

@@ -1,6 +1,6 @@
 /** Tracks leadership transfer requests until a new leader is known (thesis §3.10). */
 import { QuorateError } from '../../base/errors.ts';
-import { type MemberId, NOBODY } from '../../raft/entry.ts';
+import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import type { Status } from '../../raft/status.ts';
 import type { Context } from '../context.ts';
 import type { GroupId, Ticket } from '../ids.ts';
@@ -23,10 +23,10 @@ export class Transfers {
   begin(replica: Replica, { ticket, target, deadlineMs }: TransferLeadership): void {
     const { peers } = this.#context;
     const { leader, id: group } = replica;
-    if (target !== NOBODY && leader === target) {
+    if (target !== NO_MEMBER && leader === target) {
       return this.#context.answer(ticket, { ok: true, value: leader });
     }
-    const chosen = target === NOBODY ? bestSuccessor(replica.raft.status(), peers) : target;
+    const chosen = target === NO_MEMBER ? bestSuccessor(replica.raft.status(), peers) : target;
     if (chosen === undefined) {
       const error = new QuorateError(
         'not-a-voter',
@@ -41,7 +41,7 @@ export class Transfers {
   }
 
   leadershipChanged({ id, leader }: Replica, self: MemberId): void {
-    if (leader === NOBODY || leader === self) return;
+    if (leader === NO_MEMBER || leader === self) return;
     for (const [ticket, { group }] of this.#waiting) {
       if (group !== id) continue;
       this.#waiting.delete(ticket);

@@ -40,7 +40,8 @@ export class Duplicates {
     context.peers.close();
     const content = new TextEncoder().encode(`${error.message}\n`);
     context.disk.run({ type: 'write-atomically', path: duplicateMarkPath, content }, (err) => {
-      if (err !== null) context.say('error', { err }, 'could not mark this directory as a copy');
+      if (err !== null)
+        context.logLine('error', { err }, 'could not mark this directory as a copy');
       context.stop(error);
     });
   }

@@ -15,7 +15,7 @@
 import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { ByteSlab } from '../../base/byte-slab.ts';
 import { QuorateError } from '../../base/errors.ts';
-import { emptyBytes, type MemberId, NOBODY } from '../../raft/entry.ts';
+import { emptyBytes, type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { majority } from '../../raft/quorum.ts';
 import { callKinds } from '../call-kinds.ts';
 import type { Context } from '../context.ts';
@@ -109,7 +109,7 @@ export class HashChecks {
     if (leader === self) return this.#take(group, { index, from: self, hash }, () => {});
     group.index = index;
     // Old entries are replayed at startup, when no leader is known.
-    if (leader === NOBODY) return;
+    if (leader === NO_MEMBER) return;
     this.#context.call(
       leader,
       callKinds.hash,
@@ -162,8 +162,12 @@ export class HashChecks {
   #setApart(replica: Replica, index: number): void {
     if (replica.diverged !== undefined) return;
     const error = diverged(replica.id, index);
-    const facts = { group: replica.id, index, err: error };
-    this.#context.say('error', facts, 'this replica diverged from the others and was quarantined');
+    const fields = { group: replica.id, index, err: error };
+    this.#context.logLine(
+      'error',
+      fields,
+      'this replica diverged from the others and was quarantined',
+    );
     this.#quarantine.add(replica.id, index);
     replica.quarantine(error);
     this.#quarantined.add(replica);

@@ -40,7 +40,7 @@ export class LostLogs {
     if (replica.raft.core.suspicion === undefined) return;
     this.#suspect.set(replica, new Map());
     const { id: group } = replica;
-    this.#context.say(
+    this.#context.logLine(
       'warn',
       { group },
       'part of the log is lost; repairing it from the other members',
@@ -56,7 +56,7 @@ export class LostLogs {
   found(replica: Replica, error: QuorateError): void {
     const { log, repair } = this.#context;
     if (!repair) return this.#context.stop(error);
-    this.#context.say('warn', { group: replica.id, err: error }, 'the end of the log is lost');
+    this.#context.logLine('warn', { group: replica.id, err: error }, 'the end of the log is lost');
     log.markSuspect(replica.id);
     replica.isHeld = true;
     this.#held.add(replica);
@@ -72,17 +72,17 @@ export class LostLogs {
       }
       this.#held.clear();
     }
-    for (const [replica, terms] of this.#suspect) this.#goOn(replica, terms);
+    for (const [replica, terms] of this.#suspect) this.#advance(replica, terms);
   }
 
-  #goOn(replica: Replica, terms: Terms): void {
+  #advance(replica: Replica, terms: Terms): void {
     const { suspicion, isOnlyVoter, log } = replica.raft.core;
     const { id: group } = replica;
     if (suspicion === undefined) {
       this.#suspect.delete(replica);
       this.#context.log.clearSuspect(group);
       this.#quarantine.remove(group);
-      this.#context.say(
+      this.#context.logLine(
         'info',
         { group },
         'the log was repaired; this member counts towards the quorum again',
@@ -90,11 +90,11 @@ export class LostLogs {
     } else if (isOnlyVoter) {
       this.#context.stop(noPeers());
     } else if (suspicion.votesLost && log.committed >= (suspicion.confirmed ?? Infinity)) {
-      this.#askTerms(replica, terms);
+      this.#requestTerms(replica, terms);
     }
   }
 
-  #askTerms(replica: Replica, terms: Terms): void {
+  #requestTerms(replica: Replica, terms: Terms): void {
     const { self } = this.#context;
     const { voters, votersOutgoing } = replica.configuration;
     const others = [...new Set([...voters, ...votersOutgoing])].filter((id) => id !== self);

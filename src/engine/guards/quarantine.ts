@@ -11,7 +11,7 @@
 import { crc32c } from '../../base/crc32c.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { readUint32, readWide, writeUint32, writeWide } from '../../base/fixed-numbers.ts';
-import { NOBODY } from '../../raft/entry.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
 import type { Machine } from '../group/machine.ts';
 import type { GroupId } from '../ids.ts';
 import type { DiskRequests } from '../log/disk-requests.ts';
@@ -97,7 +97,7 @@ export class Quarantine {
       group,
       entries: [],
       snapshot: { index: 0, term: 0 },
-      hardState: { term, vote: term === 0 ? NOBODY : vote, commit: 0 },
+      hardState: { term, vote: term === 0 ? NO_MEMBER : vote, commit: 0 },
     });
     removeSnapshots((error) => {
       if (error !== null || kept === undefined) then(error);
@@ -152,12 +152,12 @@ function encode(rows: QuarantineRows): Uint8Array {
 
 function decode(bytes: Uint8Array): QuarantineRows | QuorateError {
   const end = bytes.length - 4;
-  const whole =
+  const isIntact =
     end >= headBytes &&
     magic.every((byte, at) => bytes[at] === byte) &&
     readUint32(bytes, end) === crc32c(bytes, 0, end) &&
     headBytes + readUint32(bytes, 12) * rowBytes === end;
-  if (!whole) {
+  if (!isIntact) {
     const message =
       `the file ${quarantinePath}, which lists quarantined groups, is corrupt: remove the ` +
       'member and rejoin it with an empty directory';

@@ -2,7 +2,7 @@
  * Transfers leadership away from a member whose disk or event loop stalls. Its view of its peers is
  * stale after a stall, so it keeps trying for an election timeout.
  */
-import { NOBODY } from '../../raft/entry.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';
 import { handOver } from '../group/transfers.ts';
 import type { GroupId } from '../ids.ts';
@@ -45,11 +45,11 @@ export class StallWatch {
     if (nowMs > untilMs) this.#stalled = undefined;
     const groups: GroupId[] = [];
     for (const replica of replicas.values()) {
-      const isLeading = replica.role === 'leader' && replica.raft.core.transferTarget === NOBODY;
+      const isLeading = replica.role === 'leader' && replica.raft.core.transferTarget === NO_MEMBER;
       if (isLeading && handOver(replica, peers)) groups.push(replica.id);
     }
     if (groups.length === 0) return;
     const given = { ...facts, groupCount: groups.length, groups: groups.slice(0, namedGroupsMax) };
-    this.#context.say('warn', given, 'this member is stalled; transferring leadership');
+    this.#context.logLine('warn', given, 'this member is stalled; transferring leadership');
   }
 }

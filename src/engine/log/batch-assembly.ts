@@ -172,7 +172,7 @@ export class BatchAssembly {
   /** Returns the next batch, or undefined if there is no space for it yet. */
   assemble(
     taken: Taken,
-    facts: { readonly number: number; readonly voteSequence: number },
+    fields: { readonly number: number; readonly voteSequence: number },
   ): AssembledBatch | undefined {
     const { groups, host } = this.#parts;
     const segments = this.#segments;
@@ -181,7 +181,7 @@ export class BatchAssembly {
     const marks = (host.rebased.size + this.#removed.length) * recordBytesMax;
     const bytes = taken.bytes + marks + moves.bytes;
     if (!segments.fits(bytes)) {
-      if (!segments.nextReady) return this.#marksOnly(marks, facts);
+      if (!segments.nextReady) return this.#marksOnly(marks, fields);
       const bytesMax = bytes + groups.size * recordBytesMax;
       if (!segments.nextFits(bytesMax)) {
         segments.enlargeNext(bytesMax);
@@ -199,7 +199,7 @@ export class BatchAssembly {
     }
     const ticket = this.#encodeParts(taken);
     this.#encodeMarks();
-    return this.#finish(facts, { ticket, tookParts: true });
+    return this.#finish(fields, { ticket, tookParts: true });
   }
 
   /**
@@ -208,14 +208,14 @@ export class BatchAssembly {
    */
   #marksOnly(
     marks: number,
-    facts: { readonly number: number; readonly voteSequence: number },
+    fields: { readonly number: number; readonly voteSequence: number },
   ): AssembledBatch | undefined {
     if (!this.#segments.full) this.#segments.prepare();
     const room = marks > 0 && this.#segments.fits(marks + batchOverheadBytes);
     if (!this.#segments.full || !room) return undefined;
     this.#encoder.begin();
     this.#encodeMarks();
-    return this.#finish(facts, { ticket: undefined, tookParts: false });
+    return this.#finish(fields, { ticket: undefined, tookParts: false });
   }
 
   #encodeParts({ parts }: Taken): Ticket | undefined {
@@ -247,7 +247,7 @@ export class BatchAssembly {
   }
 
   #finish(
-    facts: { readonly number: number; readonly voteSequence: number },
+    fields: { readonly number: number; readonly voteSequence: number },
     about: Pick<AssembledBatch, 'ticket' | 'tookParts'>,
   ): AssembledBatch {
     const { sequence } = this.#segments.current;
@@ -258,7 +258,7 @@ export class BatchAssembly {
     }
     const oldestSegment = this.#segments.oldestNeeded(this.#parts.groups);
     // Only one batch is in flight at a time, so the previous one is synced.
-    const { number, voteSequence } = facts;
+    const { number, voteSequence } = fields;
     const head = { number, voteSequence, syncedThrough: number - 1, oldestSegment };
     const { value: seed, path } = this.#seed;
     const { buffers, bytes, entries } = this.#encoder.finish(head, seed);

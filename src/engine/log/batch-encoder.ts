@@ -122,11 +122,11 @@ export class BatchEncoder {
   }
 
   /** Finishes the batch for the current write position in the active segment. */
-  finish(facts: Omit<BatchHead, 'kind' | 'tableBytes' | 'dataBytes'>, seed: number): EncodedBatch {
+  finish(fields: Omit<BatchHead, 'kind' | 'tableBytes' | 'dataBytes'>, seed: number): EncodedBatch {
     const table = this.#table;
     const tableBytes = table.at - blockBytes;
     const dataBytes = this.#dataBytes;
-    const { number, syncedThrough, voteSequence, oldestSegment } = facts;
+    const { number, syncedThrough, voteSequence, oldestSegment } = fields;
     const head: BatchHead = {
       kind: 'batch',
       number,

@@ -250,7 +250,7 @@ describe('a full disk', () => {
     model.freeBytes = 8192;
     const { log, disk } = opened(model, { ...tight, reserveBytes: 32_768 });
     expect(model.names.has('reserve')).toBe(true);
-    log.giveRoom();
+    log.releaseReserve();
     model.settle(disk);
     expect(model.names.has('reserve')).toBe(false);
     expect(log.space).toBe('reserve');
@@ -262,7 +262,7 @@ describe('a full disk', () => {
     model.freeBytes = 8192;
     const { log, disk } = opened(model, { ...tight, reserveBytes: 32_768 });
     log.tick();
-    log.giveRoom();
+    log.releaseReserve();
     model.settle(disk);
     expect(model.names.has('reserve')).toBe(false);
   });

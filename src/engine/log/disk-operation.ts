@@ -7,7 +7,7 @@
  * before `rename` and `remove`, as Windows requires.
  */
 import type { QuorateError } from '../../base/errors.ts';
-import type { FileFacts, Space } from '../../ports/disk.ts';
+import type { FileInfo, Space } from '../../ports/disk.ts';
 
 /** The kinds of disk operation, with their arguments. */
 export type DiskTask =
@@ -58,7 +58,7 @@ export interface DiskOperation {
 }
 
 /** An operation's return value, or `null` if it has none. */
-export type DiskAnswer = null | Uint8Array | readonly string[] | FileFacts | Space;
+export type DiskAnswer = null | Uint8Array | readonly string[] | FileInfo | Space;
 
 /** An operation's return value or error. */
 export type DiskResult = DiskAnswer | QuorateError;

@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.ts';
 import { QuorateError } from '../../base/errors.ts';
 import { has } from '../../base/prototypes.ts';
 import { RecentTable } from '../../base/recent-table.ts';
-import type { FileFacts, Space } from '../../ports/disk.ts';
+import type { FileInfo, Space } from '../../ports/disk.ts';
 import type { DiskOperation, DiskResult, DiskTask } from './disk-operation.ts';
 
 type Continuation = (result: DiskResult) => void;
@@ -23,20 +23,20 @@ export class DiskRequests {
   }
 
   /** Queues a task. `then` is called with its result from within {@link complete}. */
-  ask(task: DiskTask, then: Continuation): void {
+  enqueue(task: DiskTask, then: Continuation): void {
     const id = ++this.#lastId;
     this.#waiting.add(id, then);
     this.#outgoing.push({ id, task });
   }
 
-  /** {@link ask} for a task that returns nothing. */
+  /** {@link enqueue} for a task that returns nothing. */
   run(task: DiskTask, then: (error: QuorateError | null) => void): void {
-    this.ask(task, (result) => then(result instanceof QuorateError ? result : null));
+    this.enqueue(task, (result) => then(result instanceof QuorateError ? result : null));
   }
 
-  /** {@link ask} for bytes. */
+  /** {@link enqueue} for bytes. */
   bytes(task: DiskTask, then: (result: Uint8Array | QuorateError) => void): void {
-    this.ask(task, (result) => {
+    this.enqueue(task, (result) => {
       assert(
         result instanceof Uint8Array || result instanceof QuorateError,
         'the disk operation did not return bytes',
@@ -45,9 +45,9 @@ export class DiskRequests {
     });
   }
 
-  /** {@link ask} for the names in a directory. */
+  /** {@link enqueue} for the names in a directory. */
   names(path: string, then: (result: readonly string[] | QuorateError) => void): void {
-    this.ask({ type: 'list', path }, (result) => {
+    this.enqueue({ type: 'list', path }, (result) => {
       assert(
         Array.isArray(result) || result instanceof QuorateError,
         'the disk operation did not return a directory listing',
@@ -56,9 +56,9 @@ export class DiskRequests {
     });
   }
 
-  /** {@link ask} for a file's metadata. */
-  facts(path: string, then: (result: FileFacts | QuorateError) => void): void {
-    this.ask({ type: 'stat', path }, (result) => {
+  /** {@link enqueue} for a file's metadata. */
+  facts(path: string, then: (result: FileInfo | QuorateError) => void): void {
+    this.enqueue({ type: 'stat', path }, (result) => {
       if (!(result instanceof QuorateError)) {
         assert(
           result !== null && has(result, 'kind'),
@@ -69,9 +69,9 @@ export class DiskRequests {
     });
   }
 
-  /** {@link ask} for the space on the volume. */
+  /** {@link enqueue} for the space on the volume. */
   space(then: (result: Space | QuorateError) => void): void {
-    this.ask({ type: 'space' }, (result) => {
+    this.enqueue({ type: 'space' }, (result) => {
       if (!(result instanceof QuorateError)) {
         assert(
           result !== null && has(result, 'freeBytes'),

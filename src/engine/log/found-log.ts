@@ -38,7 +38,7 @@ export interface FoundLog {
   /** The newest intact version of the vote table. */
   readonly votes: VoteTable | undefined;
   /** Whether both vote slots are intact, which proves that no newer version was lost. */
-  readonly votesWhole: boolean;
+  readonly votesIntact: boolean;
 }
 
 /** Lists the log directory, and reads the segment headers and votes. */
@@ -58,7 +58,7 @@ export function findLog(
         readVotes(disk, identity, (votes) => {
           if (votes instanceof QuorateError) return then(votes);
           const leftovers = [...sorted.leftovers, ...useless];
-          then({ files, spares, leftovers, votes: votes.newest, votesWhole: votes.whole });
+          then({ files, spares, leftovers, votes: votes.newest, votesIntact: votes.whole });
         });
       });
     });
@@ -101,9 +101,9 @@ function findFiles(
     const sequence = sequences[files.length];
     if (sequence === undefined) return then(files);
     const path = segmentPath(sequence);
-    disk.facts(path, (facts) => {
-      if (facts instanceof QuorateError) return then(facts);
-      const { sizeBytes } = facts;
+    disk.facts(path, (fields) => {
+      if (fields instanceof QuorateError) return then(fields);
+      const { sizeBytes } = fields;
       disk.bytes({ type: 'read', path, position: 0, lengthBytes: segmentHeaderBytes }, (page) => {
         if (page instanceof QuorateError) return then(page);
         try {
@@ -155,8 +155,8 @@ function findSpares(
   const next = (at: number): void => {
     const path = paths[at];
     if (path === undefined) return then(spares, useless);
-    disk.facts(path, (facts) => {
-      const fits = !(facts instanceof QuorateError) && facts.sizeBytes === settings.segmentBytes;
+    disk.facts(path, (fields) => {
+      const fits = !(fields instanceof QuorateError) && fields.sizeBytes === settings.segmentBytes;
       if (fits && spares.length < settings.spareSegmentsMax) spares.push(path);
       else useless.push(path);
       next(at + 1);

@@ -14,7 +14,7 @@ import {
   ENTRY_OVERHEAD_BYTES,
   type Entry,
   type HardState,
-  NOBODY,
+  NO_MEMBER,
   type Position,
   type Snapshot,
 } from '../../raft/entry.ts';
@@ -26,7 +26,7 @@ import {
   type EntryCache,
   EntryPlaces,
   RunList,
-} from './entry-facts.ts';
+} from './entry-metadata.ts';
 import type { Ticket } from './log-write.ts';
 
 /** How many released entries stay cached, because the next leader may have to resend them. */
@@ -51,7 +51,7 @@ export class GroupLog implements LogStorage, CachedEntries {
   /** Entries up to here are compacted. Invariant: it never decreases. */
   base: Position = { index: 0, term: 0 };
   /** The latest state submitted to the log. `commit` is only a hint. */
-  hardState: HardState = { term: 0, vote: NOBODY, commit: 0 };
+  hardState: HardState = { term: 0, vote: NO_MEMBER, commit: 0 };
   /** Counts truncations, so that disk reads started before one can be discarded. */
   cuts = 0;
   /** Writes that are not encoded into a batch yet. */
@@ -60,7 +60,7 @@ export class GroupLog implements LogStorage, CachedEntries {
   written: { base: Position; last: Position; hardState: HardState } = {
     base: { index: 0, term: 0 },
     last: { index: 0, term: 0 },
-    hardState: { term: 0, vote: NOBODY, commit: 0 },
+    hardState: { term: 0, vote: NO_MEMBER, commit: 0 },
   };
   readonly places = new EntryPlaces();
   /** The segment of each entry whose location is known. */

@@ -62,11 +62,11 @@ export function encodeIdentity(identity: Identity): Uint8Array {
 /** @throws QuorateError `identity-damaged`, `format-too-new` */
 export function decodeIdentity(bytes: Uint8Array): Identity {
   const end = bytes.length - 4;
-  const whole =
+  const isIntact =
     end >= headBytes &&
     magic.every((byte, at) => bytes[at] === byte) &&
     readUint32(bytes, end) === crc32c(bytes, 0, end);
-  if (!whole) throw identityDamaged();
+  if (!isIntact) throw corruptIdentityError();
   checkFormat(identityPath, readUint32(bytes, 8), identityFormat);
   return {
     clusterId: readWide(bytes, 16),
@@ -76,7 +76,7 @@ export function decodeIdentity(bytes: Uint8Array): Identity {
   };
 }
 
-export function identityDamaged(): QuorateError {
+export function corruptIdentityError(): QuorateError {
   return new QuorateError(
     'identity-damaged',
     `the member identity file ${identityPath} is corrupt: restore it from a copy, or ` +

@@ -2,7 +2,7 @@
 import type { QuorateError } from '../../base/errors.ts';
 import type { Entry } from '../../raft/entry.ts';
 import type { DiskRequests } from './disk-requests.ts';
-import { EntryCache } from './entry-facts.ts';
+import { EntryCache } from './entry-metadata.ts';
 import type { GroupHost, GroupLog } from './group-log.ts';
 import { ReadBack } from './read-back.ts';
 import type { LogSettings } from './settings.ts';

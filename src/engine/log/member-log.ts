@@ -84,7 +84,7 @@ export class MemberLog {
   /** Taken from the queue, waiting for the votes or for a segment. */
   #taken: Taken | undefined;
   /** The disk write in flight. There is at most one. */
-  #underWay: 'nothing' | 'votes' | 'batch' | 'seal' = 'nothing';
+  #inFlight: 'nothing' | 'votes' | 'batch' | 'seal' = 'nothing';
   /** How many more twin seals may be written immediately before the next tick. */
   #twinsLeft = twinsPerTick;
   #batchesAtTick = 0;
@@ -184,7 +184,7 @@ export class MemberLog {
 
   /** Whether all changes to votes and suspect marks so far are durable. */
   get votesSettled(): boolean {
-    return !this.#votes.dirty && this.#underWay !== 'votes';
+    return !this.#votes.dirty && this.#inFlight !== 'votes';
   }
 
   /** The group has caught up past an index that its leader confirmed; durable with the next batch. */
@@ -234,11 +234,11 @@ export class MemberLog {
     const idle = this.fault === undefined && this.idle && this.#twinsLeft > 0;
     if (!idle || !this.#seals.lacking(this.#lastNumber)) return;
     this.#twinsLeft--;
-    this.#vouch(false);
+    this.#proveDurable(false);
   }
 
   #advance(): void {
-    if (this.#underWay !== 'nothing' || this.fault !== undefined) return;
+    if (this.#inFlight !== 'nothing' || this.fault !== undefined) return;
     if (this.#taken === undefined) {
       if (!this.#hasWork()) return this.#finishClosing();
       this.#taken = this.#queue.take();
@@ -271,14 +271,14 @@ export class MemberLog {
     this.#keepReserve();
     if (!this.idle || !this.#seals.unsafe(this.#lastNumber)) return;
     this.#seal(() => {
-      this.#vouch(true);
+      this.#proveDurable(true);
       this.#advance();
     });
   }
 
   /** Whether no write is in flight or queued. */
   get idle(): boolean {
-    return this.#underWay === 'nothing' && this.#taken === undefined && !this.#hasWork();
+    return this.#inFlight === 'nothing' && this.#taken === undefined && !this.#hasWork();
   }
 
   /**
@@ -300,8 +300,8 @@ export class MemberLog {
   }
 
   /** Releases the reserved space, because another component of this member found the disk full. */
-  giveRoom(): void {
-    if (this.#reserve.canGiveUp) this.#reserve.giveUp(() => {});
+  releaseReserve(): void {
+    if (this.#reserve.canRelease) this.#reserve.release(() => {});
   }
 
   /** Writes the queued data and seals the log. Calls `then` once that is durable, or on a fault. */
@@ -326,10 +326,10 @@ export class MemberLog {
   }
 
   #writeVotes(): void {
-    this.#underWay = 'votes';
+    this.#inFlight = 'votes';
     this.#counts.voteWrites++;
     this.#votes.write(this.#lastNumber, (error) => {
-      this.#underWay = 'nothing';
+      this.#inFlight = 'nothing';
       if (error !== null) this.#fail(error);
       else this.#advance();
     });
@@ -340,13 +340,13 @@ export class MemberLog {
     const batch = this.#assembly.assemble(taken, { number, voteSequence: this.#votes.sequence });
     if (batch === undefined) {
       // No batch can be written until space is freed, so fail startup rather than wait.
-      if (this.#segments.full) this.#started(noRoom());
+      if (this.#segments.full) this.#started(noSpaceError());
       return;
     }
     if (batch.tookParts) this.#taken = undefined;
-    this.#underWay = 'batch';
+    this.#inFlight = 'batch';
     this.#disk.run(batch.task, (error) => {
-      this.#underWay = 'nothing';
+      this.#inFlight = 'nothing';
       if (error !== null) return this.#fail(error);
       this.#lastNumber = number;
       this.#segments.wrote(batch.bytes);
@@ -362,8 +362,8 @@ export class MemberLog {
   }
 
   /** Writes the twin seal that proves the last batch durable. It does not delay later batches. */
-  #vouch(sync: boolean): void {
-    this.#seals.twin(this.#sealFacts(), sync, (error) => {
+  #proveDurable(sync: boolean): void {
+    this.#seals.twin(this.#sealFields(), sync, (error) => {
       if (error !== null) return this.#fail(error);
       // Another batch may have completed meanwhile, or `close` may be waiting for this write.
       if (this.fault === undefined) this.#advance();
@@ -372,16 +372,16 @@ export class MemberLog {
 
   /** Writes the seal directly after the last batch. The twin's sync then makes it durable. */
   #seal(then: () => void): void {
-    this.#underWay = 'seal';
+    this.#inFlight = 'seal';
     this.#counts.seals++;
-    this.#seals.behind(this.#sealFacts(), (error) => {
-      this.#underWay = 'nothing';
+    this.#seals.behind(this.#sealFields(), (error) => {
+      this.#inFlight = 'nothing';
       if (error !== null) this.#fail(error);
       else then();
     });
   }
 
-  #sealFacts(): { number: number; voteSequence: number; oldestSegment: number } {
+  #sealFields(): { number: number; voteSequence: number; oldestSegment: number } {
     return {
       number: this.#lastNumber,
       voteSequence: this.#votes.sequence,
@@ -391,7 +391,7 @@ export class MemberLog {
 
   #finishClosing(): void {
     if (this.#closing === undefined || this.#segments.busy || this.#seals.busy) return;
-    if (this.#seals.unsafe(this.#lastNumber)) return this.#seal(() => this.#vouch(true));
+    if (this.#seals.unsafe(this.#lastNumber)) return this.#seal(() => this.#proveDurable(true));
     const closing = this.#closing;
     this.#closing = undefined;
     closing();
@@ -438,7 +438,7 @@ export class MemberLog {
   }
 }
 
-function noRoom(): QuorateError {
+function noSpaceError(): QuorateError {
   return new QuorateError('disk-full', 'not enough disk space for a new log segment', {
     details: { path: logDirectory },
   });

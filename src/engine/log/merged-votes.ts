@@ -1,5 +1,5 @@
 /** Recovers votes by merging the vote file with the log, whose batches also record each change. */
-import { type HardState, NOBODY } from '../../raft/entry.ts';
+import { type HardState, NO_MEMBER } from '../../raft/entry.ts';
 import type { GroupId } from '../ids.ts';
 import type { GroupLog } from './group-log.ts';
 import type { VoteRow, VoteTable } from './vote-format.ts';
@@ -20,10 +20,10 @@ export function mergedVotes(
   for (const id of ids) {
     const row = table?.rows.get(id);
     const group = groups.get(id);
-    let best: Vote = row ?? { term: 0, vote: NOBODY };
+    let best: Vote = row ?? { term: 0, vote: NO_MEMBER };
     if (group !== undefined) {
       best = newer(best, group.hardState);
-      best = newer(best, { term: group.last().term, vote: NOBODY });
+      best = newer(best, { term: group.last().term, vote: NO_MEMBER });
       const { term, vote } = best;
       group.hardState = { term, vote, commit: group.hardState.commit };
     }
@@ -38,5 +38,5 @@ export function mergedVotes(
 /** The later of two votes. Within a term, a cast vote wins over none. */
 function newer(a: Vote, b: Vote): Vote {
   if (a.term !== b.term) return a.term > b.term ? a : b;
-  return a.vote === NOBODY ? b : a;
+  return a.vote === NO_MEMBER ? b : a;
 }

@@ -7,11 +7,11 @@ import type { DiskTask } from './disk-operation.ts';
 import type { DiskRequests } from './disk-requests.ts';
 import { snapshotDirectory } from './format.ts';
 import {
+  corruptIdentityError,
   decodeIdentity,
   encodeIdentity,
   type Identity,
   identityBytesMax,
-  identityDamaged,
   identityPath,
 } from './identity.ts';
 import type { MemberLog } from './member-log.ts';
@@ -61,7 +61,7 @@ function openSynced(
   disk.bytes(read, (bytes) => {
     if (bytes instanceof QuorateError) {
       if (bytes.code === 'file-not-found') answer('new');
-      else answer(bytes.code === 'file-too-large' ? identityDamaged() : bytes);
+      else answer(bytes.code === 'file-too-large' ? corruptIdentityError() : bytes);
       return;
     }
     const identity = decoded(bytes);

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../base/errors.ts';
 import { decodeHead, encodeHead } from './batch-format.ts';
-import { EntryPlaces, RunList } from './entry-facts.ts';
+import { EntryPlaces, RunList } from './entry-metadata.ts';
 import { decodeIdentity, encodeIdentity } from './identity.ts';
 import { decodeSegmentHeader, encodeSegmentHeader, segmentSeed } from './segment-format.ts';
 import { logSettings } from './settings.ts';

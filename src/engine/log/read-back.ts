@@ -9,9 +9,9 @@
 import { QuorateError } from '../../base/errors.ts';
 import { viewOf, xxhash32 } from '../../base/xxhash32.ts';
 import type { Entry } from '../../raft/entry.ts';
-import { damaged } from './damage.ts';
+import { corruptLogError } from './corruption-errors.ts';
 import type { DiskRequests } from './disk-requests.ts';
-import { cachedBytes } from './entry-facts.ts';
+import { cachedBytes } from './entry-metadata.ts';
 import type { GroupLog } from './group-log.ts';
 import { segmentPath } from './segment-format.ts';
 
@@ -159,7 +159,7 @@ function decode(stretch: Stretch, bytes: Uint8Array): readonly Entry[] | Quorate
     // The entry was relocated during the read. The entries before it are still valid.
     if (at < 0 || group.segments.at(index) !== segment) break;
     if (end > bytes.length || xxhash32(view, at, end) !== places.checksum(index)) {
-      return damaged(
+      return corruptLogError(
         segmentPath(segment),
         position + at,
         `cannot read entry ${index} of group ${group.id}`,

@@ -6,7 +6,7 @@
 import type { HardState, Position } from '../../raft/entry.ts';
 import type { GroupId } from '../ids.ts';
 import type { Checkpoint, EntryHead, TableVisitor } from './batch-format.ts';
-import { damaged } from './damage.ts';
+import { corruptLogError } from './corruption-errors.ts';
 import { GroupLog } from './group-log.ts';
 import type { LogHost } from './log-host.ts';
 import type { Segment } from './segments.ts';
@@ -63,7 +63,7 @@ export class RecoveredGroups implements TableVisitor {
     if (known !== undefined) {
       const { index, term } = known.last();
       const same = index === last.index && term === last.term;
-      if (!same) throw this.#damaged(`group ${id} ends at ${index}, not at ${last.index}`);
+      if (!same) throw this.#corruptError(`group ${id} ends at ${index}, not at ${last.index}`);
       return;
     }
     const group = this.open(id);
@@ -77,7 +77,7 @@ export class RecoveredGroups implements TableVisitor {
     this.#group = group;
     const held = group.firstIndex();
     if (firstIndex > group.lastIndex() + 1) {
-      throw this.#damaged(`group ${id}: entries from ${group.lastIndex() + 1} are missing`);
+      throw this.#corruptError(`group ${id}: entries from ${group.lastIndex() + 1} are missing`);
     }
     if (firstIndex <= group.lastIndex()) this.#cut(id, firstIndex);
     if (firstIndex < held) {
@@ -109,7 +109,7 @@ export class RecoveredGroups implements TableVisitor {
   base(id: GroupId, base: Position): void {
     const group = this.open(id);
     if (base.index > group.lastIndex())
-      throw this.#damaged(`the log of group ${id} ends before its base index`);
+      throw this.#corruptError(`the log of group ${id} ends before its base index`);
     this.#bases.set(id, base);
     if (base.index >= group.base.index) group.rebase(base);
   }
@@ -163,7 +163,7 @@ export class RecoveredGroups implements TableVisitor {
     }
   }
 
-  #damaged(what: string): Error {
-    return damaged(this.#place.path, this.#place.position, what);
+  #corruptError(what: string): Error {
+    return corruptLogError(this.#place.path, this.#place.position, what);
   }
 }

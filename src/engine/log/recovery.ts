@@ -16,7 +16,7 @@
  */
 import { QuorateError } from '../../base/errors.ts';
 import { batchBytes } from './batch-format.ts';
-import { damaged, voteDamaged } from './damage.ts';
+import { corruptLogError, corruptVoteError } from './corruption-errors.ts';
 import type { DiskTask } from './disk-operation.ts';
 import type { DiskRequests } from './disk-requests.ts';
 import { type FoundFile, type FoundLog, findLog } from './found-log.ts';
@@ -152,35 +152,35 @@ class Recovery {
     const end = this.#end;
     const first = files[0];
     if (first === undefined || end === undefined) {
-      return this.#refuse(damaged(logDirectory, 0, 'no log segment was found'), undefined);
+      return this.#refuse(corruptLogError(logDirectory, 0, 'no log segment was found'), undefined);
     }
     if (chain.next === undefined) {
       const before = segmentPath(first.sequence - 1);
       if (this.#found.leftovers.some((path) => path.endsWith('.log'))) {
-        return this.#refuse(damaged(before, 0, 'the segment is missing'), undefined);
+        return this.#refuse(corruptLogError(before, 0, 'the segment is missing'), undefined);
       }
       const what = 'its first batch, which holds the log checkpoint, is incomplete';
-      return this.#refuse(damaged(first.path, segmentHeaderBytes, what), undefined);
+      return this.#refuse(corruptLogError(first.path, segmentHeaderBytes, what), undefined);
     }
     if (chain.batches > 0 && chain.oldestSegment < first.sequence) {
       const missing = segmentPath(chain.oldestSegment);
-      return this.#refuse(damaged(missing, 0, 'the segment is missing'), undefined);
+      return this.#refuse(corruptLogError(missing, 0, 'the segment is missing'), undefined);
     }
     if (chain.syncedThrough >= chain.next) {
       const what = `batch ${chain.next} was synced but is no longer intact`;
       const { file, position } = this.#missingAt(end);
-      return this.#refuse(damaged(file.path, position, what), end);
+      return this.#refuse(corruptLogError(file.path, position, what), end);
     }
     const wrong = files.find((file, at) => file.wrong !== undefined && !this.#isUnused(at));
     if (wrong !== undefined) {
-      return this.#refuse(damaged(wrong.path, wrong.wrong!.offset, wrong.wrong!.what), end);
+      return this.#refuse(corruptLogError(wrong.path, wrong.wrong!.offset, wrong.wrong!.what), end);
     }
     const lacking = this.#groups.finish();
     if (lacking.length > 0) {
       const what = `earlier entries of group ${lacking[0]!.id} are missing`;
-      return this.#refuse(damaged(first.path, segmentHeaderBytes, what), end);
+      return this.#refuse(corruptLogError(first.path, segmentHeaderBytes, what), end);
     }
-    this.#mend(end);
+    this.#repairTail(end);
   }
 
   /** Whether this is the empty segment after the last used one, whose defects do not matter. */
@@ -197,7 +197,7 @@ class Recovery {
   }
 
   /** No acknowledged data is missing: zeroes any torn batch, and rewrites the last intact one. */
-  #mend(end: End): void {
+  #repairTail(end: End): void {
     const tasks: DiskTask[] = [];
     const behind = this.#behind;
     if (end.dirty) this.#zero(end, tasks);
@@ -245,9 +245,9 @@ class Recovery {
         table === undefined
           ? 'neither of its two slots is intact'
           : `version ${this.#chain.voteSequence} was synced, but only version ${table.sequence} is intact`;
-      if (!this.#settings.repair) return this.#answer(voteDamaged(what));
+      if (!this.#settings.repair) return this.#answer(corruptVoteError(what));
       // The log is intact, and it also records every vote that was ever sent.
-      this.#damage = voteDamaged(what);
+      this.#damage = corruptVoteError(what);
     }
     const live = this.#groups.segments.filter(({ sequence }) => sequence <= end.file.sequence);
     const { position } = end;
@@ -306,7 +306,7 @@ class Recovery {
         : planCut(this.#identity, this.#found, end, this.#groups.segments);
     // The batch that refers to the newest vote version may be in the lost part of the log.
     const voteLost =
-      table === undefined || table.sequence < chain.voteSequence || !this.#found.votesWhole;
+      table === undefined || table.sequence < chain.voteSequence || !this.#found.votesIntact;
     const unknown = voteLost || end === undefined;
     const votes = this.#votes({ suspect: true, voteLost, unknown });
     chain.next = lastNumber + 1;

@@ -13,7 +13,7 @@ export class Reserve {
   /** The size of the file; 0 if there is none. */
   #bytes = 0;
   #isBusy = false;
-  /** Callers of {@link giveUp} that wait for the operation in flight. */
+  /** Callers of {@link release} that wait for the operation in flight. */
   readonly #waiting: (() => void)[] = [];
   /** Whether the reserve was released and has not been recreated since. */
   wasNeeded = false;
@@ -36,8 +36,8 @@ export class Reserve {
       this.#finish();
       then(error);
     };
-    this.#disk.facts(reservePath, (facts) => {
-      const found = facts instanceof QuorateError ? 0 : facts.sizeBytes;
+    this.#disk.facts(reservePath, (fields) => {
+      const found = fields instanceof QuorateError ? 0 : fields.sizeBytes;
       if (found >= bytes) return end(found);
       this.#disk.space((space) => {
         // A file that cannot grow to the wanted size is still a reserve.
@@ -49,7 +49,7 @@ export class Reserve {
             else end(0, isFull(error) ? null : error);
           });
         // Remove an existing, smaller reserve first.
-        if (facts instanceof QuorateError) create();
+        if (fields instanceof QuorateError) create();
         else this.#remove(create);
       });
     });
@@ -63,13 +63,13 @@ export class Reserve {
     });
   }
 
-  /** Whether {@link giveUp} may free space. A file that is being examined or created counts. */
-  get canGiveUp(): boolean {
+  /** Whether {@link release} may free space. A file that is being examined or created counts. */
+  get canRelease(): boolean {
     return this.#isWanted && (this.#isBusy || this.#bytes > 0);
   }
 
   /** Removes the file, after the operation in flight if there is one. */
-  giveUp(then: () => void): void {
+  release(then: () => void): void {
     if (this.#isBusy) {
       this.#waiting.push(then);
       return;
@@ -86,7 +86,7 @@ export class Reserve {
   #finish(): void {
     this.#isBusy = false;
     if (this.#waiting.length === 0) return;
-    if (this.#bytes > 0) this.giveUp(() => {});
+    if (this.#bytes > 0) this.release(() => {});
     else for (const each of this.#waiting.splice(0)) each();
   }
 

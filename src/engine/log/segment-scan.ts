@@ -14,7 +14,7 @@ import {
   readTable,
   type TableVisitor,
 } from './batch-format.ts';
-import { damaged } from './damage.ts';
+import { corruptLogError } from './corruption-errors.ts';
 import type { DiskRequests } from './disk-requests.ts';
 import type { RecoveredGroups } from './recovered-groups.ts';
 import { blockBytes, segmentHeaderBytes } from './segment-format.ts';
@@ -120,7 +120,7 @@ class SegmentScan {
     this.#disk.bytes({ type: 'read', path, position, lengthBytes }, (result) => {
       if (result instanceof QuorateError) return this.#then(result);
       if (result.length < lengthBytes) {
-        return this.#then(damaged(path, position + result.length, 'the file is truncated'));
+        return this.#then(corruptLogError(path, position + result.length, 'the file is truncated'));
       }
       this.#window = result;
       this.#view = viewOf(result);
@@ -190,7 +190,7 @@ class SegmentScan {
     } catch (error) {
       // The checksum matched, so the table was written this way. Do not treat it as a torn write.
       if (!(error instanceof QuorateError) || error.code !== 'malformed-message') throw error;
-      throw damaged(this.#segment.path, this.#position, error.message);
+      throw corruptLogError(this.#segment.path, this.#position, error.message);
     }
   }
 

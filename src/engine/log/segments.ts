@@ -271,7 +271,7 @@ export class Segments {
         this.full = false;
         this.#events.ready();
       } else if (isFull(error)) {
-        this.#giveRoom(sequence);
+        this.#freeSpace(sequence);
       } else {
         this.#events.failed(error);
       }
@@ -285,14 +285,14 @@ export class Segments {
   }
 
   /** Preparing failed for lack of space: retries with a spare, the reserve or a smaller size. */
-  #giveRoom(sequence: number): void {
+  #freeSpace(sequence: number): void {
     const path = newSegmentPath(sequence);
     this.#disk.run({ type: 'remove', path }, () => {
       this.#next = 'none';
       if (this.#spares.length > 0) {
         this.prepare();
-      } else if (this.#reserve.canGiveUp) {
-        this.#reserve.giveUp(() => this.prepare());
+      } else if (this.#reserve.canRelease) {
+        this.#reserve.release(() => this.prepare());
       } else if (this.#mayBeSmaller) {
         this.#prepare(this.#nextBytes / growth);
       } else {
@@ -328,7 +328,7 @@ export function prepareTasks(
 }
 
 /** The variable fields of a seal. */
-type SealFacts = Pick<BatchHead, 'number' | 'voteSequence' | 'oldestSegment'>;
+type SealFields = Pick<BatchHead, 'number' | 'voteSequence' | 'oldestSegment'>;
 
 export class Seals {
   readonly #disk: DiskRequests;
@@ -361,10 +361,10 @@ export class Seals {
   }
 
   /** Writes the twin; other batches may be written meanwhile. */
-  twin(facts: SealFacts, sync: boolean, then: (error: QuorateError | null) => void): void {
-    const { number } = facts;
+  twin(fields: SealFields, sync: boolean, then: (error: QuorateError | null) => void): void {
+    const { number } = fields;
     this.busy = true;
-    this.#disk.run(this.#task(facts, this.#segments.sealPositions()[1], sync), (error) => {
+    this.#disk.run(this.#task(fields, this.#segments.sealPositions()[1], sync), (error) => {
       this.busy = false;
       if (error === null) {
         this.#written = number;
@@ -377,18 +377,18 @@ export class Seals {
   /**
    * Writes the seal after the last batch. No batch may be in flight, as it would use that offset.
    */
-  behind(facts: SealFacts, then: (error: QuorateError | null) => void): void {
-    this.#disk.run(this.#task(facts, this.#segments.sealPositions()[0], false), then);
+  behind(fields: SealFields, then: (error: QuorateError | null) => void): void {
+    this.#disk.run(this.#task(fields, this.#segments.sealPositions()[0], false), then);
   }
 
-  #task(facts: SealFacts, position: number, sync: boolean): DiskTask {
+  #task(fields: SealFields, position: number, sync: boolean): DiskTask {
     const { sequence } = this.#segments.current;
     if (this.#segment.sequence !== sequence) {
       const seed = segmentSeed(this.#identity, sequence);
       this.#segment = { sequence, seed, path: segmentPath(sequence) };
     }
     const { seed, path } = this.#segment;
-    const { number, voteSequence, oldestSegment } = facts;
+    const { number, voteSequence, oldestSegment } = fields;
     const head: BatchHead = {
       kind: 'seal',
       number,

@@ -18,7 +18,7 @@ export type CallResult =
   | { readonly ok: false; readonly error: QuorateError };
 
 /** An outgoing request to another member. */
-export interface Call {
+export interface OutgoingCall {
   /** The request type: one byte that both sides agree on. */
   readonly kind: number;
   /** Not copied, so the caller must not modify it afterwards. */
@@ -47,7 +47,7 @@ interface OpenCall {
   readonly deadlineMs: number;
   readonly done: (result: CallResult) => void;
   /** The request, while it waits for its link to come up. */
-  readonly unsent: Call | undefined;
+  readonly unsent: OutgoingCall | undefined;
 }
 
 /** Payloads smaller than this are stored in the frame's meta part. */
@@ -76,12 +76,12 @@ export class Calls {
   }
 
   /** Registers a call that is sent on `link` now, and returns the parts of its frame. */
-  open(link: LinkId, call: Call, done: (result: CallResult) => void): Parts {
+  open(link: LinkId, call: OutgoingCall, done: (result: CallResult) => void): Parts {
     return encodeCall(this.#note(link, call, done, undefined), call);
   }
 
   /** Registers a call to be sent once its link is up. */
-  wait(link: LinkId, call: Call, done: (result: CallResult) => void): void {
+  wait(link: LinkId, call: OutgoingCall, done: (result: CallResult) => void): void {
     this.#note(link, call, done, call);
   }
 
@@ -142,9 +142,9 @@ export class Calls {
 
   #note(
     link: LinkId,
-    { deadlineMs }: Call,
+    { deadlineMs }: OutgoingCall,
     done: (result: CallResult) => void,
-    unsent: Call | undefined,
+    unsent: OutgoingCall | undefined,
   ): number {
     const id = this.#nextId++;
     this.#open.set(id, { link, deadlineMs, done, unsent });
@@ -167,7 +167,7 @@ export interface IncomingAnswer {
   readonly result: CallResult;
 }
 
-function encodeCall(id: number, { kind, payload }: Call): Parts {
+function encodeCall(id: number, { kind, payload }: OutgoingCall): Parts {
   return withPayload(id, payload, (writer, place) => writer.byte(kind).byte(place));
 }
 

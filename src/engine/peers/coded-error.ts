@@ -24,10 +24,10 @@ export function readError(reader: ByteReader): QuorateError {
   const message = new TextDecoder().decode(reader.bytes());
   const maybeApplied = reader.byte() === 1;
   const leader = reader.number();
-  const facts = { maybeApplied, details: leader === 0 ? {} : { leader } };
+  const fields = { maybeApplied, details: leader === 0 ? {} : { leader } };
   return isErrorCode(code)
-    ? new QuorateError(code, message, facts)
-    : new QuorateError('peer-failed', `${code}: ${message}`, facts);
+    ? new QuorateError(code, message, fields)
+    : new QuorateError('peer-failed', `${code}: ${message}`, fields);
 }
 
 function isErrorCode(code: string): code is ErrorCode {

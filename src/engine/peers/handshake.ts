@@ -23,7 +23,7 @@ import { ByteReader, ByteWriter } from '../../base/binary.ts';
 import { type ErrorCode, QuorateError } from '../../base/errors.ts';
 import { type Feature, type Features, noFeatures } from '../../base/features.ts';
 import type { Random } from '../../ports/random.ts';
-import { type MemberId, NOBODY } from '../../raft/entry.ts';
+import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { featureMissing } from '../group/feature-names.ts';
 import { certifies } from './address.ts';
 import { readError, writeError } from './coded-error.ts';
@@ -60,7 +60,7 @@ export interface PeerRecord {
 
 /** The outcome of a handshake step, including the frame to send, if any. */
 export interface Greeted {
-  readonly say: FrameType | undefined;
+  readonly reply: FrameType | undefined;
   readonly bytes: Uint8Array;
   /** The peer's hello, once the handshake is complete. */
   readonly met: Hello | undefined;
@@ -73,11 +73,11 @@ export class Handshake {
   readonly #random: Random;
   #records: ReadonlyMap<MemberId, PeerRecord> = new Map();
   /** The highest known member id. Ids increase, so a higher one joined after all known members. */
-  #newest: MemberId = NOBODY;
+  #newest: MemberId = NO_MEMBER;
   /**
    * Whether members that joined while this one was offline may connect to report the membership.
    */
-  hearsNewcomers = false;
+  acceptsUnknownMembers = false;
   /** Peers that lack any of these features are rejected. */
   required: Features = noFeatures;
   /** The features that each member announced in its last handshake. */
@@ -93,7 +93,7 @@ export class Handshake {
 
   setPeers(records: ReadonlyMap<MemberId, PeerRecord>): void {
     this.#records = records;
-    this.#newest = Math.max(NOBODY, ...records.keys());
+    this.#newest = Math.max(NO_MEMBER, ...records.keys());
     for (const member of this.#met.keys()) {
       if (records.get(member)?.incarnation === undefined && records.has(member)) continue;
       this.#met.delete(member);
@@ -123,22 +123,22 @@ export class Handshake {
    * Processes a handshake frame.
    * @throws QuorateError with the reason for rejecting the link
    */
-  hear(link: Link, { type, meta }: Frame): Greeted {
-    const { helloHeard } = link;
-    if (type === (link.dialed ? 'welcome' : 'hello') && helloHeard === undefined) {
+  receive(link: Link, { type, meta }: Frame): Greeted {
+    const { helloReceived } = link;
+    if (type === (link.dialed ? 'welcome' : 'hello') && helloReceived === undefined) {
       const hello = decodeHello(meta);
       this.#check(link, hello);
       link.hello = hello;
-      link.helloHeard = meta.slice();
+      link.helloReceived = meta.slice();
       if (link.dialed) {
         // Check before sending the proof, because the listener starts using the link on receipt.
         this.#checkMember(link, hello);
-        return { say: 'proof', bytes: this.#ownProof(link), met: undefined };
+        return { reply: 'proof', bytes: this.#ownProof(link), met: undefined };
       }
       link.helloSent = encodeHello(this.#hello(hello.member, hello.callsOnly));
-      return { say: 'welcome', bytes: link.helloSent, met: undefined };
+      return { reply: 'welcome', bytes: link.helloSent, met: undefined };
     }
-    if (type !== 'proof' || helloHeard === undefined) {
+    if (type !== 'proof' || helloReceived === undefined) {
       throw new QuorateError(
         'malformed-message',
         `unexpected ${type} frame during the peer handshake`,
@@ -149,8 +149,8 @@ export class Handshake {
     const met = link.hello!;
     this.meet(link, met);
     return link.dialed
-      ? { say: undefined, bytes: nothing, met }
-      : { say: 'proof', bytes: this.#ownProof(link), met };
+      ? { reply: undefined, bytes: nothing, met }
+      : { reply: 'proof', bytes: this.#ownProof(link), met };
   }
 
   /**
@@ -159,7 +159,7 @@ export class Handshake {
    * anyway.
    */
   encodeRefusal(link: Link, error: QuorateError): Uint8Array {
-    const isDue = link.proven || (link.dialed && link.helloHeard !== undefined);
+    const isDue = link.proven || (link.dialed && link.helloReceived !== undefined);
     const proof = isDue ? this.#ownProof(link) : nothing;
     return writeError(new ByteWriter(), error).bytes(proof).finish();
   }
@@ -174,7 +174,7 @@ export class Handshake {
 
   /** Whether a dialer whose proof was rejected has another secret to try. */
   hasAnotherSecret(link: Link, { code }: QuorateError): boolean {
-    const hasProved = link.dialed && link.state === 'greeting' && link.helloHeard !== undefined;
+    const hasProved = link.dialed && link.state === 'greeting' && link.helloReceived !== undefined;
     return hasProved && code === 'wrong-secret' && link.secret + 1 < this.#macs.length;
   }
 
@@ -205,8 +205,8 @@ export class Handshake {
       Uint8Array.from({ length: NONCE_BYTES }, () => this.#random.below(256));
     const secret = mac !== undefined;
     const { session } = this;
-    const whoIs = { clusterId, member, incarnation, session, to };
-    return { ...protocol, ...whoIs, secret, callsOnly, features, nonce };
+    const identity = { clusterId, member, incarnation, session, to };
+    return { ...protocol, ...identity, secret, callsOnly, features, nonce };
   }
 
   /** The checks that are possible before the peer has authenticated. */
@@ -247,11 +247,12 @@ export class Handshake {
 
   #checkMember(link: Link, hello: Hello): void {
     const names = link.certifiedNames;
-    const isGuest = hello.member === NOBODY || this.self.member === NOBODY;
+    const isNonMember = hello.member === NO_MEMBER || this.self.member === NO_MEMBER;
     // A member that was away may find only newer members at the addresses that it probes.
     const mayBeNew = link.dialed || !hello.callsOnly;
-    link.ofNewcomer = this.hearsNewcomers && !isGuest && mayBeNew && hello.member > this.#newest;
-    if (isGuest || link.ofNewcomer) {
+    link.isUnverified =
+      this.acceptsUnknownMembers && !isNonMember && mayBeNew && hello.member > this.#newest;
+    if (isNonMember || link.isUnverified) {
       if (names?.length !== 0) return;
       refuse('wrong-member', 'the certificate does not belong to a cluster member');
     }
@@ -290,7 +291,7 @@ export class Handshake {
   /** Verifies the peer's proof. A listener adopts the secret that it was made with. */
   #proves(link: Link, proof: Uint8Array): boolean {
     if (this.self.mac === undefined) return true;
-    if (link.helloHeard === undefined) return false;
+    if (link.helloReceived === undefined) return false;
     const input = proven(link, !link.dialed);
     const secret = this.#macs.map((mac) => isEqual(proof, mac(input))).indexOf(true);
     if (secret >= 0 && !link.dialed) link.secret = secret;
@@ -308,11 +309,11 @@ function isEqual(proof: Uint8Array, expected: Uint8Array): boolean {
 /** The input to a proof's MAC: the prover's role and both hellos as sent. */
 function proven(link: Link, byDialer: boolean): Uint8Array {
   const sent = link.helloSent ?? nothing;
-  const heard = link.helloHeard ?? nothing;
+  const received = link.helloReceived ?? nothing;
   return new ByteWriter()
     .byte(byDialer ? 1 : 2)
-    .bytes(link.dialed ? sent : heard)
-    .bytes(link.dialed ? heard : sent)
+    .bytes(link.dialed ? sent : received)
+    .bytes(link.dialed ? received : sent)
     .finish();
 }
 

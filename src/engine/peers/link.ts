@@ -46,7 +46,7 @@ export class Link {
 
   /** The handshake state: both hellos as sent, and the peer's hello decoded. */
   helloSent: Uint8Array | undefined = undefined;
-  helloHeard: Uint8Array | undefined = undefined;
+  helloReceived: Uint8Array | undefined = undefined;
   hello: Hello | undefined = undefined;
   /** Whether the peer has proven that it knows the secret, if there is one. */
   proven = false;
@@ -58,7 +58,7 @@ export class Link {
   /** When it came up; undefined if it never did. */
   upMs: number | undefined = undefined;
   /** When bytes were last received. */
-  heardMs: number;
+  receivedMs: number;
   /** When a call was last received. */
   calledMs: number;
   /** When the outstanding ping was sent; undefined if there is none. */
@@ -69,7 +69,7 @@ export class Link {
   pongsReceived = 0;
 
   /** Whether the peer claims to have joined after all known members, which is not confirmed yet. */
-  ofNewcomer = false;
+  isUnverified = false;
   /** Whether the link is up and the peer may send Raft messages on it. */
   carriesMessages = false;
   /** Whether the stream signals backpressure. Writes are deferred while it does. */
@@ -91,7 +91,7 @@ export class Link {
     this.preamble = dialed ? magic : new Uint8Array(0);
     this.state = dialed ? 'dialing' : 'greeting';
     this.openedMs = nowMs;
-    this.heardMs = nowMs;
+    this.receivedMs = nowMs;
     this.calledMs = nowMs;
     this.reader = new FrameReader(GREETING_BYTES_MAX);
   }
@@ -104,9 +104,9 @@ export class Link {
     this.openedMs = nowMs;
     this.blocked = false;
     this.helloSent = undefined;
-    this.helloHeard = undefined;
+    this.helloReceived = undefined;
     this.hello = undefined;
-    this.ofNewcomer = false;
+    this.isUnverified = false;
     this.reader = new FrameReader(GREETING_BYTES_MAX);
     this.outbox.take();
   }
@@ -116,7 +116,7 @@ export class Link {
    * by address.
    */
   get callsOnly(): boolean {
-    const isAsked = this.byAddress || this.ofNewcomer;
+    const isAsked = this.byAddress || this.isUnverified;
     return isAsked || this.peer === 0 || (this.hello?.callsOnly ?? false);
   }
 }

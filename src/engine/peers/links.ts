@@ -34,7 +34,7 @@ export interface LinkOwner {
   /** See `PeerHandler.linkBroke`. */
   linkBroke(peer: MemberId, error: QuorateError): void;
   /** A member that joined while this one was offline has connected. */
-  newcomer(link: Link): void;
+  unknownMember(link: Link): void;
   refused(peer: MemberId, error: QuorateError, origin: RefusalOrigin): void;
 }
 
@@ -103,8 +103,8 @@ export class Links {
     this.handshake.setPeers(records);
     for (const link of this.#links.values()) {
       if (link.state === 'closed' || link.peer === 0 || link.byAddress) continue;
-      if (!link.ofNewcomer) this.attempt(link, () => this.#checkStill(link));
-      else if (records.has(link.peer)) this.attempt(link, () => this.#vouched(link));
+      if (!link.isUnverified) this.attempt(link, () => this.#checkStill(link));
+      else if (records.has(link.peer)) this.attempt(link, () => this.#promote(link));
     }
     for (const [peer, reach] of this.#reach) {
       const record = records.get(peer);
@@ -138,7 +138,7 @@ export class Links {
     // This process could not receive while it was stalled, so do not count that as peer silence.
     if (passedMs > this.#settings.pingAfterMs) {
       for (const link of this.#links.values()) {
-        link.heardMs += passedMs;
+        link.receivedMs += passedMs;
         link.openedMs += passedMs;
       }
     }
@@ -179,15 +179,15 @@ export class Links {
   #accepted({ link: id, certifiedNames, host: address = '' }: LinkAccepted): void {
     const link = new Link({ id, dialed: false, peer: 0, address, nowMs: this.nowMs });
     link.certifiedNames = certifiedNames;
-    const strangers = this.#count(({ dialed, state }) => !dialed && state === 'greeting');
+    const unidentified = this.#count(({ dialed, state }) => !dialed && state === 'greeting');
     this.#links.set(id, link);
     if (this.#closing) this.end(link, lost('this member is closing'));
-    else if (strangers >= this.#settings.strangersMax) {
+    else if (unidentified >= this.#settings.strangersMax) {
       this.end(
         link,
         new QuorateError(
           'too-many-connections',
-          `too many connections are waiting for a handshake (${strangers})`,
+          `too many connections are waiting for a handshake (${unidentified})`,
         ),
       );
     }
@@ -245,13 +245,13 @@ export class Links {
     if (link.state !== 'dialing') return;
     link.state = 'greeting';
     link.certifiedNames = certifiedNames;
-    link.heardMs = this.nowMs;
+    link.receivedMs = this.nowMs;
     link.outbox.raw(magic);
     link.outbox.frame('hello', this.handshake.greet(link));
   }
 
   #received(link: Link, bytes: Uint8Array): void {
-    link.heardMs = this.nowMs;
+    link.receivedMs = this.nowMs;
     link.bytesIn += bytes.length;
     this.attempt(link, () => {
       const own = link.preamble === magic ? bytes : this.handshake.strip(link, bytes);
@@ -281,40 +281,40 @@ export class Links {
 
   #greeting(link: Link, frame: Frame): void {
     if (frame.type === 'refusal') {
-      this.#told(link, frame);
+      this.#onRejection(link, frame);
       return;
     }
-    const { say, bytes, met } = this.handshake.hear(link, frame);
-    if (say !== undefined) link.outbox.frame(say, bytes);
+    const { reply, bytes, met } = this.handshake.receive(link, frame);
+    if (reply !== undefined) link.outbox.frame(reply, bytes);
     if (met !== undefined) this.#up(link, met);
   }
 
   #up(link: Link, { member }: Hello): void {
     const { frameBytesMax, guestsMax } = this.#settings;
-    const guests = this.#count((each) => !each.dialed && each.state === 'up' && each.callsOnly);
+    const clients = this.#count((each) => !each.dialed && each.state === 'up' && each.callsOnly);
     link.peer = member;
     link.state = 'up';
     link.upMs = this.nowMs;
     link.calledMs = this.nowMs;
     link.reader.bytesMax = frameBytesMax;
-    if (link.callsOnly && !link.dialed && guests >= guestsMax) {
-      throw new QuorateError('too-many-connections', `too many client connections (${guests})`);
+    if (link.callsOnly && !link.dialed && clients >= guestsMax) {
+      throw new QuorateError('too-many-connections', `too many client connections (${clients})`);
     }
     if (!link.callsOnly) this.#use(link);
     this.#noteFeatures(member);
     this.#owner.linkUp(link);
-    if (link.ofNewcomer && !link.dialed) this.#owner.newcomer(link);
+    if (link.isUnverified && !link.dialed) this.#owner.unknownMember(link);
   }
 
   /** Promotes the link of a previously unknown member that is now in the membership. */
-  #vouched(link: Link): void {
+  #promote(link: Link): void {
     this.handshake.meet(link, link.hello!);
     this.#use(link);
   }
 
   /** Rejects the link if its peer has still not been confirmed as a member. */
-  refuseNewcomer(link: Link): void {
-    if (link.ofNewcomer) this.#refuse(link, unknown(link.peer));
+  rejectUnverified(link: Link): void {
+    if (link.isUnverified) this.#refuse(link, unknown(link.peer));
   }
 
   /** A member supports what its established process supports, whatever a copy of it announces. */
@@ -374,7 +374,7 @@ export class Links {
         link.pingedMs = undefined;
         return;
       case 'refusal':
-        this.#told(link, frame);
+        this.#onRejection(link, frame);
         return;
       default:
         this.#owner.frame(link, frame);
@@ -389,7 +389,7 @@ export class Links {
       this.#refuse(link, new QuorateError('timeout', 'the peer handshake timed out'));
       return;
     }
-    const silentMs = this.nowMs - link.heardMs;
+    const silentMs = this.nowMs - link.receivedMs;
     if (silentMs >= silenceMsMax) this.#refuse(link, lost('the peer stopped responding'));
     else if (silentMs >= pingAfterMs && link.pingedMs === undefined) this.#ping(link);
     if (link.dialed || !link.callsOnly || link.callsIn > 0) return;
@@ -405,13 +405,13 @@ export class Links {
 
   #closeSpares(): void {
     const { pingAfterMs, silenceMsMax, handshakeMsMax } = this.#settings;
-    const patience = {
+    const timeouts = {
       trialMs: Math.min(2 * pingAfterMs, silenceMsMax),
       graceMs: pingAfterMs,
       spareMsMax: 2 * handshakeMsMax,
     };
     const isDrained = (link: Link): boolean => this.#owner.isDrained(link);
-    for (const link of this.#peerLinks.toClose(this.nowMs, patience, isDrained)) {
+    for (const link of this.#peerLinks.toClose(this.nowMs, timeouts, isDrained)) {
       this.end(link, lost('another connection to this member is in use'));
     }
   }
@@ -426,7 +426,7 @@ export class Links {
   }
 
   /** Handles a rejection from the peer. */
-  #told(link: Link, { meta }: Frame): void {
+  #onRejection(link: Link, { meta }: Frame): void {
     const { error, proven } = this.handshake.decodeRefusal(link, meta);
     if (this.handshake.hasAnotherSecret(link, error)) this.#restart(link);
     else this.#refused(link, error, { by: 'peer', proven });
@@ -481,7 +481,7 @@ export class Links {
     if (reach === undefined) return;
     reach.bytesIn += link.bytesIn;
     reach.bytesOut += link.bytesOut;
-    if (link.upMs !== undefined) reach.heardMs = link.heardMs;
+    if (link.upMs !== undefined) reach.receivedMs = link.receivedMs;
     if (!isLost) return;
     const { dialBackoffMsMax } = this.#settings;
     if (link.upMs !== undefined && this.nowMs - link.upMs >= dialBackoffMsMax) reach.held();

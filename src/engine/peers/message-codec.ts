@@ -261,7 +261,7 @@ const NEW_TERM = 1;
 
 /** Encodes entries, which must be consecutive and have non-decreasing terms. */
 export function encodeEntries(entries: readonly Entry[]): Uint8Array {
-  const writer = new ByteWriter(roomFor(entries) + 8 * entries.length);
+  const writer = new ByteWriter(capacityFor(entries) + 8 * entries.length);
   writer.number(entries.length);
   let term = 0;
   let index = entries[0]?.index ?? 0;
@@ -304,7 +304,7 @@ export function decodeEntries(block: Uint8Array, firstIndex: number): Entry[] {
 
 /** Encodes the proposals that a follower forwards, which have no term or index yet. */
 export function encodeProposals(proposals: readonly Proposal[]): Uint8Array {
-  const writer = new ByteWriter(roomFor(proposals));
+  const writer = new ByteWriter(capacityFor(proposals));
   writer.number(proposals.length);
   for (const { type, data } of proposals) {
     writer.number(data.length * 4 + (type === 'configuration' ? CONFIGURATION : 0)).raw(data);
@@ -327,7 +327,7 @@ export function decodeProposals(block: Uint8Array): Proposal[] {
 }
 
 /** The encoded size excluding terms, so that the writer need not grow. */
-function roomFor(proposals: readonly Proposal[]): number {
+function capacityFor(proposals: readonly Proposal[]): number {
   let bytes = 8;
   for (const { data } of proposals) bytes += numberBytes(data.length * 4) + data.length;
   return bytes;

@@ -42,7 +42,7 @@ export interface PeerHandler {
    * can be called, but its own calls and messages are not accepted until it is among the peers.
    * `refuse` closes the link if it still is not. Without this callback, such members are rejected.
    */
-  newcomer?(link: LinkId, refuse: () => void): void;
+  unknownMember?(link: LinkId, refuse: () => void): void;
   /** Messages of these groups were dropped, because the queue to this peer is full. */
   dropped(peer: MemberId, groups: ReadonlySet<GroupId>): void;
   /** A link was rejected or found broken. `peer` is 0 if the other side did not identify itself. */
@@ -54,7 +54,7 @@ export interface PeerStatus {
   readonly peer: MemberId;
   readonly connected: boolean;
   readonly sinceMs: number | undefined;
-  readonly heardMs: number | undefined;
+  readonly receivedMs: number | undefined;
   /** Measured by the last ping, at tick resolution. Only idle links are pinged. */
   readonly roundTripMs: number | undefined;
   /** The total bytes received and sent, across all links. */

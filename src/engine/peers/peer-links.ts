@@ -22,7 +22,7 @@ export interface Pair {
 }
 
 /** The timeouts for choosing between two links. */
-export interface SparePatience {
+export interface SpareTimeouts {
   /** The active link is closed unless it receives data within this time. */
   readonly trialMs: number;
   /** A spare is kept at least this long, because data may still be in flight. */
@@ -47,17 +47,17 @@ export class PeerLinks {
    * Adds an established link, after its {@link outlived} links were removed. Returns whether it is
    * the peer's only link.
    */
-  add(link: Link, facts: { readonly self: MemberId; readonly nowMs: number }): boolean {
+  add(link: Link, fields: { readonly self: MemberId; readonly nowMs: number }): boolean {
     const pair = this.pairs.get(link.peer);
     if (pair === undefined) {
       this.pairs.set(link.peer, { inUse: link, spare: undefined });
       return true;
     }
     const other = pair.inUse;
-    const preferred = link.dialed === facts.self < link.peer ? link : other;
+    const preferred = link.dialed === fields.self < link.peer ? link : other;
     const spare = preferred === link ? other : link;
     pair.inUse = preferred;
-    pair.spare = { link: spare, sinceMs: facts.nowMs, bytesIn: preferred.bytesIn };
+    pair.spare = { link: spare, sinceMs: fields.nowMs, bytesIn: preferred.bytesIn };
     return false;
   }
 
@@ -78,7 +78,7 @@ export class PeerLinks {
   /** The links to close now: drained or expired spares, and active links that stayed silent. */
   toClose(
     nowMs: number,
-    patience: SparePatience,
+    timeouts: SpareTimeouts,
     isDrained: (link: Link) => boolean,
   ): readonly Link[] {
     const links: Link[] = [];
@@ -86,11 +86,11 @@ export class PeerLinks {
       if (spare === undefined) continue;
       const ageMs = nowMs - spare.sinceMs;
       if (inUse.bytesIn === spare.bytesIn) {
-        if (ageMs >= patience.trialMs) links.push(inUse);
+        if (ageMs >= timeouts.trialMs) links.push(inUse);
         continue;
       }
-      const drained = inUse.dialed && ageMs >= patience.graceMs && isDrained(spare.link);
-      if (drained || ageMs >= patience.spareMsMax) links.push(spare.link);
+      const drained = inUse.dialed && ageMs >= timeouts.graceMs && isDrained(spare.link);
+      if (drained || ageMs >= timeouts.spareMsMax) links.push(spare.link);
     }
     return links;
   }

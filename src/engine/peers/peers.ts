@@ -11,12 +11,12 @@ import type { Message } from '../../raft/message.ts';
 import type { GroupId } from '../ids.ts';
 import {
   CALL_BYTES,
-  type Call,
   type CallResult,
   Calls,
   decodeAnswer,
   decodeCall,
   encodeAnswer,
+  type OutgoingCall,
 } from './calls.ts';
 import type { Frame } from './frame.ts';
 import type { PeerRecord } from './handshake.ts';
@@ -55,7 +55,7 @@ export class Peers implements LinkOwner {
     this.#handler = init.handler;
     this.#taker = init.messages;
     this.#links = new Links(init, this);
-    this.#links.handshake.hearsNewcomers = init.handler.newcomer !== undefined;
+    this.#links.handshake.acceptsUnknownMembers = init.handler.unknownMember !== undefined;
   }
 
   /** Updates the membership, and closes links to members that are no longer in it. */
@@ -127,8 +127,8 @@ export class Peers implements LinkOwner {
   /** How long since data was last received from a member, counted from startup at the earliest. */
   silentMs(peer: MemberId): number {
     if (peer === this.#links.self.member) return 0;
-    const heardMs = this.#links.of(peer)?.heardMs ?? this.#links.reach(peer)?.heardMs;
-    return this.#links.nowMs - Math.max(heardMs ?? 0, this.#links.sinceMs);
+    const receivedMs = this.#links.of(peer)?.receivedMs ?? this.#links.reach(peer)?.receivedMs;
+    return this.#links.nowMs - Math.max(receivedMs ?? 0, this.#links.sinceMs);
   }
 
   /** Identifies the process that is connected as this member; undefined if none is. */
@@ -164,7 +164,7 @@ export class Peers implements LinkOwner {
    * (`unreachable`, `too-many-calls`, `message-too-large`), and otherwise with the response, the
    * peer's error, or `connection-lost` or `timeout` with `maybeApplied`.
    */
-  call(to: MemberId, call: Call, done: (result: CallResult) => void): void {
+  call(to: MemberId, call: OutgoingCall, done: (result: CallResult) => void): void {
     const link = this.#links.of(to);
     if (link === undefined) {
       fail(done, new QuorateError('unreachable', `not connected to member ${to}`));
@@ -178,7 +178,7 @@ export class Peers implements LinkOwner {
    * Sends a call on a link that was dialed by address, as soon as the link is up. If it never comes
    * up, the call fails with the cause, such as the peer's rejection.
    */
-  callLink(linkId: LinkId, call: Call, done: (result: CallResult) => void): void {
+  callLink(linkId: LinkId, call: OutgoingCall, done: (result: CallResult) => void): void {
     const link = this.#links.get(linkId);
     if (link === undefined || link.state === 'closed') {
       fail(done, new QuorateError('unreachable', 'the peer connection is closed'));
@@ -230,7 +230,7 @@ export class Peers implements LinkOwner {
       peer,
       connected: link !== undefined,
       sinceMs: link?.upMs,
-      heardMs: link?.heardMs,
+      receivedMs: link?.receivedMs,
       roundTripMs: link?.roundTripMs,
       bytesIn: (link?.bytesIn ?? 0) + (reach?.bytesIn ?? 0),
       bytesOut: (link?.bytesOut ?? 0) + (reach?.bytesOut ?? 0),
@@ -267,8 +267,8 @@ export class Peers implements LinkOwner {
     this.#handler.linkBroke?.(peer, error);
   }
 
-  newcomer(link: Link): void {
-    this.#handler.newcomer?.(link.id, () => this.#links.refuseNewcomer(link));
+  unknownMember(link: Link): void {
+    this.#handler.unknownMember?.(link.id, () => this.#links.rejectUnverified(link));
   }
 
   refused(peer: MemberId, error: QuorateError, origin: RefusalOrigin): void {
@@ -283,7 +283,7 @@ export class Peers implements LinkOwner {
   }
 
   #isUnverified(link: Link): boolean {
-    return !link.carriesMessages && (link.ofNewcomer || this.#links.claims.has(link));
+    return !link.carriesMessages && (link.isUnverified || this.#links.claims.has(link));
   }
 
   #messages(link: Link, frame: Frame): void {
@@ -343,7 +343,7 @@ export class Peers implements LinkOwner {
     throw new QuorateError('send-buffer-full', 'the peer is not reading its responses');
   }
 
-  #mayCall(link: Link, { payload }: Call, done: (result: CallResult) => void): boolean {
+  #mayCall(link: Link, { payload }: OutgoingCall, done: (result: CallResult) => void): boolean {
     const { callsMax, frameBytesMax, queueBytesMax } = this.#settings;
     const { length } = payload;
     if (length + CALL_BYTES > frameBytesMax) {

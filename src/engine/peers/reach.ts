@@ -11,9 +11,9 @@ export interface ReachSettings {
 }
 
 /** The extra delay of the side that dials later, as a multiple of the minimum backoff. */
-const PATIENCE = 10;
+const DEFER_FACTOR = 10;
 /** The first delay is shorter, because the peer may not know yet that this member is back. */
-const FIRST_PATIENCE = 2;
+const FIRST_DEFER_FACTOR = 2;
 
 export class Reach {
   nextDialMs: number;
@@ -21,18 +21,18 @@ export class Reach {
   bytesIn = 0;
   bytesOut = 0;
   /** When data was last received on a link that has since closed. */
-  heardMs: number | undefined = undefined;
+  receivedMs: number | undefined = undefined;
   lastError: QuorateError | undefined = undefined;
   readonly #settings: ReachSettings;
-  readonly #patienceMs: number;
+  readonly #deferMs: number;
   #backoffMs: number;
   #attempts = 0;
 
   constructor(nowMs: number, patient: boolean, settings: ReachSettings) {
     this.#settings = settings;
     this.#backoffMs = settings.dialBackoffMsMin;
-    this.#patienceMs = patient ? PATIENCE * settings.dialBackoffMsMin : 0;
-    this.nextDialMs = nowMs + (patient ? FIRST_PATIENCE * settings.dialBackoffMsMin : 0);
+    this.#deferMs = patient ? DEFER_FACTOR * settings.dialBackoffMsMin : 0;
+    this.nextDialMs = nowMs + (patient ? FIRST_DEFER_FACTOR * settings.dialBackoffMsMin : 0);
   }
 
   /**
@@ -47,7 +47,7 @@ export class Reach {
   lost(nowMs: number, error: QuorateError, random: Random): void {
     this.lastError = error;
     const waitMs = this.#backoffMs * (0.5 + random.fraction() / 2);
-    this.nextDialMs = nowMs + this.#patienceMs + waitMs;
+    this.nextDialMs = nowMs + this.#deferMs + waitMs;
     this.#backoffMs = Math.min(this.#backoffMs * 2, this.#settings.dialBackoffMsMax);
   }
 
@@ -59,6 +59,6 @@ export class Reach {
   /** Resets the backoff and dials soon, because the peer's address changed. */
   hopeful(nowMs: number): void {
     this.held();
-    this.nextDialMs = Math.min(this.nextDialMs, nowMs + this.#patienceMs);
+    this.nextDialMs = Math.min(this.nextDialMs, nowMs + this.#deferMs);
   }
 }

@@ -1,23 +1,23 @@
 /** Validates the integrity, order and checksum chain of a snapshot's frames, from any source. */
 import { QuorateError } from '../../base/errors.ts';
 import {
+  corruptSnapshotError,
   decodeEnd,
-  decodeFacts,
-  decodePiece,
-  type Piece,
-  type SnapshotFacts,
-  snapshotDamaged,
+  decodeFrame,
+  decodeMetadata,
+  type SnapshotFrame,
+  type SnapshotMetadata,
 } from './snapshot-format.ts';
 
 export class SnapshotChain {
   readonly #path: string;
   #checksum = 0;
-  #pieces = 0;
+  #frames = 0;
   #stateBytes = 0;
   /** The offset of the next frame. */
   offset = 0;
   /** Set by the first frame. */
-  facts: SnapshotFacts | undefined;
+  metadata: SnapshotMetadata | undefined;
   /** Whether the end frame was read. */
   complete = false;
 
@@ -29,34 +29,36 @@ export class SnapshotChain {
   /**
    * Validates the frame at the start of `bytes`. An error (`snapshot-damaged`) changes no state.
    */
-  take(bytes: Uint8Array): Piece | QuorateError {
-    const piece = decodePiece(bytes);
-    if (piece === undefined) return this.#damaged('a chunk is truncated or corrupt');
-    if (this.complete) return this.#damaged('unexpected data after the end marker');
-    if (piece.checksumBefore !== this.#checksum) return this.#damaged('a chunk is out of order');
-    if ((piece.kind === 'header') !== (this.#pieces === 0))
-      return this.#damaged('chunks are out of order');
+  take(bytes: Uint8Array): SnapshotFrame | QuorateError {
+    const frame = decodeFrame(bytes);
+    if (frame === undefined) return this.#corruptError('a chunk is truncated or corrupt');
+    if (this.complete) return this.#corruptError('unexpected data after the end marker');
+    if (frame.checksumBefore !== this.#checksum)
+      return this.#corruptError('a chunk is out of order');
+    if ((frame.kind === 'header') !== (this.#frames === 0))
+      return this.#corruptError('chunks are out of order');
     try {
-      if (piece.kind === 'header') this.facts = decodeFacts(piece, this.#path);
-      if (piece.kind === 'end' && !this.#ends(piece)) return this.#damaged('chunks are missing');
+      if (frame.kind === 'header') this.metadata = decodeMetadata(frame, this.#path);
+      if (frame.kind === 'end' && !this.#ends(frame))
+        return this.#corruptError('chunks are missing');
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      return error.code === 'malformed-message' ? this.#damaged(error.message) : error;
+      return error.code === 'malformed-message' ? this.#corruptError(error.message) : error;
     }
-    this.#checksum = piece.checksum;
-    this.#pieces++;
-    if (piece.kind === 'chunk') this.#stateBytes += piece.content.length;
-    this.complete = piece.kind === 'end';
-    this.offset += piece.totalBytes;
-    return piece;
+    this.#checksum = frame.checksum;
+    this.#frames++;
+    if (frame.kind === 'chunk') this.#stateBytes += frame.content.length;
+    this.complete = frame.kind === 'end';
+    this.offset += frame.totalBytes;
+    return frame;
   }
 
-  #ends(piece: Piece): boolean {
-    const { pieces, stateBytes } = decodeEnd(piece);
-    return pieces === this.#pieces && stateBytes === this.#stateBytes;
+  #ends(frame: SnapshotFrame): boolean {
+    const { frames, stateBytes } = decodeEnd(frame);
+    return frames === this.#frames && stateBytes === this.#stateBytes;
   }
 
-  #damaged(what: string): QuorateError {
-    return snapshotDamaged(this.#path, this.offset, what);
+  #corruptError(what: string): QuorateError {
+    return corruptSnapshotError(this.#path, this.offset, what);
   }
 }

@@ -6,13 +6,13 @@ import type { DiskRequests } from '../log/disk-requests.ts';
 import { snapshotDirectory } from '../log/format.ts';
 import { SnapshotChain } from './snapshot-chain.ts';
 import {
+  corruptSnapshotError,
   decodeEnd,
-  decodePiece,
+  decodeFrame,
   endBytes,
-  pieceBytesMax,
-  pieceHeadBytes,
-  type SnapshotFacts,
-  snapshotDamaged,
+  frameBytesMax,
+  frameHeaderBytes,
+  type SnapshotMetadata,
   snapshotOfName,
   snapshotPath,
 } from './snapshot-format.ts';
@@ -20,7 +20,7 @@ import {
 /** A snapshot that is complete; its chunks are checked when they are read. */
 export interface FoundSnapshot {
   readonly path: string;
-  readonly facts: SnapshotFacts;
+  readonly metadata: SnapshotMetadata;
   readonly sizeBytes: number;
   /** The size of the machine's state. */
   readonly stateBytes: number;
@@ -30,7 +30,7 @@ export interface FoundSnapshots {
   /** The newest complete one of each group. */
   readonly newest: ReadonlyMap<GroupId, FoundSnapshot>;
   /** Errors for files that have a final name but are corrupt. These files are not removed. */
-  readonly damaged: readonly QuorateError[];
+  readonly corrupt: readonly QuorateError[];
 }
 
 /**
@@ -46,37 +46,37 @@ export function findSnapshots(
   disk.names(snapshotDirectory, (names) => {
     if (names instanceof QuorateError) return then(names);
     const newest = new Map<GroupId, FoundSnapshot>();
-    const damaged: QuorateError[] = [];
+    const corrupt: QuorateError[] = [];
     const useless = names.filter((name) => /\.(tmp|part)$/.test(name));
     const complete = names.flatMap((name) => snapshotOfName(name) ?? []);
     complete.sort((a, b) => a.group - b.group || b.index - a.index);
-    const look = (at: number): void => {
+    const examine = (at: number): void => {
       const file = complete[at];
       if (file === undefined) {
         const paths = useless.map((name) => `${snapshotDirectory}/${name}`);
         // Sync even if there is nothing to remove. A killed process may not have synced the
         // directory, and the log that a snapshot replaces may be deleted from now on.
-        removeAndSync(disk, paths, (error) => then(error ?? { newest, damaged }));
+        removeAndSync(disk, paths, (error) => then(error ?? { newest, corrupt }));
         return;
       }
       const { group, index } = file;
       if (newest.has(group)) {
         useless.push(`${group}-${index}`);
-        return look(at + 1);
+        return examine(at + 1);
       }
       inspect(disk, { group, index }, (found) => {
         if (!(found instanceof QuorateError)) {
-          if (found.facts.clusterId !== clusterId) return then(foreign(found));
+          if (found.metadata.clusterId !== clusterId) return then(foreign(found));
           newest.set(group, found);
         } else if (found.code === 'snapshot-damaged') {
-          damaged.push(found);
+          corrupt.push(found);
         } else {
           return then(found);
         }
-        look(at + 1);
+        examine(at + 1);
       });
     };
-    look(0);
+    examine(0);
   });
 }
 
@@ -119,33 +119,33 @@ function inspect(
   then: (found: FoundSnapshot | QuorateError) => void,
 ): void {
   const path = snapshotPath(group, index);
-  disk.facts(path, (facts) => {
-    if (facts instanceof QuorateError) return then(facts);
-    const { sizeBytes } = facts;
-    const lengthBytes = pieceHeadBytes + pieceBytesMax;
+  disk.facts(path, (metadata) => {
+    if (metadata instanceof QuorateError) return then(metadata);
+    const { sizeBytes } = metadata;
+    const lengthBytes = frameHeaderBytes + frameBytesMax;
     disk.bytes({ type: 'read', path, position: 0, lengthBytes }, (head) => {
       if (head instanceof QuorateError) return then(head);
       const chain = new SnapshotChain(path);
       const header = chain.take(head);
       if (header instanceof QuorateError) return then(header);
-      if (chain.facts?.group !== group || chain.facts.index !== index) {
-        return then(snapshotDamaged(path, 0, 'its header belongs to a different snapshot'));
+      if (chain.metadata?.group !== group || chain.metadata.index !== index) {
+        return then(corruptSnapshotError(path, 0, 'its header belongs to a different snapshot'));
       }
       const position = Math.max(0, sizeBytes - endBytes);
       disk.bytes({ type: 'read', path, position, lengthBytes: endBytes }, (tail) => {
         if (tail instanceof QuorateError) return then(tail);
-        const end = decodePiece(tail);
+        const end = decodeFrame(tail);
         if (end?.kind !== 'end' || end.totalBytes !== endBytes) {
-          return then(snapshotDamaged(path, position, 'the end marker is missing'));
+          return then(corruptSnapshotError(path, position, 'the end marker is missing'));
         }
-        then({ path, facts: chain.facts!, sizeBytes, stateBytes: decodeEnd(end).stateBytes });
+        then({ path, metadata: chain.metadata!, sizeBytes, stateBytes: decodeEnd(end).stateBytes });
       });
     });
   });
 }
 
-function foreign({ path, facts }: FoundSnapshot): QuorateError {
-  return new QuorateError('wrong-directory', `${path} belongs to cluster ${facts.clusterId}`, {
+function foreign({ path, metadata }: FoundSnapshot): QuorateError {
+  return new QuorateError('wrong-directory', `${path} belongs to cluster ${metadata.clusterId}`, {
     details: { path, offset: 0 },
   });
 }

@@ -26,18 +26,18 @@ import { checkFormat, snapshotDirectory } from '../log/format.ts';
 export const snapshotFormat = 2;
 
 /** The size of a frame's header. */
-export const pieceHeadBytes = 20;
+export const frameHeaderBytes = 20;
 
 /** The maximum payload of one frame, which bounds a reader's memory. */
-export const pieceBytesMax = 256 * 2 ** 10;
+export const frameBytesMax = 256 * 2 ** 10;
 
 const magic = 0x70616e53;
 const kinds = ['header', 'chunk', 'end', 'engine'] as const;
 
-export type PieceKind = (typeof kinds)[number];
+export type FrameKind = (typeof kinds)[number];
 
 /** A snapshot's metadata. */
-export interface SnapshotFacts {
+export interface SnapshotMetadata {
   readonly clusterId: number;
   readonly group: GroupId;
   readonly index: number;
@@ -46,8 +46,8 @@ export interface SnapshotFacts {
 }
 
 /** A verified frame. */
-export interface Piece {
-  readonly kind: PieceKind;
+export interface SnapshotFrame {
+  readonly kind: FrameKind;
   /** A view, not a copy. */
   readonly content: Uint8Array;
   readonly checksumBefore: number;
@@ -68,57 +68,57 @@ export function snapshotOfName(name: string): { group: GroupId; index: number } 
   return Number.isSafeInteger(group) && Number.isSafeInteger(index) ? { group, index } : undefined;
 }
 
-export function encodePiece(kind: PieceKind, content: Uint8Array, before: number): Uint8Array {
-  const piece = new Uint8Array(pieceHeadBytes + content.length);
-  writeUint32(piece, 0, magic);
-  writeUint32(piece, 4, kinds.indexOf(kind));
-  writeUint32(piece, 8, content.length);
-  writeUint32(piece, 12, before);
-  piece.set(content, pieceHeadBytes);
-  writeUint32(piece, 16, checksumOf(piece, piece.length));
-  return piece;
+export function encodeFrame(kind: FrameKind, content: Uint8Array, before: number): Uint8Array {
+  const frame = new Uint8Array(frameHeaderBytes + content.length);
+  writeUint32(frame, 0, magic);
+  writeUint32(frame, 4, kinds.indexOf(kind));
+  writeUint32(frame, 8, content.length);
+  writeUint32(frame, 12, before);
+  frame.set(content, frameHeaderBytes);
+  writeUint32(frame, 16, checksumOf(frame, frame.length));
+  return frame;
 }
 
 /** The checksum stored in a frame's header. */
-export function pieceChecksum(piece: Uint8Array): number {
-  return readUint32(piece, 16);
+export function frameChecksum(frame: Uint8Array): number {
+  return readUint32(frame, 16);
 }
 
 /** Decodes the frame at the start of `bytes`. Returns undefined if it is truncated or corrupt. */
-export function decodePiece(bytes: Uint8Array): Piece | undefined {
-  if (bytes.length < pieceHeadBytes || readUint32(bytes, 0) !== magic) return undefined;
+export function decodeFrame(bytes: Uint8Array): SnapshotFrame | undefined {
+  if (bytes.length < frameHeaderBytes || readUint32(bytes, 0) !== magic) return undefined;
   const kind = kinds[readUint32(bytes, 4)];
   const length = readUint32(bytes, 8);
-  const totalBytes = pieceHeadBytes + length;
-  if (kind === undefined || length > pieceBytesMax || totalBytes > bytes.length) return undefined;
+  const totalBytes = frameHeaderBytes + length;
+  if (kind === undefined || length > frameBytesMax || totalBytes > bytes.length) return undefined;
   const checksum = readUint32(bytes, 16);
   if (checksum !== checksumOf(bytes, totalBytes)) return undefined;
-  const content = bytes.subarray(pieceHeadBytes, totalBytes);
+  const content = bytes.subarray(frameHeaderBytes, totalBytes);
   return { kind, content, checksumBefore: readUint32(bytes, 12), checksum, totalBytes };
 }
 
 /** @throws QuorateError `invalid-config` if the configuration is too large for a frame. */
-export function encodeFacts(facts: SnapshotFacts): Uint8Array {
-  const { configuration } = facts;
+export function encodeMetadata(metadata: SnapshotMetadata): Uint8Array {
+  const { configuration } = metadata;
   const writer = new ByteWriter();
-  writer.number(snapshotFormat).number(facts.clusterId).number(facts.group);
+  writer.number(snapshotFormat).number(metadata.clusterId).number(metadata.group);
   writer
-    .number(facts.index)
-    .number(facts.term)
+    .number(metadata.index)
+    .number(metadata.term)
     .byte(configuration.autoLeave ? 1 : 0);
   for (const members of memberLists(configuration)) {
     writer.number(members.length);
     for (const member of members) writer.number(member);
   }
   const content = writer.finish();
-  if (content.length > pieceBytesMax) {
+  if (content.length > frameBytesMax) {
     throw new QuorateError('invalid-config', 'a configuration is too large for a snapshot');
   }
-  return encodePiece('header', content, 0);
+  return encodeFrame('header', content, 0);
 }
 
 /** @throws QuorateError `format-too-new`, `malformed-message` */
-export function decodeFacts(header: Piece, path: string): SnapshotFacts {
+export function decodeMetadata(header: SnapshotFrame, path: string): SnapshotMetadata {
   const reader = new ByteReader(header.content);
   checkFormat(path, reader.number(), snapshotFormat);
   const [clusterId, group] = [reader.number(), reader.number()];
@@ -133,27 +133,27 @@ export function decodeFacts(header: Piece, path: string): SnapshotFacts {
 
 /** The totals in the end frame, which cover all preceding frames. */
 export interface SnapshotTotals {
-  readonly pieces: number;
+  readonly frames: number;
   /** The size of the machine's state, excluding all headers. */
   readonly stateBytes: number;
 }
 
-export function encodeEnd({ pieces, stateBytes }: SnapshotTotals, before: number): Uint8Array {
+export function encodeEnd({ frames, stateBytes }: SnapshotTotals, before: number): Uint8Array {
   // A fixed length lets a reader locate it from the end of the file.
-  const content = new Uint8Array(endBytes - pieceHeadBytes);
-  content.set(new ByteWriter().number(pieces).number(stateBytes).finish());
-  return encodePiece('end', content, before);
+  const content = new Uint8Array(endBytes - frameHeaderBytes);
+  content.set(new ByteWriter().number(frames).number(stateBytes).finish());
+  return encodeFrame('end', content, before);
 }
 
-export const endBytes = pieceHeadBytes + 16;
+export const endBytes = frameHeaderBytes + 16;
 
 /** @throws QuorateError `malformed-message` */
-export function decodeEnd(end: Piece): SnapshotTotals {
+export function decodeEnd(end: SnapshotFrame): SnapshotTotals {
   const reader = new ByteReader(end.content);
-  return { pieces: reader.number(), stateBytes: reader.number() };
+  return { frames: reader.number(), stateBytes: reader.number() };
 }
 
-export function snapshotDamaged(path: string, offset: number, what: string): QuorateError {
+export function corruptSnapshotError(path: string, offset: number, what: string): QuorateError {
   return new QuorateError('snapshot-damaged', `${path} is corrupt at byte ${offset}: ${what}`, {
     details: { path, offset },
   });
@@ -164,6 +164,6 @@ function memberLists(state: ConfigurationState): readonly (readonly number[])[] 
 }
 
 /** Covers the frame except its magic and this checksum, seeded with the previous checksum. */
-function checksumOf(piece: Uint8Array, end: number): number {
-  return crc32c(piece, pieceHeadBytes, end, crc32c(piece, 4, 16, readUint32(piece, 12)));
+function checksumOf(frame: Uint8Array, end: number): number {
+  return crc32c(frame, frameHeaderBytes, end, crc32c(frame, 4, 16, readUint32(frame, 12)));
 }

@@ -4,16 +4,16 @@ import { QuorateError } from '../../base/errors.ts';
 import type { DiskRequests } from '../log/disk-requests.ts';
 import { SnapshotChain } from './snapshot-chain.ts';
 import {
-  decodePiece,
-  type PieceKind,
-  pieceBytesMax,
-  pieceHeadBytes,
-  type SnapshotFacts,
-  snapshotDamaged,
+  corruptSnapshotError,
+  decodeFrame,
+  type FrameKind,
+  frameBytesMax,
+  frameHeaderBytes,
+  type SnapshotMetadata,
 } from './snapshot-format.ts';
 
-export interface ReadPiece {
-  readonly kind: PieceKind;
+export interface ReadFrame {
+  readonly kind: FrameKind;
   /** The frame's offset in the file. */
   readonly offset: number;
   /** The raw frame as stored on disk, for sending. */
@@ -41,31 +41,31 @@ export class SnapshotReader {
   }
 
   /** Available after the first frame, if reading started at offset 0. */
-  get facts(): SnapshotFacts | undefined {
-    return this.#chain?.facts;
+  get metadata(): SnapshotMetadata | undefined {
+    return this.#chain?.metadata;
   }
 
   /**
    * Reads the next frame. Must not be called concurrently or after the end. Fails with
    * `snapshot-damaged`, `format-too-new` or a disk error.
    */
-  next(then: (piece: ReadPiece | QuorateError) => void): void {
+  next(then: (frame: ReadFrame | QuorateError) => void): void {
     assert(!this.#reading && !this.ended, 'the snapshot reader is busy or has ended');
     this.#reading = true;
     const offset = this.#offset;
-    const lengthBytes = pieceHeadBytes + pieceBytesMax;
+    const lengthBytes = frameHeaderBytes + frameBytesMax;
     const read = { type: 'read' as const, path: this.#path, position: offset, lengthBytes };
     this.#disk.bytes(read, (bytes) => {
       this.#reading = false;
       if (bytes instanceof QuorateError) return then(bytes);
-      const piece = this.#chain === undefined ? decodePiece(bytes) : this.#chain.take(bytes);
-      if (piece === undefined) {
-        return then(snapshotDamaged(this.#path, offset, 'a chunk is truncated or corrupt'));
+      const frame = this.#chain === undefined ? decodeFrame(bytes) : this.#chain.take(bytes);
+      if (frame === undefined) {
+        return then(corruptSnapshotError(this.#path, offset, 'a chunk is truncated or corrupt'));
       }
-      if (piece instanceof QuorateError) return then(piece);
-      this.#offset += piece.totalBytes;
-      this.ended = piece.kind === 'end';
-      const { kind, content, totalBytes } = piece;
+      if (frame instanceof QuorateError) return then(frame);
+      this.#offset += frame.totalBytes;
+      this.ended = frame.kind === 'end';
+      const { kind, content, totalBytes } = frame;
       then({ kind, offset, content, bytes: bytes.subarray(0, totalBytes) });
     });
   }

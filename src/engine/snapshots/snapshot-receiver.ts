@@ -7,10 +7,10 @@ import { QuorateError } from '../../base/errors.ts';
 import type { DiskRequests } from '../log/disk-requests.ts';
 import { SnapshotChain } from './snapshot-chain.ts';
 import { SnapshotFileWriter } from './snapshot-file-writer.ts';
-import { type SnapshotFacts, snapshotDamaged, snapshotPath } from './snapshot-format.ts';
+import { corruptSnapshotError, type SnapshotMetadata, snapshotPath } from './snapshot-format.ts';
 
 /** Which snapshot is expected. */
-export type ExpectedSnapshot = Pick<SnapshotFacts, 'clusterId' | 'group' | 'index' | 'term'>;
+export type ExpectedSnapshot = Pick<SnapshotMetadata, 'clusterId' | 'group' | 'index' | 'term'>;
 
 export class SnapshotReceiver {
   readonly expected: ExpectedSnapshot;
@@ -42,8 +42,8 @@ export class SnapshotReceiver {
   }
 
   /** Available after the first frame. */
-  get facts(): SnapshotFacts | undefined {
-    return this.#chain.facts;
+  get metadata(): SnapshotMetadata | undefined {
+    return this.#chain.metadata;
   }
 
   get failed(): QuorateError | undefined {
@@ -55,10 +55,10 @@ export class SnapshotReceiver {
    * connection) is ignored. Returns `snapshot-damaged` if it is not the expected frame, which may
    * then be resent.
    */
-  take(offset: number, piece: Uint8Array): QuorateError | null {
+  take(offset: number, frame: Uint8Array): QuorateError | null {
     if (offset < this.goodBytes) return null;
     if (offset > this.goodBytes) {
-      return snapshotDamaged(
+      return corruptSnapshotError(
         this.#path,
         this.goodBytes,
         `received a chunk for offset ${offset} instead`,
@@ -66,13 +66,13 @@ export class SnapshotReceiver {
     }
     // Another snapshot's header has a valid checksum too, so compare it before accepting it.
     if (offset === 0) {
-      const wrong = this.#wrongHeader(piece);
+      const wrong = this.#wrongHeader(frame);
       if (wrong !== null) return wrong;
     }
-    const taken = this.#chain.take(piece);
+    const taken = this.#chain.take(frame);
     if (taken instanceof QuorateError) return taken;
     this.#file.append(
-      piece.length === taken.totalBytes ? piece : piece.subarray(0, taken.totalBytes),
+      frame.length === taken.totalBytes ? frame : frame.subarray(0, taken.totalBytes),
     );
     return null;
   }
@@ -87,11 +87,11 @@ export class SnapshotReceiver {
     this.#file.abandon(then);
   }
 
-  #wrongHeader(piece: Uint8Array): QuorateError | null {
+  #wrongHeader(frame: Uint8Array): QuorateError | null {
     const trial = new SnapshotChain(this.#path);
-    const taken = trial.take(piece);
+    const taken = trial.take(frame);
     if (taken instanceof QuorateError) return taken;
-    const { clusterId, group, index, term } = trial.facts!;
+    const { clusterId, group, index, term } = trial.metadata!;
     const { expected } = this;
     const same =
       clusterId === expected.clusterId &&
@@ -100,6 +100,6 @@ export class SnapshotReceiver {
       term === expected.term;
     return same
       ? null
-      : snapshotDamaged(this.#path, 0, 'its header belongs to a different snapshot');
+      : corruptSnapshotError(this.#path, 0, 'its header belongs to a different snapshot');
   }
 }

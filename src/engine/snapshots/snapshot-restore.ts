@@ -8,7 +8,7 @@ import type { Snapshot } from '../../raft/entry.ts';
 import type { Context } from '../context.ts';
 import type { Machine, MachineRestore } from '../group/machine.ts';
 import type { GroupState } from '../group/state.ts';
-import { type SnapshotFacts, snapshotPath } from './snapshot-format.ts';
+import { type SnapshotMetadata, snapshotPath } from './snapshot-format.ts';
 import { SnapshotReader } from './snapshot-reader.ts';
 
 /** The machine and engine state that a snapshot is restored into. */
@@ -23,17 +23,17 @@ export interface RestoreTarget {
  */
 export function restoreFile(
   { disk, wake }: Pick<Context, 'disk' | 'wake'>,
-  { group, index }: Pick<SnapshotFacts, 'group' | 'index'>,
+  { group, index }: Pick<SnapshotMetadata, 'group' | 'index'>,
   target: RestoreTarget,
   then: (error: QuorateError | undefined) => void,
 ): void {
   const restore = new Restoring(target);
   const reader = new SnapshotReader(disk, snapshotPath(group, index));
   const next = (): void => {
-    reader.next((piece) => {
-      if (piece instanceof QuorateError) return then(piece);
-      if (piece.kind === 'engine') restore.engine(piece.content);
-      if (piece.kind === 'chunk') restore.chunk(piece.content);
+    reader.next((frame) => {
+      if (frame instanceof QuorateError) return then(frame);
+      if (frame.kind === 'engine') restore.engine(frame.content);
+      if (frame.kind === 'chunk') restore.chunk(frame.content);
       if (!reader.ended) return restore.drain(resume);
       reader.close();
       then(restore.finish());

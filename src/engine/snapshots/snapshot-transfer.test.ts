@@ -4,12 +4,12 @@ import { emptyConfiguration } from '../../raft/configuration.ts';
 import { emptyBytes } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';
 import { DiskRequests } from '../log/disk-requests.ts';
-import { type SnapshotFacts, snapshotPath } from './snapshot-format.ts';
+import { type SnapshotMetadata, snapshotPath } from './snapshot-format.ts';
 import { SnapshotReceive, SnapshotSend } from './snapshot-transfer.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
 
 const configuration = { ...emptyConfiguration, voters: [1, 2] };
-const facts: SnapshotFacts = { clusterId: 77, group: 3, index: 1000, term: 12, configuration };
+const facts: SnapshotMetadata = { clusterId: 77, group: 3, index: 1000, term: 12, configuration };
 const path = snapshotPath(facts.group, facts.index);
 
 /** A leader's disk with a snapshot on it. */
@@ -36,10 +36,10 @@ it('resending a snapshot while it is being finalized leaves the first file intac
       disk: sending,
       group: facts.group,
       message: { type: 'snapshot', from: 1, to: 2, term, snapshot },
-      ask(kind, payload, answer) {
+      call(kind, payload, answer) {
         if (kind === callKinds.snapshotBegin) receive.begin(payload, answer);
         else if (kind === callKinds.snapshotPiece) {
-          if (time === 1 || pieces++ === 0) receive.piece(payload, answer);
+          if (time === 1 || pieces++ === 0) receive.serveChunk(payload, answer);
         } else {
           receive.end(payload, answer, (group) => received.push(group));
           // Another leader starts a transfer before the first one is durable.

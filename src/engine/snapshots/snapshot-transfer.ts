@@ -13,8 +13,8 @@ import { callKinds } from '../call-kinds.ts';
 import type { GroupId } from '../ids.ts';
 import type { DiskRequests } from '../log/disk-requests.ts';
 import type { CallResult } from '../peers/calls.ts';
-import { pieceBytesMax, snapshotPath } from './snapshot-format.ts';
-import { type ReadPiece, SnapshotReader } from './snapshot-reader.ts';
+import { frameBytesMax, snapshotPath } from './snapshot-format.ts';
+import { type ReadFrame, SnapshotReader } from './snapshot-reader.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 
 /** Identifies a transfer on both sides. */
@@ -24,7 +24,7 @@ interface TransferKey {
   readonly index: number;
 }
 
-type Ask = (kind: number, payload: Uint8Array, done: (result: CallResult) => void) => void;
+type CallSender = (kind: number, payload: Uint8Array, done: (result: CallResult) => void) => void;
 type AnswerCall = (result: CallResult) => void;
 
 /** The leader's side. */
@@ -32,25 +32,25 @@ export class SnapshotSend {
   readonly message: InstallSnapshot;
   readonly group: GroupId;
   readonly #disk: DiskRequests;
-  readonly #ask: Ask;
+  readonly #call: CallSender;
   readonly #ended: (error: QuorateError | null) => void;
   readonly #key: TransferKey;
   #reader: SnapshotReader | undefined;
   /** The bytes that the rate limit allows now. It may go negative by up to one frame. */
-  #allowance = pieceBytesMax;
+  #allowance = frameBytesMax;
   #waiting = true;
 
   constructor(init: {
     readonly disk: DiskRequests;
     readonly group: GroupId;
     readonly message: InstallSnapshot;
-    readonly ask: Ask;
+    readonly call: CallSender;
     readonly ended: (error: QuorateError | null) => void;
   }) {
     this.#disk = init.disk;
     this.group = init.group;
     this.message = init.message;
-    this.#ask = init.ask;
+    this.#call = init.call;
     this.#ended = init.ended;
     const { term, index } = init.message.snapshot;
     this.#key = { group: init.group, term, index };
@@ -58,13 +58,13 @@ export class SnapshotSend {
 
   /** Adds `bytes` to the allowance, capped at that amount or one frame, whichever is larger. */
   refill(bytes: number): void {
-    this.#allowance = Math.min(this.#allowance + bytes, Math.max(bytes, pieceBytesMax));
+    this.#allowance = Math.min(this.#allowance + bytes, Math.max(bytes, frameBytesMax));
     if (!this.#waiting) this.#next();
   }
 
   /** Asks the follower for its offset, and resumes from there. May call `ended` synchronously. */
   begin(): void {
-    this.#ask(callKinds.snapshotBegin, encodeKey(this.#key).finish(), (result) => {
+    this.#call(callKinds.snapshotBegin, encodeKey(this.#key).finish(), (result) => {
       if (!result.ok) return this.#end(result.error);
       const offset = new ByteReader(result.value).number();
       const path = snapshotPath(this.#key.group, this.#key.index);
@@ -77,15 +77,15 @@ export class SnapshotSend {
   #next(): void {
     if (this.#allowance <= 0) return;
     this.#waiting = true;
-    this.#reader!.next((piece) => {
-      if (piece instanceof QuorateError) this.#end(piece);
-      else this.#send(piece);
+    this.#reader!.next((chunk) => {
+      if (chunk instanceof QuorateError) this.#end(chunk);
+      else this.#send(chunk);
     });
   }
 
-  #send({ offset, bytes, kind }: ReadPiece): void {
+  #send({ offset, bytes, kind }: ReadFrame): void {
     const payload = encodeKey(this.#key).number(offset).raw(bytes).finish();
-    this.#ask(callKinds.snapshotPiece, payload, (result) => {
+    this.#call(callKinds.snapshotPiece, payload, (result) => {
       if (!result.ok) return this.#end(result.error);
       this.#allowance -= bytes.length;
       if (kind === 'end') return this.#finish();
@@ -96,7 +96,7 @@ export class SnapshotSend {
 
   #finish(): void {
     const payload = encodeKey(this.#key).number(this.message.term).finish();
-    this.#ask(callKinds.snapshotEnd, payload, (result) =>
+    this.#call(callKinds.snapshotEnd, payload, (result) =>
       this.#end(result.ok ? null : result.error),
     );
   }
@@ -162,7 +162,7 @@ export class SnapshotReceive {
   }
 
   /** @throws QuorateError `unknown-transfer`, `snapshot-damaged` */
-  piece(payload: Uint8Array, answer: AnswerCall): void {
+  serveChunk(payload: Uint8Array, answer: AnswerCall): void {
     const reader = new ByteReader(payload);
     const receiver = this.#receiver(decodeKey(reader));
     const offset = reader.number();
@@ -200,7 +200,7 @@ export class SnapshotReceive {
       ended();
       if (error !== null) return answer({ ok: false, error });
       const { group, term, index } = key;
-      const { configuration } = receiver.facts!;
+      const { configuration } = receiver.metadata!;
       const snapshot = { term, index, configuration, data: emptyBytes };
       received(group, { type: 'snapshot', term: messageTerm, snapshot });
       answer({ ok: true, value: emptyBytes });

@@ -6,7 +6,7 @@
  * A group's initial state is a snapshot without a file: it is empty or carried in the message.
  */
 import { QuorateError } from '../../base/errors.ts';
-import { emptyBytes, NOBODY, type Position, type Snapshot } from '../../raft/entry.ts';
+import { emptyBytes, NO_MEMBER, type Position, type Snapshot } from '../../raft/entry.ts';
 import type { InstallSnapshot, Message } from '../../raft/message.ts';
 import { callKinds } from '../call-kinds.ts';
 import type { Context } from '../context.ts';
@@ -17,7 +17,7 @@ import type { GroupLog } from '../log/group-log.ts';
 import type { CallResult, Question } from '../peers/calls.ts';
 import { CatchingUp } from './catching-up.ts';
 import { findSnapshots, removeSnapshots } from './snapshot-files.ts';
-import type { SnapshotFacts } from './snapshot-format.ts';
+import type { SnapshotMetadata } from './snapshot-format.ts';
 import { type RestoreTarget, restoreBeginning, restoreFile } from './snapshot-restore.ts';
 import { SnapshotReceive, SnapshotSend } from './snapshot-transfer.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
@@ -27,7 +27,7 @@ export class SnapshotWork {
   readonly #context: Context;
   readonly receive: SnapshotReceive;
   /** The newest snapshot of each group, as found at startup. */
-  #found = new Map<GroupId, { readonly facts: SnapshotFacts }>();
+  #found = new Map<GroupId, { readonly metadata: SnapshotMetadata }>();
   readonly #kept: StoreCheckpoints;
   /** The snapshots being created. Each advances by one chunk per turn. */
   readonly making = new Map<Replica, Making>();
@@ -52,15 +52,15 @@ export class SnapshotWork {
     findSnapshots(this.#context.disk, this.#context.clusterId, (found) => {
       if (found instanceof QuorateError) return then(found);
       this.#found = new Map(found.newest);
-      then(found.damaged[0] ?? null);
+      then(found.corrupt[0] ?? null);
     });
   }
 
   /** Restores a group's machine from its store, or else from its newest snapshot. */
   load(group: GroupLog, target: RestoreTarget, then: (loaded: Position | QuorateError) => void) {
-    const facts = this.#found.get(group.id)?.facts;
-    const usable = facts !== undefined && facts.index >= group.firstIndex() - 1;
-    if (usable && facts.index <= group.lastIndex()) this.#standsFor(group, facts);
+    const metadata = this.#found.get(group.id)?.metadata;
+    const usable = metadata !== undefined && metadata.index >= group.firstIndex() - 1;
+    if (usable && metadata.index <= group.lastIndex()) this.#standsFor(group, metadata);
     const resumed = this.#kept.resume(group, target);
     if (resumed instanceof QuorateError) return then(resumed);
     if (resumed !== undefined) {
@@ -68,18 +68,18 @@ export class SnapshotWork {
       return then(resumed);
     }
     if (!usable) return then(beginning(group, target));
-    const { index, term } = facts;
-    restoreFile(this.#context, facts, target, (error) => {
+    const { index, term } = metadata;
+    restoreFile(this.#context, metadata, target, (error) => {
       if (error !== undefined) return then(error);
-      if (lacks(group, facts)) this.#beginLogAt(group, facts);
-      this.#standsFor(group, facts);
-      group.setConfiguration(facts.configuration);
-      this.#kept.settle(group.id, target, facts, (failed) => then(failed ?? { term, index }));
+      if (lacks(group, metadata)) this.#beginLogAt(group, metadata);
+      this.#standsFor(group, metadata);
+      group.setConfiguration(metadata.configuration);
+      this.#kept.settle(group.id, target, metadata, (failed) => then(failed ?? { term, index }));
     });
   }
 
   /** Registers the snapshot with the group's log, so that Raft can send it. */
-  #standsFor(group: GroupLog, { index, term, configuration }: SnapshotFacts): void {
+  #standsFor(group: GroupLog, { index, term, configuration }: SnapshotMetadata): void {
     group.setSnapshot({ term, index, configuration, data: emptyBytes });
   }
 
@@ -90,7 +90,7 @@ export class SnapshotWork {
   #beginLogAt(group: GroupLog, { index, term }: Position): void {
     const { hardState } = group;
     const newTerm = Math.max(hardState.term, term);
-    const vote = newTerm === hardState.term ? hardState.vote : NOBODY;
+    const vote = newTerm === hardState.term ? hardState.vote : NO_MEMBER;
     this.#context.log.append({
       group: group.id,
       entries: [],
@@ -110,16 +110,17 @@ export class SnapshotWork {
   #startSend(group: GroupId, message: InstallSnapshot, name: string): void {
     const { to: member, snapshot } = message;
     const context = this.#context;
-    context.say('info', { group, member, index: snapshot.index }, 'sending a snapshot');
+    context.logLine('info', { group, member, index: snapshot.index }, 'sending a snapshot');
     const send = new SnapshotSend({
       disk: this.#context.disk,
       group,
       message,
-      ask: (kind, payload, done) => context.call(member, kind, payload, done),
+      call: (kind, payload, done) => context.call(member, kind, payload, done),
       ended: (error) => {
         this.#sends.delete(name);
         const failed = error !== null;
-        if (failed) context.say('warn', { group, member, err: error }, 'sending a snapshot failed');
+        if (failed)
+          context.logLine('warn', { group, member, err: error }, 'sending a snapshot failed');
         else this.#catchingUp.sent(group, member, snapshot.index);
         context.replicas.get(group)?.step({ type: 'report-snapshot', member, failed });
       },
@@ -136,7 +137,7 @@ export class SnapshotWork {
     received: (group: GroupId, message: Message) => void,
   ): boolean {
     if (kind === callKinds.snapshotBegin) this.receive.begin(payload, answer);
-    else if (kind === callKinds.snapshotPiece) this.receive.piece(payload, answer);
+    else if (kind === callKinds.snapshotPiece) this.receive.serveChunk(payload, answer);
     else if (kind === callKinds.snapshotEnd) {
       const { self: to } = this.#context;
       this.receive.end(payload, answer, (group, message) => {
@@ -161,7 +162,7 @@ export class SnapshotWork {
       replica.restored(snapshot);
       then(null);
     };
-    this.#giveUp(replica);
+    this.#abort(replica);
     if (isBeginning(snapshot)) return settled(restoreBeginning(replica, snapshot));
     const { id } = replica;
     const restore = (): void =>
@@ -194,7 +195,7 @@ export class SnapshotWork {
       if (isDue && this.#kept.prepare(replica)) this.#make(replica);
       if ((replica.machine.outdatedUpTo ?? 0) > 0) this.#leaveBehind(replica);
     }
-    for (const making of this.making.values()) this.#goOn(making);
+    for (const making of this.making.values()) this.#writeNext(making);
   }
 
   #isDue(replica: Replica): boolean {
@@ -236,8 +237,8 @@ export class SnapshotWork {
   #make(replica: Replica): void {
     const { id: group, appliedIndex: index, appliedTerm: term, configuration } = replica;
     this.#context.log.group(group)?.assertDurable(index);
-    const facts = { clusterId: this.#context.clusterId, group, index, term, configuration };
-    const writer = new SnapshotWriter(this.#context.disk, facts);
+    const metadata = { clusterId: this.#context.clusterId, group, index, term, configuration };
+    const writer = new SnapshotWriter(this.#context.disk, metadata);
     const engine = replica.state.encode();
     const chunks = replica.machine.snapshot();
     if (replica.machine.kept === undefined) replica.snapshotBegun();
@@ -245,7 +246,7 @@ export class SnapshotWork {
   }
 
   /** Writes one more chunk per turn, as long as the disk keeps up. */
-  #goOn(making: Making): void {
+  #writeNext(making: Making): void {
     const { writer, engine, chunks, finishing } = making;
     if (finishing || (!writer.ready && writer.failed === undefined)) return;
     if (writer.failed === undefined) {
@@ -261,14 +262,14 @@ export class SnapshotWork {
   }
 
   /** Aborts the snapshot being created, for example because one from the leader supersedes it. */
-  #giveUp(replica: Replica): void {
+  #abort(replica: Replica): void {
     this.making.get(replica)?.chunks.return?.();
     this.making.delete(replica);
   }
 
   /** Aborts a removed group's snapshot work, and deletes its snapshot files. */
   remove(group: GroupId, replica: Replica | undefined, then: () => void): void {
-    if (replica !== undefined) this.#giveUp(replica);
+    if (replica !== undefined) this.#abort(replica);
     this.#found.delete(group);
     this.#removeOld(group, Infinity);
     if (replica === undefined) then();
@@ -282,8 +283,8 @@ export class SnapshotWork {
   }
 
   /** Registers a snapshot file as if it had been found at startup. */
-  placed(facts: SnapshotFacts): void {
-    this.#found.set(facts.group, { facts });
+  placed(metadata: SnapshotMetadata): void {
+    this.#found.set(metadata.group, { metadata });
   }
 
   /** Whether there is a snapshot for a group that was not loaded yet. */
@@ -300,24 +301,24 @@ export class SnapshotWork {
     // A snapshot from the leader may have superseded it meanwhile.
     const current = this.making.get(replica)?.writer === writer;
     if (current) this.making.delete(replica);
-    const { group, index } = writer.facts;
+    const { group, index } = writer.metadata;
     if (error !== null) {
       this.#failing.add(group);
-      this.#context.say('warn', { group, index, err: error }, 'creating a snapshot failed');
+      this.#context.logLine('warn', { group, index, err: error }, 'creating a snapshot failed');
       // Nothing depends on this file, but after a failed sync the disk's contents are unknown.
       if (error.code === 'disk-sync-failed') this.#context.stop(error);
     } else if (current) {
-      this.#made(writer.facts);
+      this.#made(writer.metadata);
     }
   }
 
   /** Publishes a new snapshot and compacts the log, retaining entries for lagging members. */
-  #made({ group, index, term, configuration }: SnapshotFacts): void {
+  #made({ group, index, term, configuration }: SnapshotMetadata): void {
     const log = this.#context.log.group(group);
     if (log === undefined || index < log.firstIndex() - 1) return;
     log.setSnapshot({ term, index, configuration, data: emptyBytes });
     const replica = this.#context.replicas.get(group);
-    replica?.goOn();
+    replica?.resume();
     if (log.snapshotWanted) {
       log.snapshotWanted = false;
       replica?.step({ type: 'storage-ready' });
@@ -335,13 +336,13 @@ export class SnapshotWork {
     const sending = [...this.#sends.values()].filter((send) => send.group === group);
     const making = [...this.making.values()].filter(({ replica }) => replica.id === group);
     const indexes = sending.map((send) => send.message.snapshot.index);
-    return Math.min(Infinity, ...indexes, ...making.map(({ writer }) => writer.facts.index));
+    return Math.min(Infinity, ...indexes, ...making.map(({ writer }) => writer.metadata.index));
   }
 
   #removeOld(group: GroupId, beforeIndex: number): void {
     removeSnapshots(this.#context.disk, group, beforeIndex, (error) => {
       if (error === null) return;
-      this.#context.say('warn', { group, err: error }, 'removing old snapshots failed');
+      this.#context.logLine('warn', { group, err: error }, 'removing old snapshots failed');
     });
   }
 }

@@ -4,26 +4,26 @@ import type { DiskRequests } from '../log/disk-requests.ts';
 import { SnapshotFileWriter } from './snapshot-file-writer.ts';
 import {
   encodeEnd,
-  encodeFacts,
-  encodePiece,
-  pieceBytesMax,
-  pieceChecksum,
-  type SnapshotFacts,
+  encodeFrame,
+  encodeMetadata,
+  frameBytesMax,
+  frameChecksum,
+  type SnapshotMetadata,
   snapshotPath,
 } from './snapshot-format.ts';
 
 export class SnapshotWriter {
-  readonly facts: SnapshotFacts;
+  readonly metadata: SnapshotMetadata;
   readonly #file: SnapshotFileWriter;
   #checksum = 0;
-  #pieces = 0;
+  #frames = 0;
   #stateBytes = 0;
 
-  constructor(disk: DiskRequests, facts: SnapshotFacts) {
-    this.facts = facts;
-    const path = snapshotPath(facts.group, facts.index);
+  constructor(disk: DiskRequests, metadata: SnapshotMetadata) {
+    this.metadata = metadata;
+    const path = snapshotPath(metadata.group, metadata.index);
     this.#file = new SnapshotFileWriter(disk, { temporary: `${path}.tmp`, path });
-    this.#add(encodeFacts(facts));
+    this.#add(encodeMetadata(metadata));
   }
 
   /** Whether {@link write} may be called, because the write queue is not full. */
@@ -37,17 +37,17 @@ export class SnapshotWriter {
 
   /** Writes the next chunk of engine state, of any length. It is copied. */
   writeEngine(part: Uint8Array): void {
-    for (let at = 0; at < part.length; at += pieceBytesMax) {
-      this.#add(encodePiece('engine', part.subarray(at, at + pieceBytesMax), this.#checksum));
+    for (let at = 0; at < part.length; at += frameBytesMax) {
+      this.#add(encodeFrame('engine', part.subarray(at, at + frameBytesMax), this.#checksum));
     }
   }
 
   /** Writes the next chunk of machine state, of any length. It is copied. */
   write(state: Uint8Array): void {
-    for (let at = 0; at < state.length; at += pieceBytesMax) {
-      const part = state.subarray(at, at + pieceBytesMax);
+    for (let at = 0; at < state.length; at += frameBytesMax) {
+      const part = state.subarray(at, at + frameBytesMax);
       this.#stateBytes += part.length;
-      this.#add(encodePiece('chunk', part, this.#checksum));
+      this.#add(encodeFrame('chunk', part, this.#checksum));
     }
   }
 
@@ -57,7 +57,7 @@ export class SnapshotWriter {
    * (the member must stop).
    */
   finish(then: (error: QuorateError | null) => void): void {
-    const totals = { pieces: this.#pieces, stateBytes: this.#stateBytes };
+    const totals = { frames: this.#frames, stateBytes: this.#stateBytes };
     this.#add(encodeEnd(totals, this.#checksum));
     this.#file.finish(then);
   }
@@ -67,9 +67,9 @@ export class SnapshotWriter {
     this.#file.abandon(then);
   }
 
-  #add(piece: Uint8Array): void {
-    this.#checksum = pieceChecksum(piece);
-    this.#pieces++;
-    this.#file.append(piece);
+  #add(frame: Uint8Array): void {
+    this.#checksum = frameChecksum(frame);
+    this.#frames++;
+    this.#file.append(frame);
   }
 }

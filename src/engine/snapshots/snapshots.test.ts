@@ -5,12 +5,12 @@ import { QuorateError } from '../../base/errors.ts';
 import { SeededRandom } from '../../base/seeded-random.ts';
 import { DiskRequests } from '../log/disk-requests.ts';
 import { type FoundSnapshots, findSnapshots, removeSnapshots } from './snapshot-files.ts';
-import { pieceBytesMax, type SnapshotFacts, snapshotPath } from './snapshot-format.ts';
-import { type ReadPiece, SnapshotReader } from './snapshot-reader.ts';
+import { frameBytesMax, type SnapshotMetadata, snapshotPath } from './snapshot-format.ts';
+import { type ReadFrame, SnapshotReader } from './snapshot-reader.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotWriter } from './snapshot-writer.ts';
 
-const facts: SnapshotFacts = {
+const facts: SnapshotMetadata = {
   clusterId: 77,
   group: 3,
   index: 1000,
@@ -35,7 +35,7 @@ function state(bytes: number): Uint8Array {
 function write(
   model: DiskModel,
   content: Uint8Array,
-  of: SnapshotFacts = facts,
+  of: SnapshotMetadata = facts,
 ): QuorateError | null {
   const disk = new DiskRequests();
   const writer = new SnapshotWriter(disk, of);
@@ -53,10 +53,10 @@ function write(
 }
 
 /** Reads all frames, or returns the error. */
-function read(model: DiskModel, offset = 0): ReadPiece[] | QuorateError {
+function read(model: DiskModel, offset = 0): ReadFrame[] | QuorateError {
   const disk = new DiskRequests();
   const reader = new SnapshotReader(disk, path, offset);
-  const pieces: ReadPiece[] = [];
+  const pieces: ReadFrame[] = [];
   let failed: QuorateError | undefined;
   while (!reader.ended && failed === undefined) {
     reader.next((piece) => {
@@ -69,7 +69,7 @@ function read(model: DiskModel, offset = 0): ReadPiece[] | QuorateError {
   return failed ?? pieces;
 }
 
-function stateOf(pieces: ReadPiece[] | QuorateError): Uint8Array {
+function stateOf(pieces: ReadFrame[] | QuorateError): Uint8Array {
   if (pieces instanceof QuorateError) throw pieces;
   const parts = pieces.filter(({ kind }) => kind === 'chunk').map(({ content }) => content);
   const all = new Uint8Array(parts.reduce((bytes, part) => bytes + part.length, 0));
@@ -95,12 +95,16 @@ function find(model: DiskModel, clusterId = 77): FoundSnapshots | QuorateError {
 describe('a snapshot', () => {
   it('is read back as it was written, and its metadata is found after a restart', () => {
     const model = new DiskModel();
-    const content = state(3 * pieceBytesMax + 17);
+    const content = state(3 * frameBytesMax + 17);
     expect(write(model, content)).toBeNull();
     expect(sameBytes(stateOf(read(model)), content)).toBe(true);
     const found = find(model) as FoundSnapshots;
-    expect(found.newest.get(3)).toMatchObject({ facts, stateBytes: content.length, path });
-    expect(found.damaged).toEqual([]);
+    expect(found.newest.get(3)).toMatchObject({
+      metadata: facts,
+      stateBytes: content.length,
+      path,
+    });
+    expect(found.corrupt).toEqual([]);
     expect(find(model, 78)).toMatchObject({ code: 'wrong-directory' });
   });
 
@@ -128,18 +132,18 @@ describe('a snapshot', () => {
 
   it('is reported as corrupt, but not deleted, if it is truncated or reordered', () => {
     const model = new DiskModel();
-    write(model, state(2 * pieceBytesMax));
+    write(model, state(2 * frameBytesMax));
     const whole = model.content(path);
-    for (const length of [0, 1, 30, 5000, pieceBytesMax, whole.length - 1]) {
+    for (const length of [0, 1, 30, 5000, frameBytesMax, whole.length - 1]) {
       const copy = model.copy();
       copy.damage(path, (content) => content.slice(0, length));
       expect(read(copy)).toMatchObject({ code: 'snapshot-damaged' });
       const found = find(copy) as FoundSnapshots;
       expect(found.newest.size).toBe(0);
-      expect(found.damaged).toHaveLength(1);
+      expect(found.corrupt).toHaveLength(1);
       expect(copy.names.has(path)).toBe(true);
     }
-    const pieces = read(model) as ReadPiece[];
+    const pieces = read(model) as ReadFrame[];
     const [first, second] = pieces.filter(({ kind }) => kind === 'chunk');
     model.damage(path, (content) => {
       content.set(second!.bytes, first!.offset);
@@ -149,7 +153,7 @@ describe('a snapshot', () => {
   });
 
   it('is either complete or absent after a power loss at any point', () => {
-    const content = state(2 * pieceBytesMax);
+    const content = state(2 * frameBytesMax);
     let kept = 0;
     for (let operations = 0; operations < 14; operations++) {
       for (let seed = 0; seed < 3; seed++) {
@@ -168,7 +172,7 @@ describe('a snapshot', () => {
         model.settle(disk, { stop: () => count++ >= operations });
         model.loosePower((bound) => random.below(bound));
         const found = find(model) as FoundSnapshots;
-        const { index } = found.newest.get(3)!.facts;
+        const { index } = found.newest.get(3)!.metadata;
         expect(done ? [1000] : [900, 1000]).toContain(index);
         expect([...model.names.keys()]).toEqual([snapshotPath(3, index)]);
         if (index === 1000) {
@@ -185,7 +189,7 @@ describe('a snapshot', () => {
       for (let nth = 1; nth <= 6; nth++) {
         const model = new DiskModel();
         model.fault = (task, count) => (count === nth && task.type !== 'remove' ? code : undefined);
-        const result = write(model, state(pieceBytesMax * 2));
+        const result = write(model, state(frameBytesMax * 2));
         if (result === null) continue;
         expect(result.code).toBe(code);
         expect([...model.names.keys()].filter((name) => name.endsWith('.tmp'))).toEqual([]);
@@ -211,9 +215,9 @@ describe('a snapshot', () => {
 
 describe('receiving a snapshot', () => {
   const sender = new DiskModel();
-  const content = state(4 * pieceBytesMax + 5);
+  const content = state(4 * frameBytesMax + 5);
   write(sender, content);
-  const pieces = read(sender) as ReadPiece[];
+  const pieces = read(sender) as ReadFrame[];
   const { clusterId, group, index, term } = facts;
   const expected = { clusterId, group, index, term };
 
@@ -234,7 +238,7 @@ describe('receiving a snapshot', () => {
     expect(receiver.take(pieces[1]!.offset, pieces[1]!.bytes)).toBeNull();
     expect(receiver.goodBytes).toBe(pieces[3]!.offset);
     model.settle(disk);
-    const rest = read(sender, receiver.goodBytes) as ReadPiece[];
+    const rest = read(sender, receiver.goodBytes) as ReadFrame[];
     for (const { offset, bytes } of rest) {
       expect(receiver.complete).toBe(false);
       expect(receiver.take(offset, bytes)).toBeNull();
@@ -248,7 +252,7 @@ describe('receiving a snapshot', () => {
     model.settle(disk);
     expect(done).toBe(true);
     expect(sameBytes(stateOf(read(model)), content)).toBe(true);
-    expect(receiver.facts).toEqual(facts);
+    expect(receiver.metadata).toEqual(facts);
   });
 
   it('rejects the header of a different snapshot', () => {
@@ -289,6 +293,6 @@ describe('receiving a snapshot', () => {
       taken += bytes.length;
     }
     expect(receiver.ready).toBe(false);
-    expect(taken).toBeLessThan(2 ** 20 + 2 * pieceBytesMax);
+    expect(taken).toBeLessThan(2 ** 20 + 2 * frameBytesMax);
   });
 });

@@ -24,7 +24,7 @@ function leader() {
     appliedTerm: 1,
     bytesSinceSnapshot: 1,
     snapshotBegun: () => {},
-    goOn: () => {},
+    resume: () => {},
   };
   const log = {
     firstIndex: () => 1,

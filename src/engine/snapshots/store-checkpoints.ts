@@ -104,10 +104,10 @@ export class StoreCheckpoints {
     const { id, appliedIndex: index, appliedTerm: term, configuration } = replica;
     replica.snapshotBegun();
     this.#flush(replica, { group: id, index, term, configuration }, (error) => {
-      if (error?.code === 'disk-full') return this.#lacksRoom(machine);
+      if (error?.code === 'disk-full') return this.#onNoSpace(machine);
       if (error !== null) return this.#context.stop(error);
       this.#flushed(id, index);
-      replica.goOn();
+      replica.resume();
     });
     return true;
   }
@@ -124,7 +124,7 @@ export class StoreCheckpoints {
     const pace = this.#preparing.get(replica) ?? { turns: 0, isHurried: false };
     this.#preparing.set(replica, pace);
     pace.turns++;
-    if (pace.isHurried || replica.storeIsFull) replica.goOn();
+    if (pace.isHurried || replica.storeIsFull) replica.resume();
     return false;
   }
 
@@ -136,14 +136,14 @@ export class StoreCheckpoints {
       if (pace === undefined || pace.isHurried) continue;
       pace.isHurried = pace.turns < busyTurnsPerTick;
       pace.turns = 0;
-      if (pace.isHurried) replica.goOn();
+      if (pace.isHurried) replica.resume();
     }
   }
 
   /** Releases the disk reserve for a later retry. Nothing is lost, as the log has the entries. */
-  #lacksRoom(machine: Machine): void {
+  #onNoSpace(machine: Machine): void {
     this.#full.add(machine);
-    this.#context.log.giveRoom();
+    this.#context.log.releaseReserve();
   }
 
   #flush(

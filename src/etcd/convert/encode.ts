@@ -7,7 +7,7 @@
  */
 import { has } from '../../base/prototypes.ts';
 import { prefixBytes } from '../../grpc/frame.ts';
-import { roomBytes } from '../../mvcc/key-pages.ts';
+import { paddingBytes } from '../../mvcc/key-pages.ts';
 import { eachPair } from '../../mvcc/pair-bytes.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
 import type * as pb from '../proto/gen/etcdserverpb/rpc_pb.ts';
@@ -50,7 +50,7 @@ const sharedMessageBytesMax = 1_024;
 let shared = new Uint8Array(0);
 let sharedAt = 0;
 
-function roomFor(size: number): Uint8Array {
+function capacityFor(size: number): Uint8Array {
   if (size > sharedMessageBytesMax) return new Uint8Array(size);
   if (sharedAt + size > shared.length) {
     shared = new Uint8Array(sharedBytes);
@@ -73,7 +73,7 @@ class FieldWriter {
 
   /** Creates a writer for a message of this size, reserving space for the gRPC prefix. */
   static ofSize(size: number): FieldWriter {
-    return new FieldWriter(roomFor(prefixBytes + size), prefixBytes);
+    return new FieldWriter(capacityFor(prefixBytes + size), prefixBytes);
   }
 
   /** The written bytes, without the reserved prefix. */
@@ -218,7 +218,7 @@ export function keepPairs(response: pb.RangeResponse, bytes: Uint8Array): void {
 /** Iterates over a response's pre-encoded pairs, if it has any. */
 export function pairsIn(response: object): Iterable<KeyValue> | undefined {
   const bytes = pairsOf.get(response);
-  return bytes && eachPair(bytes, roomBytes, bytes.length - roomBytes);
+  return bytes && eachPair(bytes, paddingBytes, bytes.length - paddingBytes);
 }
 
 /** The bytes that a response holds for large ranges, or 0 if it has none. */
@@ -232,9 +232,9 @@ export function largeBytesOf(response: object): number {
 
 /** Writes the other fields into the space reserved around the pairs. */
 function surround({ header, more, count }: pb.RangeResponse, bytes: Uint8Array): Uint8Array {
-  const from = roomBytes - headerField(header);
+  const from = paddingBytes - headerField(header);
   writeHeader(new FieldWriter(bytes, from), header);
-  const behind = new FieldWriter(bytes, bytes.length - roomBytes);
+  const behind = new FieldWriter(bytes, bytes.length - paddingBytes);
   behind.bool(varint(3), more);
   behind.number(varint(4), count);
   return bytes.subarray(from, behind.at);

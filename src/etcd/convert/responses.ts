@@ -5,7 +5,7 @@
  * transaction have only the revision, and those of nested transactions are empty.
  */
 import { create } from '@bufbuild/protobuf';
-import type { HeaderFacts } from '../../kv/api.ts';
+import type { HeaderFields } from '../../kv/api.ts';
 import { encodedPairs } from '../../mvcc/range.ts';
 import type {
   DeleteRangeResponse,
@@ -21,22 +21,22 @@ import * as mvccpb from '../proto/gen/mvccpb/kv_pb.ts';
 import { keepPairs } from './encode.ts';
 
 /** Creates a response header. The revision defaults to the member's current one. */
-export function headerOf(facts: HeaderFacts, revision = facts.revision): pb.ResponseHeader {
+export function headerOf(fields: HeaderFields, revision = fields.revision): pb.ResponseHeader {
   return {
     $typeName: 'etcdserverpb.ResponseHeader',
-    clusterId: facts.clusterId,
-    memberId: facts.memberId,
-    revision: BigInt(revision === 0 ? facts.revision : revision),
-    raftTerm: BigInt(facts.raftTerm),
+    clusterId: fields.clusterId,
+    memberId: fields.memberId,
+    revision: BigInt(revision === 0 ? fields.revision : revision),
+    raftTerm: BigInt(fields.raftTerm),
   };
 }
 
 /** The header of responses that do not involve keys. Its revision is 0. */
-export function clusterHeader(facts: HeaderFacts): pb.ResponseHeader {
+export function clusterHeader(fields: HeaderFields): pb.ResponseHeader {
   return create(pb.ResponseHeaderSchema, {
-    clusterId: facts.clusterId,
-    memberId: facts.memberId,
-    raftTerm: BigInt(facts.raftTerm),
+    clusterId: fields.clusterId,
+    memberId: fields.memberId,
+    raftTerm: BigInt(fields.raftTerm),
   });
 }
 

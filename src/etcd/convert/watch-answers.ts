@@ -62,18 +62,18 @@ export class WatchAnswers {
   }
 
   #headerOf({ revision }: WatchResponse): pb.ResponseHeader {
-    const facts = this.#kv.header();
+    const fields = this.#kv.header();
     if (
       this.#header === undefined ||
       this.#revision !== revision ||
-      this.#term !== facts.raftTerm ||
-      this.#header.memberId !== facts.memberId ||
-      this.#header.clusterId !== facts.clusterId
+      this.#term !== fields.raftTerm ||
+      this.#header.memberId !== fields.memberId ||
+      this.#header.clusterId !== fields.clusterId
     ) {
       this.#revision = revision;
-      this.#term = facts.raftTerm;
+      this.#term = fields.raftTerm;
       // The revision is the watch's progress, which may still be 0.
-      this.#header = { ...headerOf(facts), revision: BigInt(revision) };
+      this.#header = { ...headerOf(fields), revision: BigInt(revision) };
     }
     return this.#header;
   }

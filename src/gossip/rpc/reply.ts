@@ -67,9 +67,9 @@ function writeBody(writer: MsgpackWriter, body: RpcBody): void {
       break;
     case 'stats':
       writer.map(Object.keys(body.stats).length);
-      for (const [section, facts] of Object.entries(body.stats)) {
-        writer.string(section).map(Object.keys(facts).length);
-        for (const [name, fact] of Object.entries(facts)) writer.string(name).string(fact);
+      for (const [section, fields] of Object.entries(body.stats)) {
+        writer.string(section).map(Object.keys(fields).length);
+        for (const [name, fact] of Object.entries(fields)) writer.string(name).string(fact);
       }
       break;
     case 'coordinate':

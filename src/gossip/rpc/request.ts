@@ -68,7 +68,7 @@ export type ReadRequest =
  * they are malformed.
  */
 export function readRequest(reader: MsgpackReader): ReadRequest {
-  const header = readFields(reader, { Command: text, Seq: whole });
+  const header = readFields(reader, { Command: text, Seq: readInteger });
   const seq = header.Seq ?? 0;
   const command = header.Command ?? '';
   const read = Object.hasOwn(bodies, command) ? bodies[command as keyof typeof bodies] : undefined;
@@ -77,7 +77,7 @@ export function readRequest(reader: MsgpackReader): ReadRequest {
 
 const bodies = {
   handshake: (reader) => {
-    const { Version = 0 } = readFields(reader, { Version: whole });
+    const { Version = 0 } = readFields(reader, { Version: readInteger });
     return { command: 'handshake', version: Version };
   },
   auth: (reader) => {
@@ -116,7 +116,7 @@ const bodies = {
     return { command: 'monitor', logLevel: LogLevel };
   },
   stop: (reader) => {
-    const { Stop = 0 } = readFields(reader, { Stop: whole });
+    const { Stop = 0 } = readFields(reader, { Stop: readInteger });
     return { command: 'stop', stop: Stop };
   },
   query: (reader) => {
@@ -124,8 +124,8 @@ const bodies = {
       FilterNodes: texts,
       FilterTags: textMap,
       RequestAck: flag,
-      RelayFactor: whole,
-      Timeout: whole,
+      RelayFactor: readInteger,
+      Timeout: readInteger,
       Name: text,
       Payload: bytes,
     });
@@ -143,7 +143,7 @@ const bodies = {
   },
   respond: (reader) => {
     const { ID = 0, Payload = new Uint8Array(0) } = readFields(reader, {
-      ID: whole,
+      ID: readInteger,
       Payload: bytes,
     });
     return { command: 'respond', id: ID, payload: Payload };
@@ -192,7 +192,7 @@ function bytes(reader: MsgpackReader): Uint8Array {
   return raw.slice();
 }
 
-function whole(reader: MsgpackReader): number {
+function readInteger(reader: MsgpackReader): number {
   return reader.uint();
 }
 

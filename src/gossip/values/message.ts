@@ -26,7 +26,7 @@ import {
   writeStamp,
 } from './entry.ts';
 import type { Stamp } from './stamp.ts';
-import { bucketCount } from './store.ts';
+import { bucketCount } from './value-table.ts';
 
 /** A key with the version that the sender holds. */
 export interface VersionedKey extends EntryKey {

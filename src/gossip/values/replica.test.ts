@@ -9,7 +9,7 @@ import { decodeValue, encodeValue } from './codec.ts';
 import { compareEntries, type Entry } from './entry.ts';
 import { decodeMessage, encodeMessage } from './message.ts';
 import { type Outgoing, ValuesReplica } from './replica.ts';
-import { ValuesStore } from './store.ts';
+import { ValueTable } from './value-table.ts';
 
 const limits = { entriesMax: 1_000, bytesMax: 1_000_000, tombstoneMs: 60_000 };
 const key = { collection: 'm:test', key: 'k' };
@@ -113,9 +113,9 @@ describe('merging', () => {
   test('gives the same store for every order of arrival and any number of repeats', () => {
     fc.assert(
       fc.property(entries, fc.infiniteStream(fc.nat()), (list, choices) => {
-        const ordered = new ValuesStore(limits);
+        const ordered = new ValueTable(limits);
         for (const entry of list) ordered.merge(entry, 1_000_000);
-        const shuffled = new ValuesStore(limits);
+        const shuffled = new ValueTable(limits);
         const left = [...list, ...list.slice(0, 5)];
         while (left.length > 0) {
           const [entry] = left.splice((choices.next().value as number) % left.length, 1);

@@ -22,7 +22,7 @@ import {
   type VersionedKey,
 } from './message.ts';
 import { compareStamps, HybridClock } from './stamp.ts';
-import { bucketCount, type StoreLimits, ValuesStore } from './store.ts';
+import { bucketCount, type StoreLimits, ValueTable } from './value-table.ts';
 
 /** Receiving more entries than this at once counts as catching up, so they are not re-gossiped. */
 const newsMax = 64;
@@ -68,7 +68,7 @@ export interface ReplicaCounts {
 
 /** One member's replica of the shared values. */
 export class ValuesReplica {
-  readonly store: ValuesStore;
+  readonly store: ValueTable;
   readonly counts: ReplicaCounts = { malformed: 0, fromTheFuture: 0, overLimit: 0 };
   readonly #options: ReplicaOptions;
   readonly #clock: HybridClock;
@@ -78,7 +78,7 @@ export class ValuesReplica {
 
   constructor(options: ReplicaOptions) {
     this.#options = options;
-    this.store = new ValuesStore(options);
+    this.store = new ValueTable(options);
     this.#clock = new HybridClock({
       writer: options.name,
       wallMs: options.wallMs,

@@ -8,7 +8,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Random } from '../../ports/random.ts';
 import { type Outgoing, type ReplicaCounts, ValuesReplica } from './replica.ts';
 import { SharedValues } from './shared.ts';
-import type { StoreLimits } from './store.ts';
+import type { StoreLimits } from './value-table.ts';
 
 /** The options and dependencies of a {@link ValuesService}. */
 export interface ServiceOptions extends StoreLimits {
@@ -27,7 +27,7 @@ export interface ServiceOptions extends StoreLimits {
   readonly send: (outgoing: Outgoing) => void;
   /** Called when the first value or map is opened, to advertise that this member shares values. */
   readonly awake: () => void;
-  readonly warn: (message: string, facts: Readonly<Record<string, unknown>>) => void;
+  readonly warn: (message: string, fields: Readonly<Record<string, unknown>>) => void;
 }
 
 /** How long a pull waits for one member before it tries another. */

@@ -30,7 +30,7 @@ export interface ByteSource {
 }
 
 /** The limit for a page including its overflow. etcd's values are a few MiB at most. */
-const wholePageBytesMax = 64 * 2 ** 20;
+const fullPageBytesMax = 64 * 2 ** 20;
 /** No valid tree is this deep, since each branch has at least two children. */
 const depthMax = 48;
 const pageBytesMin = 512;
@@ -108,8 +108,7 @@ export class BboltReader {
     const overflow = head.getUint32(12, true);
     const bytes = (overflow + 1) * pageBytes;
     if (head.getBigUint64(0, true) !== BigInt(id)) throw damaged(`page ${id} has a mismatched id`);
-    if (id + overflow >= pages || bytes > wholePageBytesMax)
-      throw damaged(`page ${id} is too long`);
+    if (id + overflow >= pages || bytes > fullPageBytesMax) throw damaged(`page ${id} is too long`);
     return pageOf(this.#source.read(id * pageBytes, bytes));
   }
 }

@@ -54,7 +54,7 @@ const ROOT_PAGE = 3;
 const FIRST_FREE_PAGE = 4;
 /** The number of entries between yields. */
 const ENTRIES_A_STEP = 1000;
-const roomBytes = pageBytes - pageHeaderBytes;
+const usableBytes = pageBytes - pageHeaderBytes;
 /** A larger bucket, including its page header, is not inlined. The limit is bbolt's. */
 const inlineBytesMax = pageBytes / 4;
 
@@ -65,7 +65,7 @@ export function* layOut(sources: readonly BucketSource[]): Generator<undefined, 
   const buckets: BucketLayout[] = [];
   let headBytes = 0;
   for (const { name } of sorted) headBytes += elementBytes + name.length + bucketHeaderBytes;
-  assert(headBytes <= roomBytes, 'there are more buckets than one page holds');
+  assert(headBytes <= usableBytes, 'there are more buckets than one page holds');
   for (const source of sorted) {
     const firstPage = next;
     let level: Child[] = [];
@@ -79,7 +79,7 @@ export function* layOut(sources: readonly BucketSource[]): Generator<undefined, 
       next += pagesFor(leaf.bytes);
       leafBytes = pageHeaderBytes + leaf.bytes;
     }
-    const fits = leafBytes <= inlineBytesMax && headBytes + leafBytes <= roomBytes;
+    const fits = leafBytes <= inlineBytesMax && headBytes + leafBytes <= usableBytes;
     if (level.length === 1 && fits) {
       next = firstPage;
       headBytes += leafBytes;
@@ -154,7 +154,7 @@ function* leaves(source: BucketSource): Generator<Leaf | undefined> {
   let left = ENTRIES_A_STEP;
   for (const { key, value } of source.entries()) {
     const size = elementBytes + key.length + value.length;
-    if (elements.length > 0 && bytes + size > roomBytes) {
+    if (elements.length > 0 && bytes + size > usableBytes) {
       yield { elements, bytes };
       count++;
       elements = [];
@@ -176,7 +176,7 @@ function branchesOver(level: readonly Child[], firstPage: number): Branch[] {
   for (const child of level) {
     const size = elementBytes + child.key.length;
     const last = branches.at(-1);
-    if (last === undefined || (bytes + size > roomBytes && last.children.length > 1)) {
+    if (last === undefined || (bytes + size > usableBytes && last.children.length > 1)) {
       branches.push({ page: firstPage + branches.length, children: [child] });
       bytes = size;
     } else {

@@ -13,11 +13,11 @@
  * | members, members_removed, cluster | left empty: a restore creates a new cluster | |
  */
 import { clusterVersion } from '../../base/etcd-version.ts';
-import type { AuthStore } from '../../mvcc/auth-store.ts';
+import type { AuthRules } from '../../mvcc/auth-rules.ts';
 import type { AuthPermission } from '../../mvcc/auth-table.ts';
-import type { Alarm } from '../../mvcc/facts.ts';
 import { etcdKeyValue, etcdRevisionKey } from '../../mvcc/hash-kv.ts';
 import { leaseBytes, recordPrefix } from '../../mvcc/layout.ts';
+import type { Alarm } from '../../mvcc/metadata.ts';
 import type { ModelSnapshot } from '../../mvcc/model-snapshot.ts';
 import { lockPrefix } from '../../primitives/record-keys.ts';
 import type { BucketSource } from './bbolt-writer.ts';
@@ -26,35 +26,35 @@ import { encodeFields, type ProtoValue } from './proto-fields.ts';
 type Entry = { readonly key: Uint8Array; readonly value: Uint8Array };
 
 /** The data to export in addition to the model's snapshot. */
-export interface DatabaseFacts {
+export interface DatabaseExtras {
   readonly appliedIndex: number;
   readonly term: number;
   /** Whether compacted revisions are still being removed. */
   readonly compacting: boolean;
   readonly alarms: readonly Alarm[];
-  readonly rules: AuthStore;
+  readonly rules: AuthRules;
 }
 
 const nothing = new Uint8Array();
 
-export function etcdBuckets(snapshot: ModelSnapshot, facts: DatabaseFacts): BucketSource[] {
+export function etcdBuckets(snapshot: ModelSnapshot, fields: DatabaseExtras): BucketSource[] {
   // Copy mutable state now. Keys and leases are read from the snapshot, which does not change.
   const fixed = (name: string, entries: readonly Entry[]): BucketSource => ({
     name,
     entries: () => entries,
   });
-  const { users, roles } = authEntries(facts.rules);
+  const { users, roles } = authEntries(fields.rules);
   return [
     { name: 'key', entries: () => keyEntries(snapshot) },
     fixed('lease', leaseEntries(snapshot)),
-    fixed('meta', metaEntries(snapshot, facts)),
+    fixed('meta', metaEntries(snapshot, fields)),
     fixed('auth', [
-      entry('authEnabled', Uint8Array.of(facts.rules.enabled ? 1 : 0)),
-      entry('authRevision', bigEndian(facts.rules.revision)),
+      entry('authEnabled', Uint8Array.of(fields.rules.enabled ? 1 : 0)),
+      entry('authRevision', bigEndian(fields.rules.revision)),
     ]),
     fixed('authUsers', users),
     fixed('authRoles', roles),
-    fixed('alarm', alarmEntries(facts.alarms)),
+    fixed('alarm', alarmEntries(fields.alarms)),
     fixed('members', []),
     fixed('members_removed', []),
     fixed('cluster', []),
@@ -94,21 +94,21 @@ function leaseEntries(snapshot: ModelSnapshot): Entry[] {
   return sorted(entries);
 }
 
-function metaEntries({ compactRevision }: ModelSnapshot, facts: DatabaseFacts): Entry[] {
+function metaEntries({ compactRevision }: ModelSnapshot, fields: DatabaseExtras): Entry[] {
   const entries = [
-    entry('consistent_index', bigEndian(facts.appliedIndex)),
-    entry('term', bigEndian(facts.term)),
+    entry('consistent_index', bigEndian(fields.appliedIndex)),
+    entry('term', bigEndian(fields.term)),
     entry('storageVersion', text(clusterVersion)),
   ];
   if (compactRevision > 0) {
     const revision = etcdRevisionKey({ main: compactRevision, sub: 0 }, false);
     entries.push(entry('scheduledCompactRev', revision));
-    if (!facts.compacting) entries.push(entry('finishedCompactRev', revision));
+    if (!fields.compacting) entries.push(entry('finishedCompactRev', revision));
   }
   return sorted(entries);
 }
 
-function authEntries(rules: AuthStore): { users: Entry[]; roles: Entry[] } {
+function authEntries(rules: AuthRules): { users: Entry[]; roles: Entry[] } {
   const users = rules.userNames().map((name) => {
     const { passwordHash, noPassword, roles } = rules.user(name)!;
     const fields: [number, ProtoValue][] = [

@@ -10,7 +10,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Crypto } from '../../ports/crypto.ts';
 import type { SnapshotStream } from '../api.ts';
 import { layOut, writeFile } from './bbolt-writer.ts';
-import { type DatabaseFacts, etcdBuckets } from './etcd-database.ts';
+import { type DatabaseExtras, etcdBuckets } from './etcd-database.ts';
 import { pageBytes } from './page.ts';
 
 const chunkBytes = 32 * 1024;
@@ -18,7 +18,7 @@ const chunkBytes = 32 * 1024;
 /** @param snapshot is closed when the stream ends or is abandoned */
 export async function streamSnapshot(
   snapshot: ModelSnapshot,
-  facts: DatabaseFacts,
+  fields: DatabaseExtras,
   {
     clock,
     crypto,
@@ -30,7 +30,7 @@ export async function streamSnapshot(
   },
 ): Promise<SnapshotStream> {
   const pause = (): Promise<void> => new Promise((resolve) => void clock.after(0, resolve));
-  const planning = layOut(etcdBuckets(snapshot, facts));
+  const planning = layOut(etcdBuckets(snapshot, fields));
   for (;;) {
     const step = planning.next();
     if (step.done === true) {

@@ -14,7 +14,7 @@ import type { StoreCommand } from '../../primitives/native/store-machine.ts';
 import type { CallOptions } from '../api.ts';
 import type { Housekeeping } from '../housekeeping.ts';
 import type { KvMachine } from '../machine.ts';
-import { leaderQuestions, type Proposer } from '../proposer.ts';
+import { leaderRequestKinds, type Proposer } from '../proposer.ts';
 import type { ClockAnchor } from './clock-anchor.ts';
 import { Downtime } from './downtime.ts';
 import { GroupCommit } from './group-commit.ts';
@@ -69,12 +69,12 @@ export class StoreRouter {
           ? this.#proposeInGroup(command, options)
           : this.#propose(command, options),
     });
-    proposer.onLeaderCall(leaderQuestions.store, (payload) => {
+    proposer.onLeaderCall(leaderRequestKinds.store, (payload) => {
       const reader = new ByteReader(payload.subarray(1));
       const caller = reader.flag() ? { user: reader.text(), revision: reader.number() } : undefined;
       return this.#lead(reader.raw(reader.remaining), isolateShallow({ caller }));
     });
-    proposer.onLeaderCall(leaderQuestions.clock, (payload) =>
+    proposer.onLeaderCall(leaderRequestKinds.clock, (payload) =>
       this.#downtime.answer(payload.subarray(1)),
     );
     member.addCleanup(() => this.#downtime.close());
@@ -131,14 +131,14 @@ export class StoreRouter {
         !member.isClosing &&
         // Just after a start, the anchor may be the only proof that the feature is active.
         (member.engine.knows('store-downtime') || anchor.nowMs !== undefined) &&
-        machine.isWhole &&
+        machine.isComplete &&
         machine.store.format !== undefined,
       nowMs: () => this.#service.nowMs,
       catchUp: async () => this.#catchUp(isolateShallow({})),
       resume: (nowMs) => this.#service.resume(nowMs),
       callLeader: (report) =>
         proposer.callLeader(
-          Uint8Array.of(leaderQuestions.clock, ...report),
+          Uint8Array.of(leaderRequestKinds.clock, ...report),
           isolateShallow({ signal: this.#leaderChanged }),
         ),
     });
@@ -178,7 +178,7 @@ export class StoreRouter {
     if (proposer.leadership.leader === 0) await proposer.readIndex(options);
     const { caller, timeoutMs } = options;
     const payload = new ByteWriter(request.length + 64)
-      .byte(leaderQuestions.store)
+      .byte(leaderRequestKinds.store)
       .flag(caller !== undefined);
     if (caller !== undefined) payload.text(caller.user).number(caller.revision);
     const signal = new CancelController();
@@ -194,9 +194,14 @@ export class StoreRouter {
       if (!(error instanceof QuorateError)) throw error;
       const { code, message } = error;
       const writes = request[0] === messageKinds.commands;
-      const asksStatus = request[0] === messageKinds.status || request[0] === messageKinds.finalize;
+      const isStatusRequest =
+        request[0] === messageKinds.status || request[0] === messageKinds.finalize;
       // A leader of release 0.2 does not know the call.
-      if (code === 'malformed-message' && asksStatus && !member.engine.knows('store-commands')) {
+      if (
+        code === 'malformed-message' &&
+        isStatusRequest &&
+        !member.engine.knows('store-commands')
+      ) {
         return encodeResponse({ mode: 'upgrading', nowMs: 0, requestBytesMax, migrating: false });
       }
       // The leader's service may still be starting. Release 0.2 words this as "no question".
@@ -227,7 +232,7 @@ export class StoreRouter {
 
   #space(): number {
     const { housekeeping, machine } = this.#init;
-    if (housekeeping.hasRoom) return spaceLevels.free;
+    if (housekeeping.hasSpace) return spaceLevels.free;
     if (!machine.model.isFull) housekeeping.raiseAlarm();
     const { quotaBytes } = housekeeping;
     const ceiling = quotaBytes + Math.max(quotaBytes * overdraft.share, overdraft.bytesMin);

@@ -165,7 +165,7 @@ export class StoreService {
       identity: caller === undefined ? '' : `${caller.revision}/${caller.user}`,
       signal,
       openSource: () => ({
-        start: (call, sink) => this.#polls.add(this.#pollOf(call, caller, sink.hasRoom), sink),
+        start: (call, sink) => this.#polls.add(this.#pollOf(call, caller, sink.hasCapacity), sink),
         position: () => {
           this.#polls.wake();
           return this.#time.nowMs;
@@ -174,7 +174,7 @@ export class StoreService {
     });
   }
 
-  #pollOf(call: unknown, caller: CallOptions['caller'], hasRoom: () => boolean): Poll {
+  #pollOf(call: unknown, caller: CallOptions['caller'], hasCapacity: () => boolean): Poll {
     const rule = callShape(call) ? withoutAdditions(() => ruleFor(call, true)) : undefined;
     if (!callShape(call) || rule?.channel === undefined || !has(rule, 'channel')) {
       throw new QuorateError('malformed-message', 'a long poll needs one query that can wait');
@@ -184,7 +184,7 @@ export class StoreService {
       channel: rule.channel(call[1]),
       wakesOne: has(rule, 'wakesOne') && rule.wakesOne === true,
       check: () => {
-        if (!hasRoom()) return addAgain;
+        if (!hasCapacity()) return addAgain;
         this.#checkReadable();
         if (store.format === undefined) return encodeResponse({ nowMs: 0, finalized: false });
         const { nowMs } = this.#time;
@@ -240,7 +240,7 @@ export class StoreService {
   #checkReadable(maybeApplied = false): void {
     if (this.#closed)
       throw new QuorateError('server-stopped', 'the member is shutting down', { maybeApplied });
-    if (this.#host.machine.isWhole) return;
+    if (this.#host.machine.isComplete) return;
     throw new QuorateError('leader-changed', 'the member is installing a snapshot', {
       maybeApplied,
     });
@@ -249,7 +249,7 @@ export class StoreService {
   /** Follows the logged time and, on the leader, schedules the next tick. */
   #advance(): void {
     const { machine, clock, tickMs } = this.#host;
-    const format = this.#closed || !machine.isWhole ? undefined : machine.store.format;
+    const format = this.#closed || !machine.isComplete ? undefined : machine.store.format;
     if (format === undefined) return;
     const isLeader = this.#host.isLeader();
     if (format.nowMs !== this.#loggedMs) this.#time.observe(format.nowMs, isLeader);

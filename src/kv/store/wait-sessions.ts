@@ -24,7 +24,7 @@ import {
 /** Receives the outcome of one wait. */
 export interface WaitSink {
   /** If false, end the wait with {@link addAgain} instead of building its result. */
-  hasRoom(): boolean;
+  hasCapacity(): boolean;
   end(result: Uint8Array): void;
   fail(error: unknown): void;
 }
@@ -149,14 +149,14 @@ class WaitSession {
   #startBacklog(): void {
     let left = waitChangesMax;
     for (const [id, subject] of this.#backlog) {
-      if (left-- === 0 || !this.#hasRoom()) break;
+      if (left-- === 0 || !this.#hasCapacity()) break;
       this.#backlog.delete(id);
       this.#start(id, subject);
     }
     if (this.#backlog.size > 0) this.#respondSoon();
   }
 
-  readonly #hasRoom = (): boolean => this.#resultBytes < resultBytesMax;
+  readonly #hasCapacity = (): boolean => this.#resultBytes < resultBytesMax;
 
   #start(id: number, subject: unknown): void {
     let isOver = false;
@@ -167,7 +167,7 @@ class WaitSession {
       return true;
     };
     const sink: WaitSink = {
-      hasRoom: this.#hasRoom,
+      hasCapacity: this.#hasCapacity,
       end: (result) => {
         if (!finish()) return;
         this.#ended.push(id);

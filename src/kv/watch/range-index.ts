@@ -16,7 +16,7 @@ interface Range<T> {
 /** The maximum number of new ranges that are scanned linearly before they are merged in. */
 const RECENT_MAX = 256;
 /** The cost of sorting, in comparisons per range. Sort once linear scans have cost as much. */
-const LOOKS_A_RANGE = 8;
+const COMPARISONS_PER_RANGE = 8;
 /** Unused ranges are purged once they exceed both this number and a third of all ranges. */
 const EMPTIED_MAX = 256;
 /** Two such keys stay below the 16,383 characters that V8 hashes. */
@@ -32,7 +32,7 @@ export class RangeIndex<T> {
   /** The number of ranges without watchers that have not been purged yet. */
   #emptied = 0;
   /** The number of comparisons against recent ranges since the last sort. */
-  #recentLooks = 0;
+  #recentComparisons = 0;
 
   /** @param single whether only the key `interval.from` is watched */
   add(interval: KeyInterval, single: boolean, member: T): void {
@@ -75,8 +75,8 @@ export class RangeIndex<T> {
 
   /** Calls `found` for each watcher of the key. */
   each(key: Uint8Array, found: (member: T) => void): void {
-    this.#recentLooks += this.#recent.length;
-    if (this.#recentLooks > LOOKS_A_RANGE * this.#ranges.size) this.#sort();
+    this.#recentComparisons += this.#recent.length;
+    if (this.#recentComparisons > COMPARISONS_PER_RANGE * this.#ranges.size) this.#sort();
     const members = this.#single.size === 0 ? undefined : this.#single.get(mapKey(key));
     if (members !== undefined) for (const member of members) found(member);
     for (const range of this.#recent) {
@@ -117,7 +117,7 @@ export class RangeIndex<T> {
     this.#sorted = [...this.#sorted.filter(wanted), ...recent].sort(byBeginning);
     this.#recent = [];
     this.#emptied = 0;
-    this.#recentLooks = 0;
+    this.#recentComparisons = 0;
     this.#reach = new Array<Uint8Array | undefined>(this.#sorted.length);
     this.#measure(0, this.#sorted.length);
   }

@@ -47,7 +47,7 @@ function hubOf(model: Model, clock: Clock, isWhole = () => true): WatchHub {
       get compactRevision() {
         return model.compactRevision;
       },
-      get isWhole() {
+      get isComplete() {
         return isWhole();
       },
       history: (request) => model.history(request),

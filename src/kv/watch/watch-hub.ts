@@ -24,13 +24,13 @@ export interface WatchSource {
   readonly revision: number;
   readonly compactRevision: number;
   /** False while a snapshot is being installed, when history cannot be read. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
   /** Reads uncompacted events in order. Never splits a revision. */
   history(request: HistoryRequest): HistoryPart;
   check(caller: Caller | undefined, range: { key: Uint8Array; rangeEnd: Uint8Array }): void;
 }
 
-interface Told {
+interface Subscriber {
   readonly stream: Stream;
   readonly watch: Watch;
 }
@@ -45,18 +45,18 @@ const HISTORY_A_TURN = { eventsMax: 1000, recordsMax: 10_000, bytesMax: 2 ** 22 
 /** Larger revisions are fanned out over several turns, this many events at a time. */
 const GATHERED_A_TURN = 2000;
 /** The maximum number of watches that share one scan of history. */
-const WATCHES_A_WALK = 512;
+const WATCHES_PER_SCAN = 512;
 
 export class WatchHub implements StreamHost {
   readonly #source: WatchSource;
   readonly #clock: Clock;
   readonly #streams = new Set<Stream>();
-  readonly #index = new RangeIndex<Told>();
-  readonly #told = new Map<Watch, Told>();
+  readonly #index = new RangeIndex<Subscriber>();
+  readonly #subscribers = new Map<Watch, Subscriber>();
   /** The last revision that was delivered. The source may be ahead within a turn. */
   #revision: number;
   /** The large revision being fanned out, not yet delivered, and the revisions queued after it. */
-  #fanout: EventFanout<Told> | undefined;
+  #fanout: EventFanout<Subscriber> | undefined;
   #later: { readonly revision: number; readonly events: KeyEvents }[] = [];
   #catchUpDue = false;
   #closed = false;
@@ -89,12 +89,12 @@ export class WatchHub implements StreamHost {
   }
 
   get watchCount(): number {
-    return this.#told.size;
+    return this.#subscribers.size;
   }
 
   get behindCount(): number {
     let count = 0;
-    for (const watch of this.#told.keys()) if (watch.behind) count++;
+    for (const watch of this.#subscribers.keys()) if (watch.behind) count++;
     return count;
   }
 
@@ -111,7 +111,7 @@ export class WatchHub implements StreamHost {
   /** Delivers all events of a revision that was just applied. */
   applied(revision: number, events: KeyEvents): void {
     if (this.#fanout !== undefined) this.#later.push({ revision, events });
-    else if (this.#told.size === 0) this.#revision = revision;
+    else if (this.#subscribers.size === 0) this.#revision = revision;
     else if (events.length === 1) this.#appliedOne(revision, events.at(0)!);
     else this.#appliedSeveral(revision, events);
   }
@@ -128,7 +128,7 @@ export class WatchHub implements StreamHost {
     this.#later = [];
     const before = this.#revision;
     this.#revision = this.#source.revision;
-    for (const { stream, watch } of this.#told.values()) {
+    for (const { stream, watch } of this.#subscribers.values()) {
       // A watch that was up to date has received everything up to the old revision.
       if (!watch.behind) watch.nextRevision = Math.max(watch.nextRevision, before + 1);
       if (watch.nextRevision <= this.#revision) stream.fallBehind(watch);
@@ -166,18 +166,18 @@ export class WatchHub implements StreamHost {
   }
 
   added(stream: Stream, watch: Watch): void {
-    const told = { stream, watch };
-    this.#told.set(watch, told);
-    this.#index.add(watch.interval, watch.single, told);
+    const subscriber = { stream, watch };
+    this.#subscribers.set(watch, subscriber);
+    this.#index.add(watch.interval, watch.single, subscriber);
     // The fan-out may already have passed some of this watch's events.
     if (this.#fanout !== undefined) stream.fallBehind(watch);
   }
 
   removed(_stream: Stream, watch: Watch): void {
-    const told = this.#told.get(watch);
-    if (told === undefined) return;
-    this.#told.delete(watch);
-    this.#index.remove(watch.interval, watch.single, told);
+    const subscriber = this.#subscribers.get(watch);
+    if (subscriber === undefined) return;
+    this.#subscribers.delete(watch);
+    this.#index.remove(watch.interval, watch.single, subscriber);
   }
 
   resumed(_stream: Stream): void {
@@ -194,20 +194,20 @@ export class WatchHub implements StreamHost {
 
   /** The fast path for a revision with one event. All recipients share the same event array. */
   #appliedOne(revision: number, event: KeyEvent): void {
-    const interested: Told[] = [];
-    this.#index.each(event.kv.key, (told) => {
-      if (!told.watch.behind && told.watch.wants(event)) interested.push(told);
+    const interested: Subscriber[] = [];
+    this.#index.each(event.kv.key, (subscriber) => {
+      if (!subscriber.watch.behind && subscriber.watch.wants(event)) interested.push(subscriber);
     });
     this.#revision = revision;
     let plain: readonly KeyEvent[] | undefined;
     let whole: readonly KeyEvent[] | undefined;
-    for (const told of interested) {
-      if (told.watch.request.prevKv) {
+    for (const subscriber of interested) {
+      if (subscriber.watch.request.prevKv) {
         whole ??= [viewOf(event, true)];
-        this.#tell(told, whole, revision);
+        this.#deliver(subscriber, whole, revision);
       } else {
         plain ??= [viewOf(event, false)];
-        this.#tell(told, plain, revision);
+        this.#deliver(subscriber, plain, revision);
       }
     }
   }
@@ -219,7 +219,7 @@ export class WatchHub implements StreamHost {
       this.#continueFanout();
     } else {
       fanout.step();
-      this.#tellAll(fanout);
+      this.#deliverAll(fanout);
     }
   }
 
@@ -229,26 +229,27 @@ export class WatchHub implements StreamHost {
       const fanout = this.#fanout;
       if (fanout === undefined || this.#closed) return;
       // The events belong to the old state. `replaced()` drops the fan-out after the installation.
-      if (!this.#source.isWhole) return;
+      if (!this.#source.isComplete) return;
       // Compaction may now remove these events, so watches that need them are canceled.
       if (this.#source.compactRevision > fanout.revision) return this.replaced();
       if (fanout.step(GATHERED_A_TURN)) return this.#continueFanout();
       this.#fanout = undefined;
-      this.#tellAll(fanout);
+      this.#deliverAll(fanout);
       for (const { revision, events } of this.#later.splice(0)) this.applied(revision, events);
       this.#scheduleCatchUp();
     });
   }
 
-  #tellAll({ revision, found }: EventFanout<Told>): void {
+  #deliverAll({ revision, found }: EventFanout<Subscriber>): void {
     this.#revision = revision;
-    for (const [told, events] of found) {
-      if (this.#told.get(told.watch) === told) this.#tell(told, events, revision);
+    for (const [subscriber, events] of found) {
+      if (this.#subscribers.get(subscriber.watch) === subscriber)
+        this.#deliver(subscriber, events, revision);
     }
   }
 
-  #tell({ stream, watch }: Told, events: readonly KeyEvent[], revision: number): void {
-    if (stream.flowing) stream.tell(watch, events, revision);
+  #deliver({ stream, watch }: Subscriber, events: readonly KeyEvent[], revision: number): void {
+    if (stream.flowing) stream.deliver(watch, events, revision);
     else {
       watch.nextRevision = Math.max(watch.nextRevision, revision);
       stream.fallBehind(watch);
@@ -270,15 +271,15 @@ export class WatchHub implements StreamHost {
   /** Sends one slice of history to the watches furthest behind. Returns whether to continue. */
   #catchUp(): boolean {
     // Catching up restarts after the snapshot installation or the fan-out.
-    if (!this.#source.isWhole || this.#fanout !== undefined) return false;
-    const waiting: Told[] = [];
-    for (const told of this.#told.values()) {
-      if (told.watch.behind && told.stream.flowing) waiting.push(told);
+    if (!this.#source.isComplete || this.#fanout !== undefined) return false;
+    const waiting: Subscriber[] = [];
+    for (const subscriber of this.#subscribers.values()) {
+      if (subscriber.watch.behind && subscriber.stream.flowing) waiting.push(subscriber);
     }
     if (waiting.length === 0) return false;
     waiting.sort((a, b) => a.watch.nextRevision - b.watch.nextRevision);
     const { compactRevision } = this.#source;
-    const group = waiting.slice(0, WATCHES_A_WALK).filter(({ stream, watch }) => {
+    const group = waiting.slice(0, WATCHES_PER_SCAN).filter(({ stream, watch }) => {
       if (watch.nextRevision >= compactRevision) return true;
       stream.cancelCompacted(watch);
       return false;
@@ -287,25 +288,27 @@ export class WatchHub implements StreamHost {
     return true;
   }
 
-  #walk(group: readonly Told[]): void {
-    const index = new RangeIndex<Told>();
-    for (const told of group) index.add(told.watch.interval, told.watch.single, told);
+  #walk(group: readonly Subscriber[]): void {
+    const index = new RangeIndex<Subscriber>();
+    for (const subscriber of group)
+      index.add(subscriber.watch.interval, subscriber.watch.single, subscriber);
     const part = this.#source.history({
       from: group[0]!.watch.nextRevision,
       to: this.#revision,
       interest: (key) => index.count(key),
       ...HISTORY_A_TURN,
     });
-    const gathered = new Map<Told, KeyEvent[]>(group.map((told) => [told, []]));
+    const gathered = new Map<Subscriber, KeyEvent[]>(group.map((subscriber) => [subscriber, []]));
     for (const event of part.events) {
-      index.each(event.kv.key, (told) => {
-        if (told.watch.wants(event)) gathered.get(told)!.push(told.watch.view(event));
+      index.each(event.kv.key, (subscriber) => {
+        if (subscriber.watch.wants(event))
+          gathered.get(subscriber)!.push(subscriber.watch.view(event));
       });
     }
     for (const [{ stream, watch }, events] of gathered) {
       // A watch whose stream has paused in the meantime keeps its position.
       if (!stream.flowing || !watch.behind) continue;
-      stream.tell(watch, events, part.next - 1);
+      stream.deliver(watch, events, part.next - 1);
       if (watch.nextRevision > this.#revision) stream.caughtUp(watch);
     }
   }

@@ -46,7 +46,7 @@ export class Stream implements WatchStream {
   #closed = false;
   /** How many of the watches are behind. */
   #behind = 0;
-  #progressAsked = false;
+  #progressRequested = false;
 
   constructor(host: StreamHost, sink: WatchSink, options: WatchStreamOptions) {
     this.#host = host;
@@ -90,7 +90,7 @@ export class Stream implements WatchStream {
   }
 
   progress(): void {
-    this.#progressAsked = true;
+    this.#progressRequested = true;
     this.#answerProgress();
   }
 
@@ -132,7 +132,7 @@ export class Stream implements WatchStream {
   }
 
   /** Sends a watch its remaining events up to and including `revision`. */
-  tell(watch: Watch, events: readonly KeyEvent[], revision: number): void {
+  deliver(watch: Watch, events: readonly KeyEvent[], revision: number): void {
     watch.nextRevision = Math.max(watch.nextRevision, revision + 1);
     if (events.length === 0) return;
     watch.active = true;
@@ -177,10 +177,10 @@ export class Stream implements WatchStream {
   }
 
   #answerProgress(): void {
-    if (!this.#progressAsked || this.#behind > 0 || !this.flowing) return;
+    if (!this.#progressRequested || this.#behind > 0 || !this.flowing) return;
     const { revision } = this.#host;
     for (const watch of this.watches.values()) if (watch.nextRevision > revision + 1) return;
-    this.#progressAsked = false;
+    this.#progressRequested = false;
     this.#send({ watchId: -1n });
   }
 
@@ -245,8 +245,8 @@ export class Stream implements WatchStream {
 
   #send(response: Partial<WatchResponse> & { readonly watchId: bigint }): void {
     if (this.#closed) return;
-    const whole = { ...blank, revision: this.#host.revision, ...response };
-    if (!this.#sink.send(whole)) this.#paused = true;
+    const complete = { ...blank, revision: this.#host.revision, ...response };
+    if (!this.#sink.send(complete)) this.#paused = true;
   }
 }
 

@@ -11,8 +11,8 @@ import { gatherBytes, writeEntry } from '../../engine/backup/contents.ts';
 import { isBeginning } from '../../engine/group/origin.ts';
 import {
   type BackupSource,
-  backupPieces,
-  type RestoredPiece,
+  backupFrames,
+  type RestoredFrame,
   summaries,
 } from '../backup/backup-source.ts';
 import { partKey } from './archive.ts';
@@ -27,9 +27,9 @@ export function archiveSource(objects: Objects, plan: RestorePlan): BackupSource
   // segment, so the id of a former cluster never returns.
   const identity = encodeJson([snapshot.key, snapshot.sha256, sequence, ends]);
   const sha256 = hexOf(objects.archive.ports.crypto.sha256(identity));
-  const pieces = () => extendedPieces(objects, plan, groups);
-  const source = { read: () => encoded(objects, pieces()) };
-  summaries.set(source, { groups, sha256, pieces });
+  const frames = () => extendedFrames(objects, plan, groups);
+  const source = { read: () => encoded(objects, frames()) };
+  summaries.set(source, { groups, sha256, frames });
   return source;
 }
 
@@ -47,44 +47,44 @@ function extendedHead(head: BackupGroupHead, { index, term }: GroupEnd): BackupG
 
 async function* encoded(
   { archive }: Objects,
-  pieces: AsyncIterable<RestoredPiece>,
+  frames: AsyncIterable<RestoredFrame>,
 ): AsyncGenerator<Uint8Array, void> {
   const writer = new BackupWriter(archive.ports.crypto.createSha256());
-  for await (const piece of pieces) {
-    if (piece.kind === 'backup') yield writer.begin(piece.head);
-    else if (piece.kind === 'group') yield writer.group(piece.head);
-    else if (piece.kind === 'group-end') yield writer.groupEnd();
-    else if (piece.kind !== 'end') yield* writer.content(piece.kind, piece.content);
+  for await (const frame of frames) {
+    if (frame.kind === 'backup') yield writer.begin(frame.head);
+    else if (frame.kind === 'group') yield writer.group(frame.head);
+    else if (frame.kind === 'group-end') yield writer.groupEnd();
+    else if (frame.kind !== 'end') yield* writer.content(frame.kind, frame.content);
   }
   yield writer.end();
 }
 
-async function* extendedPieces(
+async function* extendedFrames(
   objects: Objects,
   plan: RestorePlan,
   heads: readonly BackupGroupHead[],
-): AsyncGenerator<RestoredPiece, void> {
+): AsyncGenerator<RestoredFrame, void> {
   const { snapshot, ends } = plan;
   const parts = { read: () => snapshotBytes(objects, plan) };
-  const mismatch = () => objects.damaged(snapshot.key, 'does not match its parts');
+  const mismatch = () => objects.corruptError(snapshot.key, 'does not match its parts');
   let at = -1;
   let areEntriesDue = false;
-  for await (const piece of backupPieces(parts, objects.archive.ports.crypto.createSha256())) {
-    if (areEntriesDue && (piece.kind === 'pairs' || piece.kind === 'group-end')) {
+  for await (const frame of backupFrames(parts, objects.archive.ports.crypto.createSha256())) {
+    if (areEntriesDue && (frame.kind === 'pairs' || frame.kind === 'group-end')) {
       areEntriesDue = false;
       for await (const content of laterEntries(objects, plan, snapshot.groups[at]!, ends[at]!))
         yield { kind: 'entries', content };
     }
-    if (piece.kind === 'group') {
+    if (frame.kind === 'group') {
       const head = heads[++at];
-      if (head?.name !== piece.head.name) throw mismatch();
-      areEntriesDue = head.index > piece.head.index;
+      if (head?.name !== frame.head.name) throw mismatch();
+      areEntriesDue = head.index > frame.head.index;
       yield { kind: 'group', head };
-    } else if (piece.kind === 'end') {
-      if (piece.end.sha256 !== snapshot.sha256) throw mismatch();
-    } else if (piece.kind === 'engine' || piece.kind === 'chunk') {
-      if (!isInitial(snapshot.groups[at]!.head)) yield piece;
-    } else yield piece;
+    } else if (frame.kind === 'end') {
+      if (frame.end.sha256 !== snapshot.sha256) throw mismatch();
+    } else if (frame.kind === 'engine' || frame.kind === 'chunk') {
+      if (!isInitial(snapshot.groups[at]!.head)) yield frame;
+    } else yield frame;
   }
 }
 
@@ -121,5 +121,5 @@ async function* laterEntries(
     }
   }
   const what = `is followed by a log of group ${name} that ends at entry ${index} instead of ${end.index}`;
-  throw objects.damaged(snapshot.key, what);
+  throw objects.corruptError(snapshot.key, what);
 }

@@ -32,7 +32,7 @@ export async function readView(objects: Objects, logger: Logger): Promise<Archiv
   const name = head.snapshot > (listed?.key ?? '') ? snapshotName(head.snapshot) : listed;
   let snapshot = name && (await readManifest(objects, name).catch(report));
   if (snapshot !== undefined && gap !== undefined && gap >= snapshot.from)
-    snapshot = report(objects.damaged(segmentKey(gap), 'is missing'));
+    snapshot = report(objects.corruptError(segmentKey(gap), 'is missing'));
   const keyId = await currentKeyId(objects.archive);
   const needsOldKey = [snapshot, segment].some((each) => (each?.keyId ?? keyId) !== keyId);
   return { head, snapshot, newestKey: name?.key ?? '', needsOldKey };

@@ -238,8 +238,8 @@ class ArchiverRun {
         this.#warnedMs = undefined;
       } else if (member.nowMs() - (this.#warnedMs ?? -Infinity) >= warnEveryMs) {
         this.#warnedMs = member.nowMs();
-        const facts = this.#failure === undefined ? { lagMs } : { lagMs, err: this.#failure };
-        logger.warn(facts, 'the backup is behind: recent changes are not in the bucket yet');
+        const fields = this.#failure === undefined ? { lagMs } : { lagMs, err: this.#failure };
+        logger.warn(fields, 'the backup is behind: recent changes are not in the bucket yet');
       }
     });
   }

@@ -34,7 +34,7 @@ export interface Opened {
   readonly keyId: string;
 }
 
-export function archiveDamaged(key: string, what: string): QuorateError {
+export function corruptArchiveError(key: string, what: string): QuorateError {
   return new QuorateError('backup-damaged', `the backup is damaged: ${key} ${what}`, {
     details: { key },
   });
@@ -103,7 +103,7 @@ export async function decodeObject(
     end > magic.length &&
     magic.every((byte, at) => bytes[at] === byte) &&
     xxhash32Of(checked) === readUint32(bytes, end);
-  if (!isIntact) throw archiveDamaged(key, 'is truncated or corrupt');
+  if (!isIntact) throw corruptArchiveError(key, 'is truncated or corrupt');
   const reader = new ByteReader(checked);
   const { keyId, nonce } = parsed(key, () => readHead(reader, key));
   const associatedData = checked.subarray(0, reader.offset);
@@ -115,7 +115,7 @@ export async function decodeObject(
     if (master.id !== keyId) continue;
     const input = { key: crypto.hmacSha256(master.bytes, utf8(key)), nonce, associatedData };
     const content = crypto.open(input, body);
-    if (content === null) throw archiveDamaged(key, 'fails authentication');
+    if (content === null) throw corruptArchiveError(key, 'fails authentication');
     return { content, keyId };
   }
   const why =
@@ -134,7 +134,7 @@ function readHead(reader: ByteReader, key: string): { keyId: string; nonce: Uint
     throw new QuorateError('format-too-new', text, { details: { key, format } });
   }
   const written = reader.text();
-  if (written !== key) throw archiveDamaged(key, `holds the content of ${written}`);
+  if (written !== key) throw corruptArchiveError(key, `holds the content of ${written}`);
   const keyId = reader.text();
   return { keyId, nonce: reader.raw(keyId === '' ? 0 : aesGcmNonceBytes) };
 }
@@ -147,6 +147,6 @@ export function parsed<Value>(key: string, decode: () => Value): Value {
     const isMalformed =
       error instanceof SyntaxError ||
       (error instanceof QuorateError && error.code === 'malformed-message');
-    throw isMalformed ? archiveDamaged(key, `is malformed: ${error.message}`) : error;
+    throw isMalformed ? corruptArchiveError(key, `is malformed: ${error.message}`) : error;
   }
 }

@@ -5,7 +5,7 @@ import { wrongValue } from '../../base/known-options.ts';
 import type { BucketRequestOptions } from '../../ports/bucket.ts';
 import type { Archive } from './archive.ts';
 import {
-  archiveDamaged,
+  corruptArchiveError,
   decodeObject,
   encodeObject,
   type Opened,
@@ -44,15 +44,15 @@ export class Objects {
     return { objects: new Objects(this.archive, controller, this.#onFailure), end };
   }
 
-  damaged(key: string, what: string): QuorateError {
-    return archiveDamaged(this.#root + key, what);
+  corruptError(key: string, what: string): QuorateError {
+    return corruptArchiveError(this.#root + key, what);
   }
 
   /** Reads an object that must exist. @throws QuorateError `backup-damaged` if it does not */
   async read<Value>(key: string, decode: (opened: Opened) => Value): Promise<Value> {
     const path = this.#root + key;
     const object = await this.#retried(path, (options) => this.archive.bucket.get(path, options));
-    if (object === undefined) throw this.damaged(key, 'is missing');
+    if (object === undefined) throw this.corruptError(key, 'is missing');
     const opened = await decodeObject(this.archive, path, object.bytes);
     return parsed(path, () => decode(opened));
   }

@@ -76,7 +76,7 @@ export class SnapshotLog {
     if (run === undefined) return;
     if (run.firstIndex > index + 1) {
       const what = `continues group ${group} at entry ${run.firstIndex} instead of ${index + 1}`;
-      throw this.#objects.damaged(segmentKey(segment.sequence), what);
+      throw this.#objects.corruptError(segmentKey(segment.sequence), what);
     }
     const reader = new ByteReader(run.entries);
     for (let next = run.firstIndex; reader.remaining > 0; next++) {
@@ -102,7 +102,8 @@ export async function planRestore(
   if (newest === undefined) return undefined;
   const snapshot = await readManifest(objects, newest);
   if (atMs !== undefined) return planAt(objects, [newest], { last, atMs });
-  if (gap !== undefined && gap >= newest.from) throw objects.damaged(segmentKey(gap), 'is missing');
+  if (gap !== undefined && gap >= newest.from)
+    throw objects.corruptError(segmentKey(gap), 'is missing');
   const log = new SnapshotLog(objects, snapshot.from, last);
   log.keep(head);
   const tracks = tracksOf(snapshot, head);
@@ -148,7 +149,8 @@ async function scan(
   for await (const segment of log.segments()) {
     sequence = segment.sequence;
     const newer = segment.snapshot > snapshot.key ? snapshotName(segment.snapshot) : undefined;
-    if (newer !== undefined && newer.timeMs <= atMs) throw objects.damaged(newer.key, 'is missing');
+    if (newer !== undefined && newer.timeMs <= atMs)
+      throw objects.corruptError(newer.key, 'is missing');
     for (const [at, track] of tracksOf(snapshot, segment).entries()) {
       if (track === undefined || isOver[at]) continue;
       const end = ends[at]!;

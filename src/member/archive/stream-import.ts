@@ -1,7 +1,7 @@
 /** Adds a snapshot from an ordinary backup stream to an archive, with a new track for each group. */
 import { ByteReader } from '../../base/binary.ts';
 import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
-import { type BackupPiece, BackupReader } from '../../engine/backup/backup-reader.ts';
+import { type BackupFrame, BackupReader } from '../../engine/backup/backup-reader.ts';
 import { entryFields } from '../../engine/backup/contents.ts';
 import { type ArchivedGroup, manifestKey } from './archive.ts';
 import { findLogEnd, listSnapshots } from './listing.ts';
@@ -39,7 +39,7 @@ class Inspection {
     this.sha256 = reader.finish().sha256;
   }
 
-  #take(piece: BackupPiece): void {
+  #take(piece: BackupFrame): void {
     const { tracks, clusterId } = this;
     if (piece.kind === 'backup') this.clusterId = piece.head.clusterId;
     else if (piece.kind === 'group') {

@@ -187,8 +187,8 @@ export class Uploader {
     if (isKnown && log.base.index <= track.index) return 'continues';
     const found = await continuity(this.#host, group, track);
     if (found === 'broken') {
-      const facts = { group: record.name, index: track.index };
-      this.#host.logger.info(facts, 'the log does not continue the backup; uploading a snapshot');
+      const fields = { group: record.name, index: track.index };
+      this.#host.logger.info(fields, 'the log does not continue the backup; uploading a snapshot');
     }
     return found;
   }

@@ -36,7 +36,7 @@ export type BackupCall =
 export const backupMore = 1;
 
 interface Session {
-  readonly walk: AsyncIterator<Uint8Array, void>;
+  readonly iterator: AsyncIterator<Uint8Array, void>;
   readonly backup: Backup;
   /** The fetch in flight, or the most recent one. */
   last: { readonly offset: number; readonly answer: Promise<Uint8Array> } | undefined;
@@ -52,11 +52,11 @@ const answerBytesMin = 192 * 2 ** 10;
 
 export class BackupCalls {
   readonly #ports: Pick<Ports, 'clock' | 'crypto'>;
-  readonly #begin: (asked: BackupAsked) => Backup;
+  readonly #begin: (options: BackupAsked) => Backup;
   readonly #sessions = new Map<string, Session>();
   #cancelWatch: Cancel | undefined;
 
-  constructor(ports: Pick<Ports, 'clock' | 'crypto'>, begin: (asked: BackupAsked) => Backup) {
+  constructor(ports: Pick<Ports, 'clock' | 'crypto'>, begin: (options: BackupAsked) => Backup) {
     this.#ports = ports;
     this.#begin = begin;
   }
@@ -94,29 +94,29 @@ export class BackupCalls {
     });
   }
 
-  #answerBegin({ type: _, ...asked }: BackupCall & { readonly type: 'begin' }): Uint8Array {
+  #answerBegin({ type: _, ...options }: BackupCall & { readonly type: 'begin' }): Uint8Array {
     for (const [name, { ended }] of this.#sessions) {
       if (ended && this.#sessions.size >= sessionsMax) this.#sessions.delete(name);
     }
     if (this.#sessions.size >= sessionsMax) {
       throw new QuorateError('over-quota', `too many backups in progress (limit: ${sessionsMax})`);
     }
-    const backup = this.#begin(asked);
+    const backup = this.#begin(options);
     const name = hexOf(this.#ports.crypto.randomBytes(16));
     const usedMs = this.#ports.clock.monotonicMs();
-    const walk = backup[Symbol.asyncIterator]();
-    this.#sessions.set(name, { walk, backup, last: undefined, usedMs, ended: false });
+    const iterator = backup[Symbol.asyncIterator]();
+    this.#sessions.set(name, { iterator, backup, last: undefined, usedMs, ended: false });
     this.#watch();
     return encodeJson({ name, missing: backup.missing });
   }
 
   async #fetch(session: Session): Promise<Uint8Array> {
-    const { walk } = session;
+    const { iterator } = session;
     const parts: Uint8Array[] = [];
     let length = 1;
     let more = true;
     while (more && length < answerBytesMin) {
-      const step = await walk.next();
+      const step = await iterator.next();
       if (step.done === true) more = false;
       else {
         parts.push(step.value);
@@ -139,10 +139,10 @@ export class BackupCalls {
     this.#cancelWatch = this.#ports.clock.after(idleMsMax / 3, () => {
       this.#cancelWatch = undefined;
       const nowMs = this.#ports.clock.monotonicMs();
-      for (const [name, { usedMs, walk }] of this.#sessions) {
+      for (const [name, { usedMs, iterator }] of this.#sessions) {
         if (nowMs - usedMs < idleMsMax) continue;
         this.#sessions.delete(name);
-        void walk.return?.();
+        void iterator.return?.();
       }
       if (this.#sessions.size > 0) this.#watch();
     });

@@ -12,7 +12,7 @@ import type { GroupId } from '../../engine/ids.ts';
 export const customMachine: MachineFacts = { kind: 'custom', version: 0, parts: [] };
 
 /** A chunk of a group's contents. */
-export interface WalkPart {
+export interface BackupChunk {
   readonly kind: ContentKind;
   readonly bytes: Uint8Array;
 }
@@ -30,7 +30,7 @@ export class BackupIterator {
   /** Freezes the state as it is now. */
   constructor(name: string, replica: Replica) {
     const { id, machine, state, appliedIndex: index, appliedTerm: term } = replica;
-    const facts = machine.facts?.() ?? customMachine;
+    const fields = machine.facts?.() ?? customMachine;
     const hash = machine.hash?.();
     this.group = id;
     this.head = {
@@ -39,7 +39,7 @@ export class BackupIterator {
       index,
       term,
       source: 'machine',
-      machine: facts,
+      machine: fields,
       ...(hash === undefined ? {} : { hash }),
     };
     this.#engine = state.encode();
@@ -50,7 +50,7 @@ export class BackupIterator {
    * Returns the next chunk, or undefined at the end.
    * @throws QuorateError the reason passed to `end()`, if it was ended early
    */
-  next(): WalkPart | undefined {
+  next(): BackupChunk | undefined {
     if (this.#ended !== undefined) throw this.#ended;
     if (this.#engineLeft) {
       const part = this.#engine.next();

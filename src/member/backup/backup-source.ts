@@ -7,7 +7,7 @@ import type {
   BackupGroupTotals,
   BackupHead,
 } from '../../engine/backup/backup-format.ts';
-import { type BackupPiece, BackupReader } from '../../engine/backup/backup-reader.ts';
+import { type BackupFrame, BackupReader } from '../../engine/backup/backup-reader.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
 
 /** A stored backup, in a file or in storage that the application provides. */
@@ -22,12 +22,12 @@ interface BackupSummary {
   /** Identifies the content. */
   readonly sha256: string;
   /** The content of `read()`, without the cost of encoding and parsing it. */
-  pieces(): AsyncIterable<RestoredPiece>;
+  frames(): AsyncIterable<RestoredFrame>;
 }
 
 /** The frames of a backup, as far as a restore uses them. */
-export type RestoredPiece =
-  | Exclude<BackupPiece, { readonly kind: 'group-end' }>
+export type RestoredFrame =
+  | Exclude<BackupFrame, { readonly kind: 'group-end' }>
   | { readonly kind: 'group-end' };
 
 /**
@@ -62,10 +62,10 @@ function chunksOf(source: BackupSource): AsyncIterable<Uint8Array> {
  * Yields the frames of a backup.
  * @throws QuorateError `backup-damaged`, `format-too-new`
  */
-export async function* backupPieces(
+export async function* backupFrames(
   source: BackupSource,
   sum: Sha256,
-): AsyncGenerator<BackupPiece, BackupEnd> {
+): AsyncGenerator<BackupFrame, BackupEnd> {
   const reader = new BackupReader(sum);
   for await (const bytes of chunksOf(source)) yield* reader.push(bytes);
   return reader.finish();
@@ -83,10 +83,10 @@ export async function inspectBackup(source: BackupSource, sum: Sha256): Promise<
   const groups: BackupGroupInfo[] = [];
   for await (const bytes of chunksOf(source)) {
     sizeBytes += bytes.length;
-    for (const piece of reader.push(bytes)) {
-      if (piece.kind === 'backup') head = piece.head;
-      if (piece.kind === 'group') group = piece.head;
-      if (piece.kind === 'group-end') groups.push({ ...group!, totals: piece.totals });
+    for (const frame of reader.push(bytes)) {
+      if (frame.kind === 'backup') head = frame.head;
+      if (frame.kind === 'group') group = frame.head;
+      if (frame.kind === 'group-end') groups.push({ ...group!, totals: frame.totals });
     }
   }
   const { sha256 } = reader.finish();

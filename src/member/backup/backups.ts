@@ -73,7 +73,7 @@ export class Backups {
   }
 
   /** Captures a group's state as soon as it is safe to read. */
-  async walk({ group, name, ready }: BackupTaking): Promise<BackupIterator> {
+  async iterate({ group, name, ready }: BackupTaking): Promise<BackupIterator> {
     for (;;) {
       await ready();
       const { engine } = this.#host;
@@ -90,34 +90,34 @@ export class Backups {
       if (this.#walks.size >= walksMax) {
         throw new QuorateError('over-quota', `too many backups in progress (limit: ${walksMax})`);
       }
-      const walk = new BackupIterator(name, replica);
-      walk.usedMs = this.#host.nowMs();
-      this.#walks.add(walk);
+      const iterator = new BackupIterator(name, replica);
+      iterator.usedMs = this.#host.nowMs();
+      this.#walks.add(iterator);
       this.#watch();
-      return walk;
+      return iterator;
     }
   }
 
   /** Yields a state's chunks, one per turn of the event loop. */
   async *parts(
-    walk: BackupIterator,
+    iterator: BackupIterator,
   ): AsyncGenerator<ReturnType<BackupIterator['next']> & object, void> {
     try {
       for (;;) {
         await new Promise<void>((resolve) => this.#ports.clock.endOfTurn(resolve));
-        const part = walk.next();
+        const part = iterator.next();
         if (part === undefined) return;
         yield part;
-        walk.usedMs = this.#host.nowMs();
+        iterator.usedMs = this.#host.nowMs();
       }
     } finally {
-      this.release(walk);
+      this.release(iterator);
     }
   }
 
-  release(walk: BackupIterator): void {
-    walk.end();
-    this.#walks.delete(walk);
+  release(iterator: BackupIterator): void {
+    iterator.end();
+    this.#walks.delete(iterator);
     if (this.#walks.size > 0) return;
     this.#cancelWatch?.();
     this.#cancelWatch = undefined;
@@ -125,10 +125,10 @@ export class Backups {
 
   /** Aborts the backups of one group, or of all groups if none is given. */
   stop(error: QuorateError, group?: GroupId): void {
-    for (const walk of this.#walks) {
-      if (group !== undefined && walk.group !== group) continue;
-      walk.end(error);
-      this.#walks.delete(walk);
+    for (const iterator of this.#walks) {
+      if (group !== undefined && iterator.group !== group) continue;
+      iterator.end(error);
+      this.#walks.delete(iterator);
     }
     if (this.#walks.size > 0) return;
     this.#cancelWatch?.();
@@ -148,14 +148,15 @@ export class Backups {
     };
     yield writer.begin(head);
     for (const take of backup.takes) {
-      const walk = await take();
-      backup.began(walk.head);
+      const iterator = await take();
+      backup.began(iterator.head);
       try {
-        yield writer.group(walk.head);
-        for await (const { kind, bytes } of this.parts(walk)) yield* writer.content(kind, bytes);
+        yield writer.group(iterator.head);
+        for await (const { kind, bytes } of this.parts(iterator))
+          yield* writer.content(kind, bytes);
         yield writer.groupEnd();
       } finally {
-        this.release(walk);
+        this.release(iterator);
       }
     }
     const end = writer.end();
@@ -171,10 +172,10 @@ export class Backups {
         'timeout',
         'the backup timed out because it was not being read',
       );
-      for (const walk of this.#walks) {
-        if (this.#host.nowMs() - walk.usedMs < idleMsMax) continue;
-        walk.end(error);
-        this.#walks.delete(walk);
+      for (const iterator of this.#walks) {
+        if (this.#host.nowMs() - iterator.usedMs < idleMsMax) continue;
+        iterator.end(error);
+        this.#walks.delete(iterator);
       }
       if (this.#walks.size > 0) this.#watch();
     });
@@ -221,7 +222,7 @@ export class Backup implements AsyncIterable<Uint8Array> {
     this.#backups = backups;
     this.#first = first;
     this.missing = missing;
-    this.#takes = takings.map((taking) => () => backups.walk(taking));
+    this.#takes = takings.map((taking) => () => backups.iterate(taking));
     if (first !== undefined) {
       this.#groups.push(first.head);
       this.#takes.unshift(() => Promise.resolve(first));

@@ -24,8 +24,8 @@ import type { GroupLog } from '../../engine/log/group-log.ts';
 import type { MemberLog } from '../../engine/log/member-log.ts';
 import { type OpenedLog, openLog } from '../../engine/log/opening.ts';
 import { type FoundSnapshots, findSnapshots } from '../../engine/snapshots/snapshot-files.ts';
-import { type SnapshotFacts, snapshotPath } from '../../engine/snapshots/snapshot-format.ts';
-import { type ReadPiece, SnapshotReader } from '../../engine/snapshots/snapshot-reader.ts';
+import { type SnapshotMetadata, snapshotPath } from '../../engine/snapshots/snapshot-format.ts';
+import { type ReadFrame, SnapshotReader } from '../../engine/snapshots/snapshot-reader.ts';
 import { restoreFile } from '../../engine/snapshots/snapshot-restore.ts';
 import type { DirectoryLock } from '../../ports/disk.ts';
 import type { Ports } from '../../ports/ports.ts';
@@ -83,7 +83,7 @@ export async function* directoryBackup(
     const found = await session.run<FoundSnapshots>((then) =>
       findSnapshots(session.requests, clusterId, then),
     );
-    if (found.damaged[0] !== undefined) throw found.damaged[0];
+    if (found.corrupt[0] !== undefined) throw found.corrupt[0];
     const directory = { ports, session, log, clusterId, found };
     const writer = new BackupWriter(ports.crypto.createSha256());
     yield writer.begin({ clusterId, member, memberId, timeMs: ports.clock.wallMs() });
@@ -120,7 +120,7 @@ async function catalogue({ session, log, found }: OpenDirectory): Promise<readon
   const machine = new SystemMachine(view.beginning ?? view.state, () => {});
   const state = new GroupState();
   const system = log.openGroup(0);
-  const snapshot = usable(system, found.newest.get(0)?.facts);
+  const snapshot = usable(system, found.newest.get(0)?.metadata);
   if (snapshot !== undefined) {
     await session.run<null>((then) => {
       const context = { disk: session.requests, wake: () => session.pump() };
@@ -137,8 +137,11 @@ async function catalogue({ session, log, found }: OpenDirectory): Promise<readon
 }
 
 /** Returns the snapshot only if the log continues from it without a gap. */
-function usable(log: GroupLog, facts: SnapshotFacts | undefined): SnapshotFacts | undefined {
-  return facts !== undefined && facts.index >= log.firstIndex() - 1 ? facts : undefined;
+function usable(
+  log: GroupLog,
+  metadata: SnapshotMetadata | undefined,
+): SnapshotMetadata | undefined {
+  return metadata !== undefined && metadata.index >= log.firstIndex() - 1 ? metadata : undefined;
 }
 
 /** Lazily reads the entries after an index. */
@@ -167,7 +170,7 @@ interface GroupTaking {
 async function* group(directory: OpenDirectory, taking: GroupTaking): AsyncGenerator<Uint8Array> {
   const { record, writer } = taking;
   const log = directory.log.group(record.id);
-  const snapshot = directory.found.newest.get(record.id)?.facts;
+  const snapshot = directory.found.newest.get(record.id)?.metadata;
   if (log === undefined && snapshot === undefined) return;
   const own = log ?? directory.log.openGroup(record.id);
   const store = await keptStore(directory.ports, record, own);
@@ -209,13 +212,13 @@ async function* group(directory: OpenDirectory, taking: GroupTaking): AsyncGener
 
 async function* snapshotContents(
   session: DiskSession,
-  { group: id, index }: SnapshotFacts,
+  { group: id, index }: SnapshotMetadata,
   writer: BackupWriter,
 ): AsyncGenerator<Uint8Array> {
   const reader = new SnapshotReader(session.requests, snapshotPath(id, index));
   while (!reader.ended) {
-    const piece = await session.run<ReadPiece>((then) => reader.next(then));
-    const { kind, content } = piece;
+    const frame = await session.run<ReadFrame>((then) => reader.next(then));
+    const { kind, content } = frame;
     if (kind === 'engine' || kind === 'chunk') yield* writer.content(kind, content);
   }
   reader.close();
@@ -274,11 +277,12 @@ async function keptStore(
     ['kv', kvStorePath(name)],
   ] as const) {
     const isThere = await new Promise<boolean>((resolve, reject) => {
-      disk.stat(path, (facts) => {
-        if (!(facts instanceof QuorateError)) return resolve(true);
+      disk.stat(path, (metadata) => {
+        if (!(metadata instanceof QuorateError)) return resolve(true);
         // A name that is not a valid path cannot have a store of this kind.
-        if (facts.code === 'file-not-found' || facts.code === 'invalid-config') resolve(false);
-        else reject(facts);
+        if (metadata.code === 'file-not-found' || metadata.code === 'invalid-config')
+          resolve(false);
+        else reject(metadata);
       });
     });
     if (!isThere) continue;

@@ -4,7 +4,7 @@ import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import { ExportLines } from '../../machine/export-lines.ts';
 import type { Sha256 } from '../../ports/crypto.ts';
 import type { BackupIterator } from './backup-iterator.ts';
-import { type BackupSource, backupPieces, groupOf, inspectBackup } from './backup-source.ts';
+import { type BackupSource, backupFrames, groupOf, inspectBackup } from './backup-source.ts';
 import type { Backups } from './backups.ts';
 
 /** An export stream, which can be consumed once. It yields lines without line terminators. */
@@ -16,11 +16,11 @@ export class GroupExport implements AsyncIterable<string> {
   readonly #walk: BackupIterator;
 
   /** Use `TypedGroup.export`. */
-  constructor(backups: Backups, walk: BackupIterator) {
+  constructor(backups: Backups, iterator: BackupIterator) {
     this.#backups = backups;
-    this.#walk = walk;
-    this.index = walk.head.index;
-    this.term = walk.head.term;
+    this.#walk = iterator;
+    this.index = iterator.head.index;
+    this.term = iterator.head.term;
   }
 
   /** @throws QuorateError `group-deleted`, `closing`, or `timeout` if the consumer stalls */
@@ -57,7 +57,7 @@ export async function* exportFrom(
   if (!isStream) wanted = groupOf(await inspectBackup(again, createSha256()), name).name;
   let found: string | undefined;
   let lines: ExportLines | undefined;
-  for await (const piece of backupPieces(again, createSha256())) {
+  for await (const piece of backupFrames(again, createSha256())) {
     if (piece.kind === 'group') {
       if (wanted !== undefined && piece.head.name !== wanted) continue;
       if (found !== undefined) {

@@ -3,7 +3,7 @@
 import { wrongValue } from '../../base/known-options.ts';
 import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import type { LayeredStore } from '../../storage/layered-store.ts';
-import type { WalkPart } from './backup-iterator.ts';
+import type { BackupChunk } from './backup-iterator.ts';
 
 /** Must be the same on all members that restore one cluster. */
 export interface RestoreBumps {
@@ -29,11 +29,11 @@ export interface RevisionBump {
   /** An empty store to work in. */
   readonly scratch: LayeredStore;
   /** Reads the group's contents from the start. */
-  read(): AsyncIterable<WalkPart>;
+  read(): AsyncIterable<BackupChunk>;
 }
 
 /** Produces the bumped snapshot. Supplied by the key-value layer, which knows the format. */
-export type RevisionBumper = (bump: RevisionBump) => AsyncIterable<WalkPart>;
+export type RevisionBumper = (bump: RevisionBump) => AsyncIterable<BackupChunk>;
 
 /** Leaves room for thousands of restores below 2^53. */
 const bumpMax = 1e12;

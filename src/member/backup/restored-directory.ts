@@ -11,9 +11,9 @@ import { stringifyJson } from '../../base/json.ts';
 import type { NamesOf } from '../../base/known-options.ts';
 import { has } from '../../base/prototypes.ts';
 import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
-import type { BackupPiece } from '../../engine/backup/backup-reader.ts';
+import type { BackupFrame } from '../../engine/backup/backup-reader.ts';
 import { entryFields, pairFields } from '../../engine/backup/contents.ts';
-import { clusterIdFrom, type Founder, foundingState } from '../../engine/cluster/founding.ts';
+import { bootstrapState, clusterIdFrom, type Founder } from '../../engine/cluster/initial-state.ts';
 import type { GroupRecord } from '../../engine/cluster/system-machine.ts';
 import { isBeginning } from '../../engine/group/origin.ts';
 import { encodeKeptState, GroupState } from '../../engine/group/state.ts';
@@ -21,19 +21,19 @@ import type { MemberLog } from '../../engine/log/member-log.ts';
 import type { Ports } from '../../ports/ports.ts';
 import type { OrderedStore } from '../../ports/store.ts';
 import { type ConfigurationState, emptyConfiguration } from '../../raft/configuration.ts';
-import { type Entry, NOBODY, type Position } from '../../raft/entry.ts';
+import { type Entry, NO_MEMBER, type Position } from '../../raft/entry.ts';
 import { LayeredStore } from '../../storage/layered-store.ts';
 import { checkPeers } from '../check-options.ts';
 import type { DiskSession } from '../drivers/disk-session.ts';
 import { kvStorePath, storePath } from '../groups/group-stores.ts';
 import { checkGroupName } from '../groups/member-groups.ts';
 import type { PeerOption } from '../options.ts';
-import type { WalkPart } from './backup-iterator.ts';
+import type { BackupChunk } from './backup-iterator.ts';
 import {
   type BackupSource,
-  backupPieces,
+  backupFrames,
   inspectBackup,
-  type RestoredPiece,
+  type RestoredFrame,
   summaries,
 } from './backup-source.ts';
 import { checkBump, holdsKeys, type RestoreBumps, type RevisionBumper } from './restore-bumps.ts';
@@ -108,8 +108,8 @@ export async function restoreMemberOn(
   // Members with different bumps must not form one cluster.
   const bumps = changesRevision || bumpTerm > 0 ? [bumpRevision, markCompacted, bumpTerm] : [];
   const token = stringifyJson([clusterToken, info.sha256, [...names], ...bumps]);
-  const founding = foundingState(founders, clusterIdFrom(token, founders));
-  const voters = founding.members.map(({ id }) => id);
+  const initial = bootstrapState(founders, clusterIdFrom(token, founders));
+  const voters = initial.members.map(({ id }) => id);
   const chosen = [...names].map(([old, called], i): Chosen => {
     const group = info.groups.find((each) => each.name === old)!;
     const isRewritten = changesRevision && holdsKeys(group);
@@ -119,7 +119,7 @@ export async function restoreMemberOn(
     return { info: group, isRewritten, record: { id: i + 1, name: called, voters, ...restored } };
   });
   const groups = chosen.map(({ record }) => record);
-  const state = { ...founding, groups, nextGroupId: groups.length + 1 };
+  const state = { ...initial, groups, nextGroupId: groups.length + 1 };
   const configuration = { ...emptyConfiguration, voters };
   await foundRestoredMember(ports, name, { state }, async (log, session) => {
     const { clusterId } = state;
@@ -132,19 +132,19 @@ export async function restoreMemberOn(
       chosen,
       bumpTerm,
     });
-    const pieces = () => summary?.pieces() ?? unchangedPieces(from, ports, info.sha256);
+    const frames = () => summary?.frames() ?? unchangedFrames(from, ports, info.sha256);
     try {
-      for await (const piece of pieces()) {
-        if (piece.kind === 'group') await filling.begin(piece.head.name);
-        else if (piece.kind === 'group-end') await filling.end();
-        else if (has(piece, 'content')) await filling.take(piece.kind, piece.content);
+      for await (const frame of frames()) {
+        if (frame.kind === 'group') await filling.begin(frame.head.name);
+        else if (frame.kind === 'group-end') await filling.end();
+        else if (has(frame, 'content')) await filling.take(frame.kind, frame.content);
       }
       for (const each of chosen.filter(({ isRewritten }) => isRewritten)) {
         assert(
           bumper !== undefined,
           'a revision bump was requested without a function to apply it',
         );
-        const read = () => contentsOf(pieces(), each.info.name);
+        const read = () => contentsOf(frames(), each.info.name);
         await filling.rewrite(each, (scratch) =>
           bumper({ group: each.info, by: bumpRevision, markCompacted, scratch, read }),
         );
@@ -162,25 +162,25 @@ export async function restoreMemberOn(
   };
 }
 
-async function* unchangedPieces(
+async function* unchangedFrames(
   from: BackupSource,
   { crypto }: Pick<Ports, 'crypto'>,
   sha256: string,
-): AsyncGenerator<BackupPiece> {
-  const end = yield* backupPieces(from, crypto.createSha256());
+): AsyncGenerator<BackupFrame> {
+  const end = yield* backupFrames(from, crypto.createSha256());
   if (end.sha256 === sha256) return;
   throw new QuorateError('backup-damaged', 'the backup was changed while it was read');
 }
 
 async function* contentsOf(
-  pieces: AsyncIterable<RestoredPiece>,
+  frames: AsyncIterable<RestoredFrame>,
   group: string,
-): AsyncGenerator<WalkPart> {
+): AsyncGenerator<BackupChunk> {
   let current: string | undefined;
-  for await (const piece of pieces) {
-    if (piece.kind === 'group') current = piece.head.name;
-    else if (has(piece, 'content') && current === group)
-      yield { kind: piece.kind, bytes: piece.content };
+  for await (const frame of frames) {
+    if (frame.kind === 'group') current = frame.head.name;
+    else if (has(frame, 'content') && current === group)
+      yield { kind: frame.kind, bytes: frame.content };
   }
 }
 
@@ -250,8 +250,8 @@ class Filling {
       this.#store = await this.#openStore(info.store, record.name);
       this.#store.layered.beginRestore();
     } else if (!isBeginning(base)) {
-      const facts = { clusterId, group: record.id, configuration, ...base };
-      this.#placing = new SnapshotPlacing(session, facts);
+      const metadata = { clusterId, group: record.id, configuration, ...base };
+      this.#placing = new SnapshotPlacing(session, metadata);
     }
     if (info.source === 'directory') this.#append([], base);
   }
@@ -303,7 +303,7 @@ class Filling {
   /** Places the snapshot that `produce` makes with the help of a scratch store. */
   async rewrite(
     { info, record }: Chosen,
-    produce: (scratch: LayeredStore) => AsyncIterable<WalkPart>,
+    produce: (scratch: LayeredStore) => AsyncIterable<BackupChunk>,
   ): Promise<void> {
     const { session, clusterId, configuration, bumpTerm } = this.#init;
     this.#store = await this.#openStore('kv', record.name);
@@ -338,7 +338,11 @@ class Filling {
     const { log } = this.#init;
     const { id } = this.#chosen!.record;
     const last = entries.at(-1) ?? base!;
-    const hardState = { term: last.term + this.#init.bumpTerm, vote: NOBODY, commit: last.index };
+    const hardState = {
+      term: last.term + this.#init.bumpTerm,
+      vote: NO_MEMBER,
+      commit: last.index,
+    };
     log.openGroup(id);
     const snapshot = base === undefined ? {} : { snapshot: base };
     this.#ticket = log.append({ group: id, entries, hardState, ...snapshot });

@@ -25,7 +25,7 @@ import { customMachine } from './backup-iterator.ts';
 import {
   type BackupGroupInfo,
   type BackupSource,
-  backupPieces,
+  backupFrames,
   groupOf,
   inspectBackup,
 } from './backup-source.ts';
@@ -105,12 +105,12 @@ function checkMachine({ machine }: GroupRestore, group: BackupGroupInfo): void {
       'a backup of a stopped member can only be restored into a directory: do that, start the member, and back it up again';
     throw new QuorateError('wrong-machine', `${group.name}: ${text}`);
   }
-  const facts = group.machine ?? customMachine;
-  if (machine instanceof MachineDefinition) return checkFacts(machine, facts);
-  if (machine.check !== undefined) return machine.check(facts);
+  const fields = group.machine ?? customMachine;
+  if (machine instanceof MachineDefinition) return checkFacts(machine, fields);
+  if (machine.check !== undefined) return machine.check(fields);
   const own = machine.facts?.() ?? customMachine;
-  if (own.kind === facts.kind) return;
-  const text = `the backup is of a machine of kind ${facts.kind}, but this machine is of kind ${own.kind}`;
+  if (own.kind === fields.kind) return;
+  const text = `the backup is of a machine of kind ${fields.kind}, but this machine is of kind ${own.kind}`;
   throw new QuorateError('wrong-machine', text);
 }
 
@@ -130,25 +130,25 @@ async function place(
 ): Promise<void> {
   const { clusterId, self } = host.engine;
   const configuration = { ...emptyConfiguration, voters: [self] };
-  const facts = { clusterId, group: id, configuration, ...restoredPosition(group) };
+  const fields = { clusterId, group: id, configuration, ...restoredPosition(group) };
   const session = new DiskSession(host.disk);
-  const placing = new SnapshotPlacing(session, facts);
-  let isWhole = false;
+  const placing = new SnapshotPlacing(session, fields);
+  let isComplete = false;
   try {
     let current: string | undefined;
-    for await (const piece of backupPieces(source, host.crypto.createSha256())) {
-      if (piece.kind === 'group') current = piece.head.name;
-      else if ((piece.kind === 'engine' || piece.kind === 'chunk') && current === group.name) {
-        await placing.write(piece.kind, piece.content);
-      } else if (piece.kind === 'end' && piece.end.sha256 !== sha256) {
+    for await (const frame of backupFrames(source, host.crypto.createSha256())) {
+      if (frame.kind === 'group') current = frame.head.name;
+      else if ((frame.kind === 'engine' || frame.kind === 'chunk') && current === group.name) {
+        await placing.write(frame.kind, frame.content);
+      } else if (frame.kind === 'end' && frame.end.sha256 !== sha256) {
         throw new QuorateError('backup-damaged', 'the backup was changed while it was read');
       }
     }
     await placing.finish();
-    isWhole = true;
-    host.engine.snapshotPlaced(facts);
+    isComplete = true;
+    host.engine.snapshotPlaced(fields);
   } finally {
-    if (!isWhole) await placing.abandon();
+    if (!isComplete) await placing.abandon();
     await session.close();
   }
 }

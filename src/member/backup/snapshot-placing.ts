@@ -1,7 +1,7 @@
 /** Writes a state from a backup as a snapshot, from which the group then starts. */
 
 import { restoredOrigin } from '../../engine/cluster/restored-cluster.ts';
-import type { SnapshotFacts } from '../../engine/snapshots/snapshot-format.ts';
+import type { SnapshotMetadata } from '../../engine/snapshots/snapshot-format.ts';
 import { SnapshotWriter } from '../../engine/snapshots/snapshot-writer.ts';
 import type { Position } from '../../raft/entry.ts';
 import type { DiskSession } from '../drivers/disk-session.ts';
@@ -18,9 +18,9 @@ export class SnapshotPlacing {
   readonly #session: DiskSession;
   readonly #writer: SnapshotWriter;
 
-  constructor(session: DiskSession, facts: SnapshotFacts) {
+  constructor(session: DiskSession, metadata: SnapshotMetadata) {
     this.#session = session;
-    this.#writer = new SnapshotWriter(session.requests, facts);
+    this.#writer = new SnapshotWriter(session.requests, metadata);
     session.pump();
   }
 

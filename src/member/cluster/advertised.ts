@@ -34,15 +34,15 @@ export function advertisedAddress(about: Advertising): string {
   const own = reachable(ownAddresses(), host);
   const [chosen, ...others] = own;
   const address = addressText({ host: chosen?.host ?? '127.0.0.1', port });
-  const facts = { address, others: others.map((each) => each.host) };
+  const fields = { address, others: others.map((each) => each.host) };
   if (chosen === undefined)
     logger.warn(
-      facts,
+      fields,
       'no external network address was found, so other hosts cannot reach this member',
     );
   else if (others.length > 0) {
     logger.warn(
-      facts,
+      fields,
       'this host has several addresses and one was picked automatically: set "advertise" to choose',
     );
   }

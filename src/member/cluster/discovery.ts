@@ -31,7 +31,7 @@ export interface DeadMemberPolicy {
 }
 
 const AFTER_MS = 600_000;
-const LOOK_EVERY_MS = 1000;
+const POLL_EVERY_MS = 1000;
 
 /** What the watch needs of the member. */
 export interface WatchInit {
@@ -68,13 +68,13 @@ export class DeadMemberWatch {
   }
 
   #later(): void {
-    this.#cancel = this.#init.clock.after(LOOK_EVERY_MS, () => {
-      this.#look();
+    this.#cancel = this.#init.clock.after(POLL_EVERY_MS, () => {
+      this.#check();
       this.#later();
     });
   }
 
-  #look(): void {
+  #check(): void {
     const { clock, discovery, policy, members, leads } = this.#init;
     const nowMs = clock.monotonicMs();
     const gone = new Set(discovery.gone());

@@ -13,7 +13,7 @@ import { encodeJson } from '../../base/json-bytes.ts';
 import { version } from '../../base/version.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { SYSTEM_GROUP } from '../../engine/ids.ts';
-import { type MemberId, NOBODY } from '../../raft/entry.ts';
+import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import type { GroupInfo } from '../groups/member-groups.ts';
 import type { Learners } from './learners.ts';
 import type { ManagedStatus, MemberManager } from './manager.ts';
@@ -21,7 +21,7 @@ import type { MemberInfo } from './member-info.ts';
 import { type ProbeHost, probeMember } from './probe.ts';
 
 /** A request about the cluster itself. */
-export type ClusterQuestion =
+export type ClusterRequest =
   /** With `faults`, the responding member also collects the faults of the others. */
   | { readonly type: 'status'; readonly faults?: boolean; readonly roles?: boolean }
   | { readonly type: 'announce-learner'; readonly address: string }
@@ -51,10 +51,10 @@ export interface ClusterStatus {
 export type OperatorAnswer = (payload: Uint8Array) => Promise<Uint8Array>;
 
 /** The first byte of a request. */
-export const operatorQuestions = { cluster: 0, application: 1, roles: 2 } as const;
+export const operatorRequestKinds = { cluster: 0, application: 1, roles: 2 } as const;
 
 /** What the handlers need from the member. */
-interface Asked extends ProbeHost {
+interface OperatorHost extends ProbeHost {
   readonly id: MemberId;
   readonly learners: Learners;
   readonly isClosing: boolean;
@@ -71,11 +71,11 @@ export class OperatorCalls {
   application: OperatorAnswer | undefined;
   /** Whether the member has a manager, or is about to get one. */
   isManaged = false;
-  readonly #member: Asked;
+  readonly #member: OperatorHost;
   readonly #mayChange: boolean;
 
   /** @param mayChange whether non-members may remove and promote members */
-  constructor(member: Asked, mayChange: boolean) {
+  constructor(member: OperatorHost, mayChange: boolean) {
     this.#member = member;
     this.#mayChange = mayChange;
   }
@@ -86,9 +86,9 @@ export class OperatorCalls {
    */
   async answer(payload: Uint8Array): Promise<Uint8Array> {
     const rest = payload.subarray(1);
-    if (payload[0] === operatorQuestions.cluster) return this.#answerCluster(decoded(rest));
-    if (payload[0] === operatorQuestions.roles) return this.#answerRoles(rest);
-    if (payload[0] !== operatorQuestions.application) {
+    if (payload[0] === operatorRequestKinds.cluster) return this.#answerCluster(decoded(rest));
+    if (payload[0] === operatorRequestKinds.roles) return this.#answerRoles(rest);
+    if (payload[0] !== operatorRequestKinds.application) {
       throw new QuorateError('malformed-message', 'unknown member request kind');
     }
     if (this.application !== undefined) return this.application(rest);
@@ -104,20 +104,20 @@ export class OperatorCalls {
       : new QuorateError('unknown-command', 'this member was opened without `cluster`');
   }
 
-  async #answerCluster(question: ClusterQuestion): Promise<Uint8Array> {
-    if (question.type === 'status') {
+  async #answerCluster(request: ClusterRequest): Promise<Uint8Array> {
+    if (request.type === 'status') {
       // A missing leader is among the problems already.
       const managed =
-        question.roles === true && (await this.#member.manager?.status().catch(() => undefined));
+        request.roles === true && (await this.#member.manager?.status().catch(() => undefined));
       const status = { ...this.#status(), ...(managed && { managed }) };
-      return encodeJson(question.faults === true ? await this.#withFaults(status) : status);
+      return encodeJson(request.faults === true ? await this.#withFaults(status) : status);
     }
     if (!this.#mayChange) {
       const text = "change a server's membership through its client URL (--endpoints)";
       throw new QuorateError('access-denied', text);
     }
     const before = this.#status();
-    await this.#change(question);
+    await this.#change(request);
     // A member that has removed itself may have stopped by now.
     return encodeJson(this.#member.isClosing ? before : this.#status());
   }
@@ -133,15 +133,15 @@ export class OperatorCalls {
     return { ...status, members: await Promise.all(members) };
   }
 
-  async #change(question: Exclude<ClusterQuestion, { type: 'status' }>): Promise<void> {
+  async #change(request: Exclude<ClusterRequest, { type: 'status' }>): Promise<void> {
     const { learners } = this.#member;
-    switch (question.type) {
+    switch (request.type) {
       case 'announce-learner':
-        return learners.announce(question.address);
+        return learners.announce(request.address);
       case 'promote':
-        return learners.promote(question.member);
+        return learners.promote(request.member);
       case 'remove':
-        return this.#member.removeForOperator(question.member, question.force === true);
+        return this.#member.removeForOperator(request.member, request.force === true);
       default:
         throw new QuorateError('malformed-message', 'unknown operator request');
     }
@@ -170,15 +170,15 @@ function writeProblems(engine: Engine): string[] {
     if (replica === undefined || replica.diverged !== undefined) continue;
     const { voters } = replica.configuration;
     const connected = voters.filter((voter) => voter === engine.self || engine.peers.isUp(voter));
-    if (replica.leader === NOBODY) problems.push(`group ${name} has no leader`);
+    if (replica.leader === NO_MEMBER) problems.push(`group ${name} has no leader`);
     else if (2 * connected.length <= voters.length) problems.push(`group ${name} has no quorum`);
   }
   return problems;
 }
 
-function decoded(bytes: Uint8Array): ClusterQuestion {
+function decoded(bytes: Uint8Array): ClusterRequest {
   try {
-    return parseJson(new TextDecoder().decode(bytes)) as ClusterQuestion;
+    return parseJson(new TextDecoder().decode(bytes)) as ClusterRequest;
   } catch (cause) {
     throw new QuorateError('malformed-message', 'malformed operator request', { cause });
   }

@@ -24,7 +24,7 @@ export async function untilMembership(
   const { limitMs, signal } = limits;
   const stops: (() => void)[] = [];
   const found = new Promise<'holds' | 'late' | 'aborted'>((resolve, reject) => {
-    const look = (): void => {
+    const check = (): void => {
       try {
         if (condition()) resolve('holds');
       } catch (error) {
@@ -34,14 +34,14 @@ export async function untilMembership(
     const abort = (): void => resolve('aborted');
     stops.push(
       host.after(limitMs, () => resolve('late')),
-      host.onMembership(look),
+      host.onMembership(check),
     );
     signal?.addEventListener('abort', abort, { once: true });
     stops.push(() => signal?.removeEventListener('abort', abort));
     if (signal?.aborted === true) abort();
     const closing = new QuorateError('closing', 'this member has closed', { maybeApplied: true });
     void host.closed.then(() => reject(closing));
-    look();
+    check();
   });
   return found.finally(() => {
     for (const stop of stops) stop();

@@ -302,11 +302,11 @@ export class LinkDriver {
     driven.blocked = blocked;
     this.#blockedChanged.push(driven);
     if (this.#blockedChanged.length === 1) {
-      this.#init.clock.endOfTurn(() => this.#tellBlocked());
+      this.#init.clock.endOfTurn(() => this.#reportBlocked());
     }
   }
 
-  #tellBlocked(): void {
+  #reportBlocked(): void {
     const changed = this.#blockedChanged;
     this.#blockedChanged = [];
     for (const { id, blocked, finished } of changed) {

@@ -19,7 +19,7 @@ import {
   backupOptionNames,
 } from '../backup/backups.ts';
 import { memberIdIn } from '../cluster/member-lookup.ts';
-import type { RequestFacts, RequestKind } from '../request-watch.ts';
+import type { RequestInfo, RequestKind } from '../request-watch.ts';
 import {
   type RequestOptions,
   type Requests,
@@ -98,7 +98,7 @@ export interface GroupHost {
 }
 
 /** Reported when this member has no replica of the group, or is closing. */
-const nobodyLeads: Leadership = { role: 'follower', leader: 0, term: 0, isLeader: false };
+const noLeadership: Leadership = { role: 'follower', leader: 0, term: 0, isLeader: false };
 
 /** Handles `callLeader()` requests on the group's leader. */
 export type LeaderHandler = (payload: Uint8Array) => Uint8Array | Promise<Uint8Array>;
@@ -149,10 +149,10 @@ export class Group<State extends Machine = Machine> {
     options = readOptions(options, proposeOptionNames, strictProposeOptions);
     const { requiredTerm = 0, makesRoom } = options;
     const session = sessionOf(options);
-    const facts = this.#facts('propose');
-    const deadlineMs = this.#deadlineMs(options, facts);
+    const info = this.#requestInfo('propose');
+    const deadlineMs = this.#deadlineMs(options, info);
     const timeMs = this.#host.wallMs();
-    return this.#ask(options, facts, (ticket) => {
+    return this.#request(options, info, (ticket) => {
       this.#host.dispatch({
         type: 'propose',
         group,
@@ -177,9 +177,9 @@ export class Group<State extends Machine = Machine> {
   readIndex(options: RequestOptions = {}): Promise<number> {
     options = readOptions(options, requestOptionNames);
     const { id: group } = this;
-    const facts = this.#facts('read');
-    const deadlineMs = this.#deadlineMs(options, facts);
-    return this.#ask(options, facts, (ticket) => {
+    const info = this.#requestInfo('read');
+    const deadlineMs = this.#deadlineMs(options, info);
+    return this.#request(options, info, (ticket) => {
       this.#host.dispatch({ type: 'read', group, ticket, deadlineMs });
     });
   }
@@ -213,7 +213,7 @@ export class Group<State extends Machine = Machine> {
   /** This member's current view of the group's leadership. */
   get leadership(): Leadership {
     const replica = this.#host.engine.replica(this.id);
-    if (replica === undefined) return nobodyLeads;
+    if (replica === undefined) return noLeadership;
     const { role, leader, term } = replica.raft.core;
     return { role, leader, term, isLeader: role === 'leader' };
   }
@@ -266,7 +266,7 @@ export class Group<State extends Machine = Machine> {
     const host = this.#host;
     const leadHost = {
       get leadership(): Leadership {
-        return host.isClosing ? nobodyLeads : group.leadership;
+        return host.isClosing ? noLeadership : group.leadership;
       },
       onLeadership: (listener: (leadership: Leadership) => void) => this.onLeadership(listener),
       confirm: (timeoutMs: number) => this.readIndex({ timeoutMs }),
@@ -285,23 +285,26 @@ export class Group<State extends Machine = Machine> {
     return this.#callLeader(
       payload,
       readOptions(options, requestOptionNames),
-      this.#facts('call-leader'),
+      this.#requestInfo('call-leader'),
     );
   }
 
   /** Like {@link callLeader}, but never measured or logged as slow. @internal */
   pollLeader(payload: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
-    return this.#callLeader(payload, options, { ...this.#facts('call-leader'), isLongPoll: true });
+    return this.#callLeader(payload, options, {
+      ...this.#requestInfo('call-leader'),
+      isLongPoll: true,
+    });
   }
 
   #callLeader(
     payload: Uint8Array,
     options: RequestOptions,
-    facts: RequestFacts,
+    info: RequestInfo,
   ): Promise<Uint8Array> {
     const { id: group } = this;
-    const deadlineMs = this.#deadlineMs(options, facts);
-    return this.#ask(options, facts, (ticket) => {
+    const deadlineMs = this.#deadlineMs(options, info);
+    return this.#request(options, info, (ticket) => {
       this.#host.dispatch({ type: 'call-leader', group, ticket, payload, deadlineMs });
     });
   }
@@ -323,9 +326,9 @@ export class Group<State extends Machine = Machine> {
   ): Promise<MemberId> {
     options = readOptions(options, requestOptionNames);
     const { id: group } = this;
-    const facts = this.#facts('transfer-leadership');
-    const deadlineMs = this.#deadlineMs(options, facts);
-    return this.#ask(options, facts, (ticket) => {
+    const info = this.#requestInfo('transfer-leadership');
+    const deadlineMs = this.#deadlineMs(options, info);
+    return this.#request(options, info, (ticket) => {
       const target = memberIdIn(this.#host, member);
       this.#host.dispatch({ type: 'transfer-leadership', group, ticket, target, deadlineMs });
     });
@@ -366,7 +369,7 @@ export class Group<State extends Machine = Machine> {
   async backup(options: BackupOptions = {}): Promise<Backup> {
     options = readOptions(options, backupOptionNames);
     const { backups } = this.#host;
-    return new Backup(backups, { first: await backups.walk(this.taking(options)) });
+    return new Backup(backups, { first: await backups.iterate(this.taking(options)) });
   }
 
   /** Called by the member to include this group in a backup. */
@@ -408,19 +411,19 @@ export class Group<State extends Machine = Machine> {
     return this.#leaderHandler(payload);
   }
 
-  #facts(kind: RequestKind): RequestFacts {
+  #requestInfo(kind: RequestKind): RequestInfo {
     return { kind, group: this.id, beganMs: this.#host.nowMs() };
   }
 
-  #deadlineMs({ timeoutMs }: RequestOptions, { beganMs }: RequestFacts): number {
+  #deadlineMs({ timeoutMs }: RequestOptions, { beganMs }: RequestInfo): number {
     return beganMs + (timeoutMs ?? this.#host.defaultTimeoutMs);
   }
 
-  #ask<Value>(
+  #request<Value>(
     options: RequestOptions,
-    facts: RequestFacts,
+    info: RequestInfo,
     begin: (ticket: number) => void,
   ): Promise<Value> {
-    return this.#host.requests.ask(options, begin, this.#cancel, facts);
+    return this.#host.requests.ask(options, begin, this.#cancel, info);
   }
 }

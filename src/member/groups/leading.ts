@@ -37,7 +37,7 @@ interface Stretch {
 }
 
 /** How many leadership checks are made within the timeout that fires the signal. */
-const LOOKS = 4;
+const CHECKS_PER_TIMEOUT = 4;
 
 type Job<Value> = (term: number, signal: AbortSignal) => Value | Promise<Value>;
 
@@ -89,7 +89,7 @@ class LeadingJob<Value> {
       this.#stop(error);
       this.#end(() => reject(error));
     };
-    const stopListening = host.onLeadership(() => this.#look());
+    const stopListening = host.onLeadership(() => this.#check());
     const unlisten = whenFired([host.jobs.ending], (reason) => this.#stop(reason));
     this.#stopListening = () => {
       stopListening();
@@ -105,7 +105,7 @@ class LeadingJob<Value> {
   }
 
   /** Starts or aborts the job to match the current leadership. */
-  #look(): void {
+  #check(): void {
     if (this.#over || this.#host.jobs.ending.aborted) return;
     const { isLeader, term } = this.#host.leadership;
     const stretch = this.#stretch;
@@ -126,11 +126,12 @@ class LeadingJob<Value> {
         const now = host.leadership;
         if (this.#over || this.#host.jobs.ending.aborted || !now.isLeader) return;
         if (now.term === term) void this.#begin(term);
-        else this.#look();
+        else this.#check();
       },
       () => {
         this.#busy = false;
-        if (!this.#over) host.after(host.electionTimeoutMs / LOOKS, () => this.#look());
+        if (!this.#over)
+          host.after(host.electionTimeoutMs / CHECKS_PER_TIMEOUT, () => this.#check());
       },
     );
   }
@@ -143,7 +144,7 @@ class LeadingJob<Value> {
     this.#stopWatching = watch(this.#host, () => {
       this.#stop(lost(term));
       // The member may still lead after all: then the job starts again.
-      this.#look();
+      this.#check();
     });
     try {
       const running = (async () => this.#job(term, mine.controller.signal))();
@@ -155,7 +156,7 @@ class LeadingJob<Value> {
     } finally {
       // Runs never overlap: the next one starts only after the aborted job has returned.
       this.#busy = false;
-      this.#look();
+      this.#check();
     }
   }
 
@@ -184,24 +185,24 @@ function watch(host: LeadHost, expired: () => void): Cancel {
   let confirmedMs = host.nowMs();
   let stopped = false;
   let cancel: Cancel = () => {};
-  const look = (): void => {
+  const check = (): void => {
     if (stopped) return;
-    const askedMs = host.nowMs();
-    if (askedMs - confirmedMs >= limitMs) {
+    const requestedMs = host.nowMs();
+    if (requestedMs - confirmedMs >= limitMs) {
       stopped = true;
       expired();
       return;
     }
     host.confirm(limitMs).then(
       () => {
-        confirmedMs = Math.max(confirmedMs, askedMs);
+        confirmedMs = Math.max(confirmedMs, requestedMs);
       },
       // A failed confirmation is handled by the expiry check above.
       () => {},
     );
-    cancel = host.after(limitMs / LOOKS, look);
+    cancel = host.after(limitMs / CHECKS_PER_TIMEOUT, check);
   };
-  look();
+  check();
   return () => {
     stopped = true;
     cancel();

@@ -101,9 +101,9 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
       this.#query(name, input, options as QueryOptions | undefined),
     ) as QueryCalls<Definition, QueryOptions>;
     for (const { command, reads, instead } of outsideReads(definition)) {
-      const facts = { group: init.name, command, reads };
+      const fields = { group: init.name, command, reads };
       const text = `a command reads a nondeterministic value: use \`${instead}\` from its context instead`;
-      init.host.logger.warn(facts, text);
+      init.host.logger.warn(fields, text);
     }
     for (const command of asyncCommands(definition)) {
       const text =
@@ -111,7 +111,7 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
       init.host.logger.warn({ group: init.name, command }, text);
     }
     const raising = new VersionRaising(this, init.host);
-    const watch = (): void => raising.look();
+    const watch = (): void => raising.update();
     init.machine.onVersion(watch);
     const stopWatching = init.host.onMembership(watch);
     this.onLeadership(watch);
@@ -165,7 +165,7 @@ export class TypedGroup<Definition extends AnyDefinition> extends Group<MachineO
   async export(options: BackupOptions = {}): Promise<GroupExport> {
     options = readOptions(options, backupOptionNames);
     const { backups } = this.#typedHost;
-    return new GroupExport(backups, await backups.walk(this.taking(options)));
+    return new GroupExport(backups, await backups.iterate(this.taking(options)));
   }
 
   /** The active version of the state machine, and whether earlier definitions can be removed. */

@@ -62,8 +62,8 @@ function raised(failures: number, { leads = false, knows = true, code = 'no-lead
 
 test('logs a failed proposal and retries it with backoff until it succeeds', async () => {
   const { raising, proposed, warnings, delays, timers, goOn } = raised(3);
-  raising.look();
-  raising.look();
+  raising.update();
+  raising.update();
   for (let n = 0; n < 5; n++) await goOn();
   expect(proposed).toEqual(['announce', 'announce', 'announce', 'announce']);
   expect(warnings).toHaveLength(3);
@@ -75,11 +75,11 @@ test('logs a failed proposal and retries it with backoff until it succeeds', asy
 
 test('the leader activates the next version once all members preserve plain values', async () => {
   const late = raised(0, { leads: true, knows: false });
-  late.raising.look();
+  late.raising.update();
   await late.goOn();
   expect(late.machine.activeVersion).toBe(1);
   const { raising, proposed, warnings, machine, goOn } = raised(2, { leads: true });
-  raising.look();
+  raising.update();
   for (let n = 0; n < 5; n++) await goOn();
   expect(machine.activeVersion).toBe(2);
   expect(proposed.at(-1)).toBe('activate');
@@ -89,7 +89,7 @@ test('the leader activates the next version once all members preserve plain valu
 test('the leader skips a version that it does not define', async () => {
   const { raising, proposed, machine, goOn } = raised(0, { leads: true });
   machine.definition.chain = [{ version: 3 }, { version: 1 }];
-  raising.look();
+  raising.update();
   for (let n = 0; n < 3; n++) await goOn();
   expect(proposed).toEqual(['announce']);
   expect(machine.activeVersion).toBe(1);
@@ -97,14 +97,14 @@ test('the leader skips a version that it does not define', async () => {
 
 test('logs no warning when a member closes', async () => {
   const { raising, warnings, timers, goOn } = raised(1, { code: 'closing' });
-  raising.look();
+  raising.update();
   await goOn();
   expect([warnings, timers.length]).toEqual([[], 1]);
 });
 
 test('stops retrying once the group has ended', async () => {
   const { raising, proposed, timers, goOn } = raised(1);
-  raising.look();
+  raising.update();
   await goOn();
   expect(timers).toHaveLength(1);
   raising.end();

@@ -11,7 +11,7 @@ import { QuorateError } from '../../base/errors.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { encodeEntry, type TypedEntry } from '../../machine/command-wire.ts';
 import { nextTarget } from '../../machine/migration.ts';
-import { partsOf } from '../../machine/part-facts.ts';
+import { partsOf } from '../../machine/part-metadata.ts';
 import type { TypedMachine } from '../../machine/typed-machine.ts';
 import type { Cancel } from '../../ports/callbacks.ts';
 import type { Logger } from '../../ports/logger.ts';
@@ -61,7 +61,7 @@ export class VersionRaising {
   }
 
   /** Re-evaluates after a change of members, leader, announced versions or active version. */
-  look(): void {
+  update(): void {
     const { machine, id, leadership } = this.#group;
     const { engine, id: member } = this.#host;
     // The engine drops a deleted group's replica before the group is notified.
@@ -69,11 +69,11 @@ export class VersionRaising {
     const { version } = machine.definition;
     const { activeVersion: active } = machine;
     // The initial version needs no announcement if none is active or announced yet.
-    const said = machine.announced(member) ?? (active === 0 ? version : active);
-    if (said !== version) {
+    const announced = machine.announced(member) ?? (active === 0 ? version : active);
+    if (announced !== version) {
       this.#propose({ type: 'announce', member, version }, { timeoutMs: Number.MAX_SAFE_INTEGER });
     }
-    this.#tellSettled();
+    this.#logSettled();
     if (active === 0) return;
     const common = this.#versionOfAll();
     if (common <= active) return;
@@ -94,8 +94,8 @@ export class VersionRaising {
     if (this.#wondering !== undefined) return;
     this.#wondering = this.#host.after(retryMs, () => {
       try {
-        const isWhole = this.#host.engine.replica(id)?.isInstalling === false;
-        if (isWhole && machine.activeVersion < entry.version) machine.tryVersion(entry);
+        const isComplete = this.#host.engine.replica(id)?.isInstalling === false;
+        if (isComplete && machine.activeVersion < entry.version) machine.tryVersion(entry);
       } catch (error) {
         // The member is closing, or its store has failed and the next command will stop it.
         if (!(error instanceof QuorateError)) throw error;
@@ -104,7 +104,7 @@ export class VersionRaising {
   }
 
   /** Logs once a version was activated in this process and the log before it was compacted. */
-  #tellSettled(): void {
+  #logSettled(): void {
     const { machine, name: group } = this.#group;
     const { activeVersion: version, outdatedUpTo } = machine;
     if (this.#outdatedUpTo > 0 && outdatedUpTo === 0) {
@@ -127,16 +127,16 @@ export class VersionRaising {
     const again = (): void => {
       this.#busy.delete(type);
       try {
-        this.look();
+        this.update();
       } catch (error) {
         if (!isClosing(error)) throw error;
       }
     };
     const failed = (err: unknown): void => {
       if (this.#ended) return;
-      const facts = { err, group: this.#group.name, version, againMs: this.#retryMs };
+      const fields = { err, group: this.#group.name, version, againMs: this.#retryMs };
       if (!isClosing(err)) {
-        this.#host.logger.warn(facts, `${failures[type]}; retrying`);
+        this.#host.logger.warn(fields, `${failures[type]}; retrying`);
       }
       this.#busy.set(type, this.#host.after(this.#retryMs, again));
       this.#retryMs = Math.min(2 * this.#retryMs, retryMsMax);

@@ -15,7 +15,7 @@ import {
 import { Counter, Gauge, Histogram, Registry } from './prometheus.ts';
 
 /** The metric values of one local replica. */
-export interface GroupFigures {
+export interface GroupStats {
   readonly name: string;
   readonly status: Status;
   readonly pendingProposals: number;
@@ -25,10 +25,10 @@ export interface GroupFigures {
 }
 
 /** What the metrics are read from. */
-export interface MemberFigures {
+export interface MemberStats {
   readonly name: string;
   readonly id: number;
-  readonly groups: readonly GroupFigures[];
+  readonly groups: readonly GroupStats[];
   readonly peers: readonly (PeerStatus & { readonly name: string })[];
   readonly log: LogStatus;
   readonly longestTurnMs: number;
@@ -41,7 +41,7 @@ type Samples = readonly (readonly [labels: Readonly<Record<string, string>>, val
 
 interface Reading {
   readonly labelNames: readonly string[];
-  readonly read: (figures: MemberFigures) => Samples;
+  readonly read: (figures: MemberStats) => Samples;
 }
 
 interface Metric extends Reading {
@@ -63,7 +63,7 @@ const counter = (name: string, help: string, reading: Reading): Metric => ({
   ...reading,
 });
 
-const perGroup = (value: (group: GroupFigures) => number): Reading => ({
+const perGroup = (value: (group: GroupStats) => number): Reading => ({
   labelNames: ['group'],
   read: ({ groups }) => groups.map((group) => [{ group: group.name }, value(group)]),
 });
@@ -71,7 +71,7 @@ const perPeer = (value: (peer: PeerStatus) => number): Reading => ({
   labelNames: ['peer'],
   read: ({ peers }) => peers.map((peer) => [{ peer: peer.name }, value(peer)]),
 });
-const single = (value: (figures: MemberFigures) => number): Reading => ({
+const single = (value: (figures: MemberStats) => number): Reading => ({
   labelNames: [],
   read: (figures) => [[{}, value(figures)]],
 });
@@ -238,7 +238,7 @@ const metrics: readonly Metric[] = [
  */
 export function memberRegistry(
   requests: RequestWatch,
-  figures: () => MemberFigures | undefined,
+  figures: () => MemberStats | undefined,
 ): Registry {
   const registry = new Registry();
   for (const { type: Type, name, help, labelNames, read } of metrics) {

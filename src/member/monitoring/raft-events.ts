@@ -112,31 +112,31 @@ export class RaftEvents implements EngineObserver {
     const seen = this.#of(group);
     if (hardState !== undefined) {
       const { term, vote } = hardState;
-      if (term !== seen.term) this.#tell({ group, type: 'term', term });
+      if (term !== seen.term) this.#emit({ group, type: 'term', term });
       const newVote = vote !== 0 && (term !== seen.term || vote !== seen.vote);
-      if (newVote) this.#tell({ group, type: 'vote', term, candidate: vote });
+      if (newVote) this.#emit({ group, type: 'vote', term, candidate: vote });
       seen.term = term;
       seen.vote = vote;
     }
     const last = entries.at(-1);
     if (last === undefined) return;
     const { index: first } = entries[0]!;
-    this.#tell({ group, type: 'append', first, last: last.index, term: last.term });
+    this.#emit({ group, type: 'append', first, last: last.index, term: last.term });
   }
 
   led({ id: group, role, leader, raft }: Replica): void {
-    this.#tell({ group, type: 'role', role, term: raft.core.term, leader });
+    this.#emit({ group, type: 'role', role, term: raft.core.term, leader });
   }
 
   configured({ id: group, configuration: { voters, learners } }: Replica): void {
-    this.#tell({ group, type: 'configuration', voters, learners });
+    this.#emit({ group, type: 'configuration', voters, learners });
   }
 
   turned({ id: group, appliedIndex, raft }: Replica): void {
     const seen = this.#of(group);
     const commit = raft.core.log.committed;
-    if (commit > seen.commit) this.#tell({ group, type: 'commit', index: commit });
-    if (appliedIndex > seen.applied) this.#tell({ group, type: 'apply', index: appliedIndex });
+    if (commit > seen.commit) this.#emit({ group, type: 'commit', index: commit });
+    if (appliedIndex > seen.applied) this.#emit({ group, type: 'apply', index: appliedIndex });
     seen.commit = commit;
     seen.applied = appliedIndex;
   }
@@ -147,12 +147,12 @@ export class RaftEvents implements EngineObserver {
       const { lastIndex, lastTerm } = message;
       const pre = message.type === 'pre-vote';
       const type = sent ? 'vote-request' : 'vote-asked';
-      this.#tell({ group, type, from, to, term, lastIndex, lastTerm, pre });
+      this.#emit({ group, type, from, to, term, lastIndex, lastTerm, pre });
     } else if (message.type === 'vote-reply' || message.type === 'pre-vote-reply') {
       const { granted } = message;
       const pre = message.type === 'pre-vote-reply';
       const type = sent ? 'vote-given' : 'vote-answer';
-      this.#tell({ group, type, from, to, term, granted, pre });
+      this.#emit({ group, type, from, to, term, granted, pre });
     }
     for (const [listener, { messages = false }] of this.#listeners) {
       if (messages) listener({ group, type: sent ? 'sent' : 'received', message });
@@ -168,7 +168,7 @@ export class RaftEvents implements EngineObserver {
     return seen;
   }
 
-  #tell(event: RaftEvent): void {
+  #emit(event: RaftEvent): void {
     for (const listener of this.#listeners.keys()) listener(event);
   }
 }

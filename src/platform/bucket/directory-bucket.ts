@@ -218,8 +218,8 @@ export class DirectoryBucket implements Bucket {
     for (const id of await stagingIds(parent)) {
       for (const name of await fs.readdir(path.join(parent, id))) {
         const at = path.join(parent, id, name);
-        const facts = await unless(missingCodes, fs.stat(at));
-        if (facts === undefined || nowMs - facts.mtimeMs < temporaryAgeMsMax) continue;
+        const stats = await unless(missingCodes, fs.stat(at));
+        if (stats === undefined || nowMs - stats.mtimeMs < temporaryAgeMsMax) continue;
         // Renamed first, so that a paused writer cannot publish a half-removed directory.
         const trash = path.join(this.#staging, uniqueName());
         if (await isFound(rename(at, trash))) await discard(trash);

@@ -23,7 +23,7 @@ function settled<T>(begin: (answer: (result: T | QuorateError) => void) => void)
 export async function writeWhole(file: string, bytes: AsyncIterable<Uint8Array>): Promise<number> {
   const { disk, name } = placeOf(file);
   const partial = `${name}.part`;
-  const exists = await settled((then) => disk.stat(name, (facts) => then(facts))).then(
+  const exists = await settled((then) => disk.stat(name, (stats) => then(stats))).then(
     () => true,
     (error: QuorateError) => {
       if (error.code === 'file-not-found') return false;

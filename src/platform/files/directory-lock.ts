@@ -88,7 +88,7 @@ async function lockBySocket({ path, at, locked }: Wanted): Promise<DirectoryLock
       const held = await tryLock(base, locked);
       if (held === null) continue;
       const release = (done: Done): void => {
-        void letGo(base, held).then(() => closeFile(directory, { path, at }, done));
+        void unlock(base, held).then(() => closeFile(directory, { path, at }, done));
       };
       return { release };
     }
@@ -109,7 +109,7 @@ interface Held {
  * Releases a lock. The socket is replaced by an empty file, which refuses connections like a dead
  * socket, so that tools that handle only regular files can copy the directory.
  */
-async function letGo(base: string, { server, number }: Held): Promise<void> {
+async function unlock(base: string, { server, number }: Held): Promise<void> {
   const temporary = join(base, `lock.${randomBytes(8).toString('hex')}.tmp`);
   try {
     await fs.promises.writeFile(temporary, '', { mode: 0o600 });

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import * as profiles from '../process/system-profile.ts';
 import { syncFile } from './durable-files.ts';
-import { makeDirectoryWhole, writeFileWhole } from './snapshot-file.ts';
+import { makeDirectoryAtomically, writeFileAtomically } from './snapshot-file.ts';
 
 const denied = Object.assign(new Error('denied'), { code: 'EPERM' });
 let root: string;
@@ -29,13 +29,13 @@ afterEach(() => {
 });
 
 test('a file is written, renamed and synced', async () => {
-  await writeFileWhole(join(root, 'file'), (write) => write(Uint8Array.of(1)));
+  await writeFileAtomically(join(root, 'file'), (write) => write(Uint8Array.of(1)));
   await syncFile(join(root, 'file'));
   expect(fs.readdirSync(root)).toEqual(['file']);
 });
 
 test('a directory is filled and renamed', async () => {
-  await makeDirectoryWhole(join(root, 'data'), async () => {});
+  await makeDirectoryAtomically(join(root, 'data'), async () => {});
   expect(fs.readdirSync(root)).toEqual(['data']);
 });
 

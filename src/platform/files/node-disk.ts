@@ -6,14 +6,7 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { QuorateError } from '../../base/errors.ts';
 import type { Answer, Done } from '../../ports/callbacks.ts';
-import type {
-  DirectoryLock,
-  Disk,
-  DiskFile,
-  FileFacts,
-  OpenMode,
-  Space,
-} from '../../ports/disk.ts';
+import type { DirectoryLock, Disk, DiskFile, FileInfo, OpenMode, Space } from '../../ports/disk.ts';
 import { checkRename, parentPath, pathParts } from '../../ports/disk-path.ts';
 import { type SystemProfile, systemProfile } from '../process/system-profile.ts';
 import { diskError, type Place, syncError } from '../system-errors.ts';
@@ -55,12 +48,12 @@ export class NodeDisk implements Disk {
     settle(answer, this.#run(path, 'listing', names));
   }
 
-  stat(path: string, answer: Answer<FileFacts>): void {
-    const look = async (at: string): Promise<FileFacts> => {
-      const facts = await fs.promises.lstat(at);
-      return facts.isDirectory()
+  stat(path: string, answer: Answer<FileInfo>): void {
+    const look = async (at: string): Promise<FileInfo> => {
+      const stats = await fs.promises.lstat(at);
+      return stats.isDirectory()
         ? { kind: 'directory', sizeBytes: 0 }
-        : { kind: 'file', sizeBytes: facts.size };
+        : { kind: 'file', sizeBytes: stats.size };
     };
     settle(answer, this.#run(path, 'reading metadata of', look));
   }
@@ -75,8 +68,8 @@ export class NodeDisk implements Disk {
     const place = { path, at };
     fs.open(at, flagsOf[mode], 0o600, (error, descriptor) => {
       if (error !== null) return answer(this.#failed('opening', place, error));
-      fs.fstat(descriptor, (failed, facts) => {
-        if (failed === null && facts.isFile()) {
+      fs.fstat(descriptor, (failed, stats) => {
+        if (failed === null && stats.isFile()) {
           answer(new NodeFile(place, descriptor, () => this.#openDurable(at, mode)));
           return;
         }
@@ -124,8 +117,8 @@ export class NodeDisk implements Disk {
 
   remove(path: string, done: Done): void {
     const remove = async (at: string): Promise<void> => {
-      const facts = await fs.promises.lstat(at);
-      await (facts.isDirectory() ? fs.promises.rmdir(at) : fs.promises.unlink(at));
+      const stats = await fs.promises.lstat(at);
+      await (stats.isDirectory() ? fs.promises.rmdir(at) : fs.promises.unlink(at));
     };
     finish(done, this.#run(path, 'removing', remove));
   }
@@ -139,10 +132,10 @@ export class NodeDisk implements Disk {
 
   space(answer: Answer<Space>): void {
     const look = async (at: string): Promise<Space> => {
-      const facts = await fs.promises.statfs(at);
+      const stats = await fs.promises.statfs(at);
       return {
-        freeBytes: facts.bavail * facts.bsize,
-        totalBytes: facts.blocks * facts.bsize,
+        freeBytes: stats.bavail * stats.bsize,
+        totalBytes: stats.blocks * stats.bsize,
       };
     };
     settle(answer, this.#run('', 'reading metadata of', look));

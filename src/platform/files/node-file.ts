@@ -17,8 +17,8 @@ import { diskError, type Place, syncError } from '../system-errors.ts';
  * write that creates them, and each later sync scans a whole folio: after small pieces a synced write
  * takes a quarter less CPU. Large pieces keep up when the event loop turns slowly.
  */
-const pieceBytes = { small: 128 * 1024, large: 1024 * 1024 };
-const slowPieceMs = 4;
+const chunkBytes = { small: 128 * 1024, large: 1024 * 1024 };
+const slowChunkMs = 4;
 
 let zeros: Uint8Array | undefined;
 
@@ -109,9 +109,9 @@ export class NodeFile implements DiskFile {
 
   size(answer: Answer<number>): void {
     this.#begin();
-    fs.fstat(this.#descriptor, (error, facts) => {
+    fs.fstat(this.#descriptor, (error, stats) => {
       this.#pending--;
-      answer(error === null ? facts.size : this.#failed('reading metadata of', error));
+      answer(error === null ? stats.size : this.#failed('reading metadata of', error));
     });
   }
 
@@ -131,17 +131,17 @@ export class NodeFile implements DiskFile {
   }
 
   /** Writes zeros from `position` up to `end`, and syncs. */
-  #fill(position: number, end: number, done: Done, bytes = pieceBytes.small): void {
+  #fill(position: number, end: number, done: Done, bytes = chunkBytes.small): void {
     if (position === end) {
       this.sync(done);
       return;
     }
-    zeros ??= new Uint8Array(pieceBytes.large);
+    zeros ??= new Uint8Array(chunkBytes.large);
     // Align the chunks, so that only the first and last can cover partial pages.
     const length = Math.min(bytes - (position % bytes), end - position);
     const startMs = performance.now();
     this.write([zeros.subarray(0, length)], position, (error) => {
-      const next = performance.now() - startMs > slowPieceMs ? pieceBytes.large : pieceBytes.small;
+      const next = performance.now() - startMs > slowChunkMs ? chunkBytes.large : chunkBytes.small;
       if (error === null) this.#fill(position + length, end, done, next);
       else done(error);
     });

@@ -6,7 +6,7 @@ import type { Answer, Cancel } from '../../ports/callbacks.ts';
 import { type TextFiles, textFileBytesMax } from '../../ports/text-files.ts';
 import { diskError } from '../system-errors.ts';
 
-const lookEveryMs = 1_000;
+const pollEveryMs = 1_000;
 
 /** See {@link TextFiles}. */
 export class NodeTextFiles implements TextFiles {
@@ -26,23 +26,23 @@ export class NodeTextFiles implements TextFiles {
   watch(paths: readonly string[], changed: () => void): Cancel {
     const marks = new Map<string, string>();
     let looking = false;
-    const look = async (tell: boolean): Promise<void> => {
+    const poll = async (notifies: boolean): Promise<void> => {
       if (looking) return;
       looking = true;
       let found = false;
       for (const path of paths) {
         // A file that is being replaced is checked again on the next poll.
-        const facts = await fs.promises.stat(path).catch(() => undefined);
-        if (facts === undefined) continue;
-        const mark = `${facts.mtimeMs} ${facts.size} ${facts.ino}`;
+        const stats = await fs.promises.stat(path).catch(() => undefined);
+        if (stats === undefined) continue;
+        const mark = `${stats.mtimeMs} ${stats.size} ${stats.ino}`;
         found ||= marks.get(path) !== mark;
         marks.set(path, mark);
       }
       looking = false;
-      if (tell && found) changed();
+      if (notifies && found) changed();
     };
-    void look(false);
-    const timer = setInterval(() => void look(true), lookEveryMs);
+    void poll(false);
+    const timer = setInterval(() => void poll(true), pollEveryMs);
     timer.unref();
     return () => clearInterval(timer);
   }

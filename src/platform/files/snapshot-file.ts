@@ -49,7 +49,7 @@ export class SnapshotFile {
  * Creates an owner-only directory atomically, by filling a temporary sibling and renaming it.
  * @throws QuorateError `file-exists`, an error from `fill`, or a disk error
  */
-export async function makeDirectoryWhole<T>(
+export async function makeDirectoryAtomically<T>(
   directory: string,
   fill: (path: string) => Promise<T>,
 ): Promise<T> {
@@ -78,7 +78,7 @@ export async function makeDirectoryWhole<T>(
  * renaming it.
  * @throws QuorateError an error from `fill`, or a disk error
  */
-export async function writeFileWhole<T>(
+export async function writeFileAtomically<T>(
   file: string,
   fill: (write: (bytes: Uint8Array) => Promise<void>) => Promise<T>,
 ): Promise<T> {

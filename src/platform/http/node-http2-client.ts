@@ -85,9 +85,9 @@ function authority({ host, port, path }: Address): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
-function failureOf(error: Error, facts: { doing: string; secure: boolean }): QuorateError {
+function failureOf(error: Error, fields: { doing: string; secure: boolean }): QuorateError {
   if (error instanceof QuorateError) return error;
-  const { doing, secure } = facts;
+  const { doing, secure } = fields;
   return secure && !has(error, 'syscall')
     ? tlsError(error, doing)
     : socketError(error, { doing, otherwise: 'connection-reset' });

@@ -45,7 +45,7 @@ class Http2Socket {
     // Output is already batched per turn, so Nagle's algorithm would only add delay.
     socket.setNoDelay(true);
     this.#connection = new ServerConnection(this, { peer: peerOf(socket), limits });
-    this.#keepAlive = setInterval(() => this.#ask(), limits.keepAliveIntervalMs);
+    this.#keepAlive = setInterval(() => this.#ping(), limits.keepAliveIntervalMs);
     this.#keepAlive.unref();
     socket.on('drain', () => this.#drained());
     socket.once('close', () => this.#closed());
@@ -94,12 +94,12 @@ class Http2Socket {
   #flush(): void {
     this.#awake = false;
     const socket = this.#socket;
-    const pieces = this.#connection.take();
-    if (socket.destroyed || !socket.writable || pieces.length === 0) return;
+    const chunks = this.#connection.take();
+    if (socket.destroyed || !socket.writable || chunks.length === 0) return;
     let welcome = true;
-    if (pieces.length > 1) socket.cork();
-    for (const piece of pieces) welcome = socket.write(piece);
-    if (pieces.length > 1) socket.uncork();
+    if (chunks.length > 1) socket.cork();
+    for (const chunk of chunks) welcome = socket.write(chunk);
+    if (chunks.length > 1) socket.uncork();
     if (socket.writableLength > unsentBytesMax) return void socket.destroy();
     this.#congested = !welcome && socket.writableNeedDrain;
     this.#connection.congested(this.#congested);
@@ -118,7 +118,7 @@ class Http2Socket {
   }
 
   /** Pings a client that has been idle for a whole interval. */
-  #ask(): void {
+  #ping(): void {
     const { bytesRead } = this.#socket;
     const silent = bytesRead === this.#bytesSeen;
     this.#bytesSeen = bytesRead;

@@ -55,6 +55,7 @@ function checkTree(
   { flags, pages }: TreeHeader,
   right: { readonly flags: number; readonly lastPage: number },
 ): void {
-  if ((flags & knownFlags) !== right.flags) throw file.damaged('a B-tree has an unexpected type');
-  if (pages > right.lastPage) throw file.damaged('a B-tree has more pages than the file');
+  if ((flags & knownFlags) !== right.flags)
+    throw file.corruptError('a B-tree has an unexpected type');
+  if (pages > right.lastPage) throw file.corruptError('a B-tree has more pages than the file');
 }

@@ -110,7 +110,7 @@ export function readRecord(
 const firstKey = Uint8Array.of(0);
 
 /** Iterates over records in order, with raw values as from {@link readRecord}. */
-export function walkRecords(
+export function scanRecords(
   database: Database,
   range: StoreRange,
   transaction: Transaction | undefined,
@@ -132,9 +132,9 @@ export function walkRecords(
     transaction,
   };
   // LMDB's types reject undefined fields, although it treats them as absent.
-  const walk = database
+  const iterator = database
     .getRange(options as Parameters<Database['getRange']>[0])
     [Symbol.iterator]() as IterableIterator<StorePair>;
-  walk[Symbol.iterator] = () => walk;
-  return walk;
+  iterator[Symbol.iterator] = () => iterator;
+  return iterator;
 }

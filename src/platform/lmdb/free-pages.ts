@@ -32,12 +32,13 @@ export class FreePages implements TreeKind {
   found(key: Span, { view, from, end }: FoundValue): void {
     const places = (end - from) / numberBytes;
     const count = places < 1 ? -1 : numberAt(view, from);
-    if (key.end - key.from !== numberBytes || count < 0 || count >= places) throw this.#damaged();
+    if (key.end - key.from !== numberBytes || count < 0 || count >= places)
+      throw this.#corruptError();
     for (let place = 1; place <= count; place++) {
       const number = numberAt(view, from + place * numberBytes);
       if (number > 0) this.#runs.push(number, 1);
       if (number >= 0) continue;
-      if (++place > count) throw this.#damaged();
+      if (++place > count) throw this.#corruptError();
       this.#runs.push(numberAt(view, from + place * numberBytes), -number);
     }
   }
@@ -48,8 +49,8 @@ export class FreePages implements TreeKind {
     for (let at = 0; at < runs.length; at += 2) meet(this.#pages, runs[at]!, runs[at + 1]);
   }
 
-  #damaged(): Error {
-    return this.#pages.file.damaged('its free page list is invalid');
+  #corruptError(): Error {
+    return this.#pages.file.corruptError('its free page list is invalid');
   }
 }
 

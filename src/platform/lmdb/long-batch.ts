@@ -13,9 +13,9 @@ import type { OpenFile } from './open-file.ts';
 import { formKey } from './record-form.ts';
 
 /** The maximum size of a piece, unless a single record is larger. */
-const pieceBytes = 128 * 2 ** 10;
+const chunkBytes = 128 * 2 ** 10;
 /** A piece is built in one turn of the event loop, and small records cost by their number. */
-const pieceRecordsMax = 500;
+const chunkRecordsMax = 500;
 /** How much is staged per transaction. */
 const stagedBytesMax = 2 ** 20;
 /** How many records are unpacked per turn of the event loop. */
@@ -42,9 +42,9 @@ export async function writeLongBatch(
   let staged: StoreWrite[] = [];
   let stagedBytes = 0;
   await nextTurn();
-  for (const piece of piecesOf(batch)) {
-    staged.push({ key: pieceKey(count++), value: piece });
-    stagedBytes += piece.length;
+  for (const chunk of chunksOf(batch)) {
+    staged.push({ key: chunkKey(count++), value: chunk });
+    stagedBytes += chunk.length;
     if (stagedBytes < stagedBytesMax) await nextTurn();
     else {
       await file.writer.write(staged);
@@ -59,10 +59,10 @@ export async function writeLongBatch(
 
 /** Recovers from a batch that a crash or close interrupted. Call it before using the store. */
 export async function endLongBatch(file: OpenFile): Promise<void> {
-  const count = file.reader.findPieces();
+  const count = file.reader.findChunkCount();
   if (count > 0) return spread(file, count, { atOnce: spreadAtStart, isClosing: () => false });
   const left: StoreWrite[] = [];
-  for (const { key } of file.reader.range({ from: pieceKey(0), to: pieceKey(2 ** 32 - 1) })) {
+  for (const { key } of file.reader.range({ from: chunkKey(0), to: chunkKey(2 ** 32 - 1) })) {
     left.push({ key, value: undefined });
   }
   if (left.length > 0) await file.writer.write(left);
@@ -88,8 +88,8 @@ async function spread(
     // The pieces may be removed only once every slice is durable.
     await committed(inFlight);
   }
-  const pieces = Array.from({ length: count }, (_, number) => pieceKey(number));
-  await file.writer.keepForm(0, pieces);
+  const chunks = Array.from({ length: count }, (_, number) => chunkKey(number));
+  await file.writer.keepForm(0, chunks);
 }
 
 interface Failure {
@@ -114,11 +114,11 @@ function* slicesOf(file: OpenFile, count: number, atOnce: number): Generator<Sto
   let bytes = 0;
   for (let number = 0; number < count; number++) {
     file.database.resetReadTxn();
-    const piece = file.reader.get(pieceKey(number));
-    if (piece === undefined) {
+    const chunk = file.reader.get(chunkKey(number));
+    if (chunk === undefined) {
       throw new QuorateError('store-damaged', 'part of the last write is missing');
     }
-    for (const record of recordsOf(piece)) {
+    for (const record of recordsOf(chunk)) {
       records.push(record);
       bytes += record.value?.length ?? 0;
       if (records.length < atOnce && bytes < spreadBytesMax) continue;
@@ -131,7 +131,7 @@ function* slicesOf(file: OpenFile, count: number, atOnce: number): Generator<Sto
 }
 
 /** Piece keys sort after the format record and before all other keys. */
-function pieceKey(number: number): Uint8Array {
+function chunkKey(number: number): Uint8Array {
   const key = new Uint8Array(formKey.length + 4);
   key.set(formKey);
   key[formKey.length - 1] = 2;
@@ -139,38 +139,38 @@ function pieceKey(number: number): Uint8Array {
   return key;
 }
 
-function* piecesOf(batch: Iterable<StoreWrite>): Generator<Uint8Array, void> {
-  let piece = new Uint8Array(pieceBytes);
-  let head = new DataView(piece.buffer);
+function* chunksOf(batch: Iterable<StoreWrite>): Generator<Uint8Array, void> {
+  let chunk = new Uint8Array(chunkBytes);
+  let head = new DataView(chunk.buffer);
   let used = 0;
   let records = 0;
   for (const { key, value } of batch) {
     const bytes = headBytes + key.length + (value?.length ?? 0);
-    if (used + bytes > piece.length || records === pieceRecordsMax) {
-      if (used > 0) yield piece.subarray(0, used);
-      piece = new Uint8Array(Math.max(pieceBytes, bytes));
-      head = new DataView(piece.buffer);
+    if (used + bytes > chunk.length || records === chunkRecordsMax) {
+      if (used > 0) yield chunk.subarray(0, used);
+      chunk = new Uint8Array(Math.max(chunkBytes, bytes));
+      head = new DataView(chunk.buffer);
       used = 0;
       records = 0;
     }
     head.setUint16(used, key.length);
     head.setUint32(used + 2, value === undefined ? 0 : value.length + 1);
-    piece.set(key, used + headBytes);
-    if (value !== undefined) piece.set(value, used + headBytes + key.length);
+    chunk.set(key, used + headBytes);
+    if (value !== undefined) chunk.set(value, used + headBytes + key.length);
     used += bytes;
     records++;
   }
-  if (used > 0) yield piece.subarray(0, used);
+  if (used > 0) yield chunk.subarray(0, used);
 }
 
-function* recordsOf(piece: Uint8Array): Generator<StoreWrite, void> {
-  const view = new DataView(piece.buffer, piece.byteOffset, piece.length);
-  for (let at = 0; at < piece.length; ) {
+function* recordsOf(chunk: Uint8Array): Generator<StoreWrite, void> {
+  const view = new DataView(chunk.buffer, chunk.byteOffset, chunk.length);
+  for (let at = 0; at < chunk.length; ) {
     const from = at + headBytes;
     const valueFrom = from + view.getUint16(at);
     const length = view.getUint32(at + 2);
     at = valueFrom + Math.max(0, length - 1);
-    const value = length === 0 ? undefined : piece.subarray(valueFrom, at);
-    yield { key: piece.subarray(from, valueFrom), value };
+    const value = length === 0 ? undefined : chunk.subarray(valueFrom, at);
+    yield { key: chunk.subarray(from, valueFrom), value };
   }
 }

@@ -2,7 +2,7 @@
 import type { Transaction } from 'lmdb';
 import { QuorateError } from '../../base/errors.ts';
 import type { StorePair, StoreRange, StoreSnapshot } from '../../ports/store.ts';
-import { type Database, openDatabase, walkRecords } from './database.ts';
+import { type Database, openDatabase, scanRecords } from './database.ts';
 import { RecordReader, type RecordSource } from './record-reader.ts';
 import { RecordWriter } from './record-writer.ts';
 
@@ -32,9 +32,9 @@ export class OpenFile {
     this.database = database;
     this.source = { database, name };
     this.reader = new RecordReader(this.source);
-    const walk = walkRecords(database, {}, undefined);
-    const isEmpty = walk.next().done === true;
-    walk.return?.();
+    const iterator = scanRecords(database, {}, undefined);
+    const isEmpty = iterator.next().done === true;
+    iterator.return?.();
     this.writer = new RecordWriter(database, isEmpty ? undefined : this.reader.findForm());
   }
 
@@ -87,15 +87,15 @@ class LmdbSnapshot implements StoreSnapshot {
 
   *range(range: StoreRange): IterableIterator<StorePair> {
     this.#refuseIfEnded();
-    const walk = this.#reader.range(range);
-    this.#walks.add(walk);
+    const iterator = this.#reader.range(range);
+    this.#walks.add(iterator);
     try {
-      for (const pair of walk) {
+      for (const pair of iterator) {
         yield pair;
         this.#refuseIfEnded();
       }
     } finally {
-      this.#walks.delete(walk);
+      this.#walks.delete(iterator);
     }
   }
 
@@ -108,7 +108,7 @@ class LmdbSnapshot implements StoreSnapshot {
 
   /** Called when the store closes. Open iterators throw on their next step. */
   end(): void {
-    for (const walk of this.#walks) walk.return?.();
+    for (const iterator of this.#walks) iterator.return?.();
     this.#walks.clear();
     this.close();
     this.#state = 'ended';

@@ -58,7 +58,7 @@ export class PageFile {
     fs.closeSync(this.#descriptor);
   }
 
-  damaged(what: string): QuorateError {
+  corruptError(what: string): QuorateError {
     return new QuorateError('store-damaged', `the store ${this.#name} is corrupt: ${what}`);
   }
 
@@ -66,18 +66,18 @@ export class PageFile {
   read(into: Uint8Array, position: number): void {
     for (let done = 0; done < into.length; ) {
       const count = fs.readSync(this.#descriptor, into, done, into.length - done, position + done);
-      if (count === 0) throw this.damaged(`it is truncated at ${this.sizeBytes} bytes`);
+      if (count === 0) throw this.corruptError(`it is truncated at ${this.sizeBytes} bytes`);
       done += count;
     }
   }
 
   /** Reads the current meta page. @throws QuorateError `store-damaged`, `format-too-new` */
   header(): FileHeader {
-    if (this.sizeBytes < headerBytes) throw this.damaged('it has no header');
+    if (this.sizeBytes < headerBytes) throw this.corruptError('it has no header');
     const first = this.#headerAt(0);
     const pageBytes = first.getUint32(0x30, true);
     if (pageBytes < 512 || pageBytes > 65_536 || (pageBytes & (pageBytes - 1)) !== 0) {
-      throw this.damaged(`invalid page size of ${pageBytes} bytes`);
+      throw this.corruptError(`invalid page size of ${pageBytes} bytes`);
     }
     const second = this.#headerAt(pageBytes);
     const transactions = [first, second].map((header) => this.#number(header, 0x98));
@@ -85,7 +85,7 @@ export class PageFile {
     const header = transactions[0]! > transactions[1]! ? first : second;
     const lastPage = this.#number(header, 0x90);
     if (lastPage < 1 || lastPage * pageBytes >= 2 ** 48)
-      throw this.damaged('its last page number is invalid');
+      throw this.corruptError('its last page number is invalid');
     return {
       pageBytes,
       lastPage,
@@ -98,20 +98,21 @@ export class PageFile {
   /** Transactions write the headers in turn, so the two are one transaction apart. */
   #checkPair(first: DataView, second: DataView, transactions: readonly number[]): void {
     const version = first.getUint32(0x1c, true);
-    if (version !== second.getUint32(0x1c, true)) throw this.damaged('its headers differ');
+    if (version !== second.getUint32(0x1c, true)) throw this.corruptError('its headers differ');
     if (version !== formatVersion) {
       const message = `the store ${this.#name} has the unsupported LMDB format version ${version}`;
       throw new QuorateError('format-too-new', message);
     }
     const [even, odd] = transactions as [number, number];
     const began = even === 0 && odd <= 1;
-    if (!began && Math.abs(even - odd) !== 1) throw this.damaged('its headers are inconsistent');
+    if (!began && Math.abs(even - odd) !== 1)
+      throw this.corruptError('its headers are inconsistent');
     if (!began && (even % 2 !== 0 || odd % 2 !== 1))
-      throw this.damaged('its headers are out of order');
+      throw this.corruptError('its headers are out of order');
     // The page size, and the flags that the file was created with.
     for (const at of [0x30, 0x34]) {
       if (first.getUint16(at, true) !== second.getUint16(at, true)) {
-        throw this.damaged('its headers differ');
+        throw this.corruptError('its headers differ');
       }
     }
   }
@@ -120,8 +121,9 @@ export class PageFile {
     const bytes = new Uint8Array(headerBytes);
     this.read(bytes, position);
     const header = new DataView(bytes.buffer);
-    if (header.getUint32(0x18, true) !== magic) throw this.damaged('it has no header');
-    if ((header.getUint16(18, true) & headerFlag) === 0) throw this.damaged('it has no header');
+    if (header.getUint32(0x18, true) !== magic) throw this.corruptError('it has no header');
+    if ((header.getUint16(18, true) & headerFlag) === 0)
+      throw this.corruptError('it has no header');
     return header;
   }
 
@@ -137,7 +139,8 @@ export class PageFile {
 
   #number(header: DataView, at: number): number {
     const number = header.getBigUint64(at, true);
-    if (number > Number.MAX_SAFE_INTEGER) throw this.damaged('its header has out-of-range values');
+    if (number > Number.MAX_SAFE_INTEGER)
+      throw this.corruptError('its header has out-of-range values');
     return Number(number);
   }
 }

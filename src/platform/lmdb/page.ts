@@ -36,10 +36,10 @@ export interface FoundValue {
 /** Marks pages as used. @throws QuorateError `store-damaged` if already marked or out of range */
 export function meet({ file, lastPage, met }: Pages, first: number, count = 1): void {
   if (first < 2 || count < 1 || first + count - 1 > lastPage) {
-    throw file.damaged(`invalid reference to page ${first}`);
+    throw file.corruptError(`invalid reference to page ${first}`);
   }
   for (let number = first; number < first + count; number++) {
-    if (met[number] !== 0) throw file.damaged(`page ${number} is in use twice`);
+    if (met[number] !== 0) throw file.corruptError(`page ${number} is in use twice`);
     met[number] = 1;
   }
 }
@@ -158,6 +158,6 @@ export class Page {
   }
 
   #wrong(number: number): Error {
-    return this.#pages.file.damaged(`page ${number} is corrupt`);
+    return this.#pages.file.corruptError(`page ${number} is corrupt`);
   }
 }

@@ -22,7 +22,7 @@ export const formKey = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1);
 
 const formVersion = 1;
 /** The format version while a long batch is in progress. The piece count follows. */
-const piecesVersion = 2;
+const chunksVersion = 2;
 const fnvOffset = 0x811c9dc5 | 0;
 const fnvPrime = 0x01000193;
 
@@ -77,28 +77,28 @@ export function hasSum(form: RecordForm, key: Uint8Array): boolean {
 
 /**
  * Encodes the value of the format record, which always has a checksum.
- * @param pieces the piece count of a long batch in progress (see long-batch.ts), or 0
+ * @param chunks the piece count of a long batch in progress (see long-batch.ts), or 0
  */
-export function encodeForm(form: RecordForm, pieces = 0): Uint8Array {
+export function encodeForm(form: RecordForm, chunks = 0): Uint8Array {
   const before = form === 'all' ? new Uint8Array(0) : form.before;
-  const headBytes = pieces === 0 ? 2 : 6;
+  const headBytes = chunks === 0 ? 2 : 6;
   const bytes = new Uint8Array(headBytes + before.length);
-  bytes[0] = pieces === 0 ? formVersion : piecesVersion;
+  bytes[0] = chunks === 0 ? formVersion : chunksVersion;
   bytes[1] = form === 'all' ? 1 : 0;
-  if (pieces > 0) new DataView(bytes.buffer).setUint32(2, pieces);
+  if (chunks > 0) new DataView(bytes.buffer).setUint32(2, chunks);
   bytes.set(before, headBytes);
   return bytes;
 }
 
 /** Returns the piece count of a long batch in progress, or 0. */
-export function decodePieces(bytes: Uint8Array): number {
-  if (bytes[0] !== piecesVersion) return 0;
+export function decodeChunkCount(bytes: Uint8Array): number {
+  if (bytes[0] !== chunksVersion) return 0;
   return new DataView(bytes.buffer, bytes.byteOffset).getUint32(2);
 }
 
 /** @throws QuorateError `format-too-new` */
 export function decodeForm(bytes: Uint8Array): RecordForm {
-  if (bytes[0] !== formVersion && bytes[0] !== piecesVersion) {
+  if (bytes[0] !== formVersion && bytes[0] !== chunksVersion) {
     throw new QuorateError('format-too-new', `unsupported store record format ${bytes[0]}`);
   }
   return bytes[1] === 1 ? 'all' : { before: bytes.slice(bytes[0] === formVersion ? 2 : 6) };

@@ -2,10 +2,10 @@
 import type { Transaction } from 'lmdb';
 import { QuorateError } from '../../base/errors.ts';
 import type { StorePair, StoreRange } from '../../ports/store.ts';
-import { type Database, readRecord, walkRecords } from './database.ts';
+import { type Database, readRecord, scanRecords } from './database.ts';
 import {
+  decodeChunkCount,
   decodeForm,
-  decodePieces,
   formKey,
   hasSum,
   isFormKey,
@@ -74,16 +74,16 @@ export class RecordReader {
   }
 
   /** Returns the piece count of a long batch in progress, or 0. @throws as {@link get} */
-  findPieces(): number {
+  findChunkCount(): number {
     const record = this.#read(formKey);
-    return record === undefined ? 0 : decodePieces(this.#valueOf(formKey, record, 'all'));
+    return record === undefined ? 0 : decodeChunkCount(this.#valueOf(formKey, record, 'all'));
   }
 
   /** @throws QuorateError `store-damaged`, `disk-failed`, on reaching an unreadable record */
   range(range: StoreRange): IterableIterator<StorePair> {
-    const walk = walkRecords(this.#source.database, range, this.#transaction);
+    const iterator = scanRecords(this.#source.database, range, this.#transaction);
     const form = this.form ?? this.findForm();
-    return new Walk(walk, {
+    return new Scan(iterator, {
       opened: (key, record) => this.#valueOf(key, record, form),
       failure: (error) => this.#failure(error),
     });
@@ -105,18 +105,18 @@ export class RecordReader {
 }
 
 /** What an iterator needs from its reader. */
-interface WalkReader {
+interface ScanReader {
   /** Verifies a record and returns its value. */
   opened(key: Uint8Array, record: Uint8Array): Uint8Array;
   /** Converts an LMDB error to the error to throw. */
   failure(error: unknown): unknown;
 }
 
-class Walk implements IterableIterator<StorePair> {
+class Scan implements IterableIterator<StorePair> {
   readonly #records: IterableIterator<StorePair>;
-  readonly #reader: WalkReader;
+  readonly #reader: ScanReader;
 
-  constructor(records: IterableIterator<StorePair>, reader: WalkReader) {
+  constructor(records: IterableIterator<StorePair>, reader: ScanReader) {
     this.#records = records;
     this.#reader = reader;
   }

@@ -4,7 +4,7 @@
  * interrupted at any point.
  */
 import type { StorePair, StoreWrite } from '../../ports/store.ts';
-import { type Database, walkRecords, writeBatch } from './database.ts';
+import { type Database, scanRecords, writeBatch } from './database.ts';
 import { encodeForm, formKey, hasSum, isFormKey, type RecordForm, withSum } from './record-form.ts';
 
 /** The size of one conversion batch. A larger one would delay other writes. */
@@ -57,13 +57,13 @@ export class RecordWriter {
 
   /**
    * Writes the format record.
-   * @param pieces the piece count of a long batch in progress, or 0
+   * @param chunks the piece count of a long batch in progress, or 0
    * @param removed keys to delete in the same transaction
    */
-  async keepForm(pieces = 0, removed: readonly Uint8Array[] = []): Promise<void> {
+  async keepForm(chunks = 0, removed: readonly Uint8Array[] = []): Promise<void> {
     const kept = this.#formKept;
     const removals = removed.map((key) => ({ key, value: undefined }));
-    await this.#apply([...removals, formRecord(this.#form, pieces)]);
+    await this.#apply([...removals, formRecord(this.#form, chunks)]);
     kept.isSo = true;
   }
 
@@ -81,7 +81,7 @@ export class RecordWriter {
     let bytes = 0;
     let next: RecordForm = 'all';
     const from = form.before.length === 0 ? {} : { from: form.before };
-    for (const { key, value } of walkRecords(this.#database, from, undefined)) {
+    for (const { key, value } of scanRecords(this.#database, from, undefined)) {
       if (isFormKey(key)) continue;
       if (bytes >= convertedBytes) {
         next = { before: key };
@@ -105,6 +105,6 @@ export class RecordWriter {
   }
 }
 
-function formRecord(form: RecordForm, pieces = 0): StoreWrite {
-  return { key: formKey, value: withSum(formKey, encodeForm(form, pieces)) };
+function formRecord(form: RecordForm, chunks = 0): StoreWrite {
+  return { key: formKey, value: withSum(formKey, encodeForm(form, chunks)) };
 }

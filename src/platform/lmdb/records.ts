@@ -63,7 +63,7 @@ export class Records implements TreeKind {
     const valueEnd = end - sumBytes;
     if (valueEnd >= from && recordSum(key, view, from, valueEnd) === view.getUint32(valueEnd, true))
       return;
-    throw this.#file.damaged('a record does not match its checksum');
+    throw this.#file.corruptError('a record does not match its checksum');
   }
 }
 

@@ -95,7 +95,7 @@ class LmdbStore implements OrderedStore {
   /** The writes that the copy in progress lacks. */
   #missed: MissedWrites | undefined;
   /** The timer of the next background step: conversion, then scrubbing. */
-  #upkeep: NodeJS.Timeout | undefined;
+  #maintenanceTimer: NodeJS.Timeout | undefined;
   #closed: Done | undefined;
   #ended = false;
 
@@ -104,7 +104,7 @@ class LmdbStore implements OrderedStore {
     this.#directory = directory;
     this.#path = path.join(directory, fileName);
     this.#name = name;
-    this.#goOnConverting();
+    this.#continueConverting();
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
@@ -181,7 +181,7 @@ class LmdbStore implements OrderedStore {
       for (const each of waiting) each(failure);
       this.#endIfStill();
     };
-    this.#writeAnew().then(
+    this.#rewrite().then(
       () => end(null),
       (error: unknown) => end(storeError(error, `shrinking the store ${this.#name}`, this.#path)),
     );
@@ -190,7 +190,7 @@ class LmdbStore implements OrderedStore {
   close(done: Done): void {
     assert(this.#closed === undefined, 'the store is closed');
     this.#closed = done;
-    clearTimeout(this.#upkeep);
+    clearTimeout(this.#maintenanceTimer);
     this.#endIfStill();
   }
 
@@ -245,18 +245,18 @@ class LmdbStore implements OrderedStore {
   }
 
   /** Adds missing checksums while no other write is in flight. */
-  #goOnConverting(afterMs = convertEveryMs): void {
+  #continueConverting(afterMs = convertEveryMs): void {
     if (this.#closed !== undefined) return;
     if (this.#writing === 0 && !this.#file.writer.isConverting) {
       this.#file.reader.form = 'all';
-      return this.#goOnScrubbing(new Scrubbing(this.#path, this.#name));
+      return this.#continueScrubbing(new Scrubbing(this.#path, this.#name));
     }
-    this.#upkeep = setTimeout(() => this.#convert(), afterMs);
-    this.#upkeep.unref();
+    this.#maintenanceTimer = setTimeout(() => this.#convert(), afterMs);
+    this.#maintenanceTimer.unref();
   }
 
   /** Scans for corruption that occurred since startup, while no write is in flight. */
-  #goOnScrubbing(scrubbing: Scrubbing): void {
+  #continueScrubbing(scrubbing: Scrubbing): void {
     const step = (): void => {
       try {
         if (this.#writing === 0) scrubbing.step();
@@ -267,25 +267,25 @@ class LmdbStore implements OrderedStore {
           return;
         }
       }
-      this.#goOnScrubbing(scrubbing);
+      this.#continueScrubbing(scrubbing);
     };
-    this.#upkeep = setTimeout(step, scrubbing.pauseMs);
-    this.#upkeep.unref();
+    this.#maintenanceTimer = setTimeout(step, scrubbing.pauseMs);
+    this.#maintenanceTimer.unref();
   }
 
   #convert(): void {
-    if (this.#writing > 0 || !this.#file.writer.isConverting) return this.#goOnConverting();
+    if (this.#writing > 0 || !this.#file.writer.isConverting) return this.#continueConverting();
     this.#file.database.resetReadTxn();
     this.#held = [];
     // A failure is retried later. The next write reports the cause to its caller.
     const converted = this.#afterLong(() => this.#file.writer.convertSome());
     this.#settle('converting', converted, (error) => {
       this.#release();
-      this.#goOnConverting(error === null ? convertEveryMs : convertAgainMs);
+      this.#continueConverting(error === null ? convertEveryMs : convertAgainMs);
     });
   }
 
-  async #writeAnew(): Promise<void> {
+  async #rewrite(): Promise<void> {
     // The copy will have all checksums anyway, but conversion also pauses writes, so wait for it.
     while (this.#file.writer.isConverting) {
       this.#refuseIfClosing();

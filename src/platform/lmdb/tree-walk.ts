@@ -37,7 +37,7 @@ export function* walkTree(
   kind: TreeKind,
   since?: Span,
 ): Generator<void, void> {
-  const wrong = (): Error => pages.file.damaged('a B-tree is corrupt');
+  const wrong = (): Error => pages.file.corruptError('a B-tree is corrupt');
   if (depth > depthMax || (depth === 0) !== (root === undefined)) throw wrong();
   if (root === undefined) return;
   const leaf = new Page(pages);

@@ -13,7 +13,7 @@ const numbers = { debug: 20, info: 30, warn: 40, error: 50 } as const;
 
 /** Makes a logger. */
 export function jsonLogger(options: LineLoggerOptions = {}): Logger {
-  return lineLogger(options, (level, facts, msg, time) =>
-    jsonLine({ level: numbers[level], time, ...facts, msg }),
+  return lineLogger(options, (level, fields, msg, time) =>
+    jsonLine({ level: numbers[level], time, ...fields, msg }),
   );
 }

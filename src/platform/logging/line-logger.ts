@@ -21,7 +21,7 @@ export interface LineLoggerOptions {
 /** Formats a line, without its newline. */
 export type LineForm = (
   level: LineLevel,
-  facts: LogFacts,
+  fields: LogFacts,
   message: string,
   wallMs: number,
 ) => string;
@@ -32,9 +32,9 @@ const notJson = '(not serializable)';
 export function lineLogger(options: LineLoggerOptions, form: LineForm): Logger {
   const write = options.write ?? writeToStandardError;
   const wallMs = options.wallMs ?? Date.now;
-  return levelledLogger(options.level ?? 'info', (level, facts, message) => {
+  return levelledLogger(options.level ?? 'info', (level, fields, message) => {
     try {
-      write(`${form(level, facts, message, wallMs())}\n`);
+      write(`${form(level, fields, message, wallMs())}\n`);
     } catch {
       // The destination has failed.
     }
@@ -42,12 +42,12 @@ export function lineLogger(options: LineLoggerOptions, form: LineForm): Logger {
 }
 
 /** Formats the fields as one JSON object, converting bigints, bytes and errors. */
-export function jsonLine(facts: LogFacts): string {
+export function jsonLine(info: LogFacts): string {
   try {
-    return JSON.stringify(facts, factOf);
+    return JSON.stringify(info, factOf);
   } catch {
     // Handlers throw errors with cycles, such as those of HTTP clients. The line must not be lost.
-    const fields = Object.entries(facts).map(([name, value]) => [name, serializable(value)]);
+    const fields = Object.entries(info).map(([name, value]) => [name, serializable(value)]);
     return JSON.stringify(Object.fromEntries(fields), factOf);
   }
 }

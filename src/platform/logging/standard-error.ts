@@ -13,9 +13,9 @@ let isCut = false;
 /** Writes a line that includes its newline, on a best-effort basis. */
 export function writeToStandardError(line: string): void {
   if (isStream === undefined) {
-    const facts = fs.fstatSync(file);
+    const stats = fs.fstatSync(file);
     // `isTTY` is true or missing, whatever its type says.
-    isStream = facts.isFIFO() || facts.isSocket() || Boolean(process.stderr.isTTY);
+    isStream = stats.isFIFO() || stats.isSocket() || Boolean(process.stderr.isTTY);
     process.stderr.on('error', () => {});
   }
   // Node's stream for a file stops writing permanently after its first failure.

@@ -9,14 +9,14 @@ import { jsonLine, type LineLoggerOptions, lineLogger } from './line-logger.ts';
 
 /** Makes a logger. */
 export function zapLogger(options: LineLoggerOptions = {}): Logger {
-  return lineLogger(options, (level, { err: error, ...facts }, msg, wallMs) =>
+  return lineLogger(options, (level, { err: error, ...fields }, msg, wallMs) =>
     jsonLine({
       level,
       // Pad to microseconds, which this clock does not provide.
       ts: new Date(wallMs).toISOString().replace('Z', '000Z'),
       caller: callerOf(new Error()),
       msg,
-      ...facts,
+      ...fields,
       ...(error === undefined ? {} : { error: textOf(error) }),
     }),
   );

@@ -10,7 +10,7 @@ export interface OwnProcess {
 }
 
 /** Recognizes npm scripts, tools run by npx, and files run by Node. */
-export function ownCommand(own: OwnProcess = { ...facts(process) }): string {
+export function ownCommand(own: OwnProcess = { ...fields(process) }): string {
   const { env, argv, execArgv, cwd } = own;
   const event = env.npm_lifecycle_event ?? '';
   if (env.npm_command === 'test' || env.npm_command === 'start') return `npm ${env.npm_command}`;
@@ -27,7 +27,7 @@ export function ownCommand(own: OwnProcess = { ...facts(process) }): string {
   return ['node', ...execArgv, ...args].map(quoted).join(' ');
 }
 
-function facts({ argv, execArgv, env }: NodeJS.Process): OwnProcess {
+function fields({ argv, execArgv, env }: NodeJS.Process): OwnProcess {
   return { argv, execArgv, env, cwd: process.cwd() };
 }
 

@@ -18,10 +18,10 @@ export interface SelfRun {
 }
 
 /** Runs this program in a child process with other arguments. `told` receives its messages. */
-export function runSelf(args: readonly string[], told: (message: unknown) => void): SelfRun {
+export function runSelf(args: readonly string[], onMessage: (message: unknown) => void): SelfRun {
   const [, script = ''] = process.argv;
   const child = fork(script, args, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
-  child.on('message', told);
+  child.on('message', onMessage);
   const ended = new Promise<number | null>((resolve, reject) => {
     child.once('error', reject);
     // Not `exit`, because messages may still be in flight then.

@@ -41,8 +41,8 @@ const authorityName = 'quorate members';
  * @throws QuorateError a disk error
  */
 export function clientCertificate(wanted: AutomaticTls): Promise<AutomaticFiles> {
-  return certified(wanted, 'client', (facts) => ({
-    'cert.pem': makeCertificate({ ...facts, isAuthority: true }),
+  return certified(wanted, 'client', (fields) => ({
+    'cert.pem': makeCertificate({ ...fields, isAuthority: true }),
   }));
 }
 
@@ -55,29 +55,29 @@ export async function peerCertificate(
   wanted: AutomaticTls,
   token: string,
 ): Promise<AutomaticFiles & { readonly authorityPath: string }> {
-  const files = await certified(wanted, 'peer', (facts) => {
+  const files = await certified(wanted, 'peer', (fields) => {
     const key = keyFromSecret(token, authorityName);
     const top = makeCertificate({
-      ...facts,
+      ...fields,
       hosts: [],
       name: authorityName,
       key,
       isAuthority: true,
     });
     const issuer = { name: authorityName, key };
-    return { 'authority.pem': top, 'cert.pem': makeCertificate({ ...facts, issuer }) };
+    return { 'authority.pem': top, 'cert.pem': makeCertificate({ ...fields, issuer }) };
   });
   const authorityPath = path.join(path.dirname(files.certificatePath), 'authority.pem');
   return { ...files, authorityPath };
 }
 
-type Facts = Parameters<typeof makeCertificate>[0];
+type Fields = Parameters<typeof makeCertificate>[0];
 type Made = ReturnType<typeof makeCertificate>;
 
 async function certified(
   { dataDir, hosts: given, validityYears }: AutomaticTls,
   side: 'client' | 'peer',
-  make: (facts: Facts) => Readonly<Record<string, Made>>,
+  make: (fields: Fields) => Readonly<Record<string, Made>>,
 ): Promise<AutomaticFiles> {
   const directory = path.join(dataDir, 'fixtures', side);
   const [certificatePath, keyPath] = ['cert.pem', 'key.pem'].map((name) =>

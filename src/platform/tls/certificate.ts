@@ -15,7 +15,7 @@ export interface Certified {
 }
 
 /** The contents of a certificate. */
-export interface CertificateFacts {
+export interface CertificateFields {
   /** The subject's common name. */
   readonly name: string;
   /** The subject's host names and IP addresses. */
@@ -65,10 +65,10 @@ const signsCertificates = [2, 0x84] as const;
 const serialBytes = 16;
 
 /** Makes a certificate. */
-export function makeCertificate(facts: CertificateFacts): Certified {
-  const { name, hosts = [], isAuthority = false, fromMs, untilMs } = facts;
-  const key = facts.key ?? newKey();
-  const issuer = facts.issuer ?? { name, key };
+export function makeCertificate(fields: CertificateFields): Certified {
+  const { name, hosts = [], isAuthority = false, fromMs, untilMs } = fields;
+  const key = fields.key ?? newKey();
+  const issuer = fields.issuer ?? { name, key };
   const serial = crypto.randomBytes(serialBytes);
   // Make it positive, without leading zeros.
   serial[0] = (serial[0]! & 0x3f) | 0x40;

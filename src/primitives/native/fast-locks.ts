@@ -12,7 +12,7 @@ import type { KeyChange, Model } from '../../mvcc/model.ts';
 import { type ByteString, toBytes } from '../byte-string.ts';
 import { lockOf } from '../record-keys.ts';
 import type { Records } from '../records/records.ts';
-import { type KeyRange, reaches } from './lock-access.ts';
+import { type LockRange, reaches } from './lock-access.ts';
 import { LockIndex } from './lock-index.ts';
 
 export interface Holder {
@@ -87,7 +87,7 @@ export class FastLocks {
   }
 
   /** The holders of the locks that any of these ranges reaches. */
-  within(ranges: readonly KeyRange[]): Holder[] {
+  within(ranges: readonly LockRange[]): Holder[] {
     if (ranges.length === 0) return [];
     return this.all().filter(({ key }) => ranges.some((range) => reaches(range, lockOf(key)!)));
   }

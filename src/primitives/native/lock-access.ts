@@ -7,15 +7,15 @@ import { type ByteString, endOf, toBytes } from '../byte-string.ts';
 import { lockPrefix } from '../record-keys.ts';
 
 /** As in etcd, an empty end means one key, and a zero byte no end. */
-export type KeyRange = readonly [key: ByteString, end: ByteString];
+export type LockRange = readonly [key: ByteString, end: ByteString];
 
 const first = toBytes(lockPrefix);
 const afterLast = toBytes(endOf(lockPrefix));
 const oneKey = new Uint8Array(0);
-const none: readonly KeyRange[] = [];
+const none: readonly LockRange[] = [];
 
 /** The request's keys and ranges that reach into the locks. Most requests have none. */
-export function lockRangesOf(operation: TxnOperation): readonly KeyRange[] {
+export function lockRangesOf(operation: TxnOperation): readonly LockRange[] {
   if (operation.type === 'put') return lockRange(operation.key, oneKey);
   if (operation.type !== 'txn') return lockRange(operation.key, operation.rangeEnd);
   let ranges = none;
@@ -27,12 +27,12 @@ export function lockRangesOf(operation: TxnOperation): readonly KeyRange[] {
 }
 
 /** Whether a range includes any key under a lock's prefix. */
-export function reaches([key, end]: KeyRange, lock: ByteString): boolean {
+export function reaches([key, end]: LockRange, lock: ByteString): boolean {
   if (end === '') return key.startsWith(lock);
   return key < endOf(lock) && (end === '\0' || end > lock);
 }
 
-function lockRange(key: Uint8Array, rangeEnd: Uint8Array): readonly KeyRange[] {
+function lockRange(key: Uint8Array, rangeEnd: Uint8Array): readonly LockRange[] {
   if (compareBytes(key, afterLast) >= 0) return none;
   const end = rangeEndOf(rangeEnd);
   const isBefore =
@@ -42,6 +42,6 @@ function lockRange(key: Uint8Array, rangeEnd: Uint8Array): readonly KeyRange[] {
   return isBefore ? none : [[latin1(key), latin1(rangeEnd)]];
 }
 
-function both(a: readonly KeyRange[], b: readonly KeyRange[]): readonly KeyRange[] {
+function both(a: readonly LockRange[], b: readonly LockRange[]): readonly LockRange[] {
   return b.length === 0 ? a : a.concat(b);
 }

@@ -4,7 +4,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { type Feature, type Features, noFeatures } from '../../base/features.ts';
 import { latin1 } from '../../base/latin1.ts';
 import type { Access } from '../../mvcc/auth-access.ts';
-import type { AuthIdentity, AuthStore } from '../../mvcc/auth-store.ts';
+import type { AuthIdentity, AuthRules } from '../../mvcc/auth-rules.ts';
 import type { KeyChange, Model } from '../../mvcc/model.ts';
 import type { KeyEvents, KeyValue } from '../../mvcc/request.ts';
 import { type ByteString, endOf, toBytes } from '../byte-string.ts';
@@ -24,7 +24,7 @@ export const spaceLevels = { free: 0, full: 1, exhausted: 2 } as const;
 /** The key-value state that the store's commands extend. */
 export interface KeyState {
   readonly model: Model;
-  readonly rules: AuthStore;
+  readonly rules: AuthRules;
   access(identity: AuthIdentity | undefined, features: Features): Access;
   /** Reports the events of the latest revision. */
   keysChanged(events: KeyEvents): void;

@@ -7,7 +7,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { allFeatures, type Features } from '../../base/features.ts';
 import { latin1 } from '../../base/latin1.ts';
 import { withAdditions, withoutAdditions } from '../../base/prototypes.ts';
-import type { AuthIdentity } from '../../mvcc/auth-store.ts';
+import type { AuthIdentity } from '../../mvcc/auth-rules.ts';
 import type { TxnOperation } from '../../mvcc/request.ts';
 import type { ByteString } from '../byte-string.ts';
 import { sessionKeys } from '../queue/claims.ts';
@@ -17,7 +17,7 @@ import type { Records } from '../records/records.ts';
 import { type AppliedBatch, BatchRunner } from './batch-runner.ts';
 import { sizeOf } from './entry-budget.ts';
 import { type FastLocks, promoteAfterMs } from './fast-locks.ts';
-import type { KeyRange } from './lock-access.ts';
+import type { LockRange } from './lock-access.ts';
 import { type KeyState, MachineView, spaceLevels } from './machine-view.ts';
 import { migrate } from './migration.ts';
 import { encodeResponse, isWireError, type WireCall, type WireResult } from './protocol.ts';
@@ -184,7 +184,7 @@ export class StoreMachine {
   }
 
   /** Gives the fast-path holders in these ranges their keys, for a command that knows only keys. */
-  promoteLocks(ranges: readonly KeyRange[]): void {
+  promoteLocks(ranges: readonly LockRange[]): void {
     const holders = this.locks.within(ranges);
     if (holders.length === 0) return;
     this.#change(0, spaceLevels.free, () => {
@@ -251,7 +251,7 @@ export class StoreMachine {
     identity: AuthIdentity | undefined,
     nowMs: number,
   ): QueryResults {
-    this.#state.model.refuseIfDamaged();
+    this.#state.model.rejectIfCorrupt();
     this.#state.rules.checkUser(identity);
     this.#requireReady();
     this.records.trim(true);

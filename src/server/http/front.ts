@@ -85,7 +85,7 @@ const unwantedBytesMax = 65_536;
 /**
  * Discards the request body, and responds once the request is complete and thus known to be valid.
  */
-export function answerWhenWhole(exchange: HttpExchange, answer: () => void): void {
+export function respondAfterBody(exchange: HttpExchange, answer: () => void): void {
   let bytes = 0;
   let answered = false;
   const once = (): void => {

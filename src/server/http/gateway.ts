@@ -7,7 +7,7 @@
  */
 import type { DescMessage, MessageShape } from '@bufbuild/protobuf';
 import { QuorateError } from '../../base/errors.ts';
-import type { MemoryBudget, RoomHolder } from '../../base/memory-budget.ts';
+import type { BudgetHolder, MemoryBudget } from '../../base/memory-budget.ts';
 import { largeBytesOf } from '../../etcd/convert/encode.ts';
 import type { Metadata } from '../../grpc/metadata.ts';
 import type { ServerCall, StreamHandler } from '../../grpc/server-call.ts';
@@ -71,8 +71,8 @@ export function answerByGateway(
   const metadata = metadataOf(headers);
   if (offered !== null) metadata.authorization = `Bearer ${offered[1]}`;
   const socket = exchange.openSocket?.(offered === null ? undefined : 'Bearer');
-  const facts = { ...host, metadata, isSocket: socket !== undefined };
-  new GatewayCall(socket ?? exchange, served, facts).start();
+  const fields = { ...host, metadata, isSocket: socket !== undefined };
+  new GatewayCall(socket ?? exchange, served, fields).start();
 }
 
 /** Converts HTTP headers to call metadata. Custom metadata uses the `Grpc-Metadata-` prefix. */
@@ -90,13 +90,13 @@ function metadataOf(headers: HttpHeaders): Record<string, string> {
 }
 
 /** The context of one gateway call. */
-interface CallFacts extends GatewayHost {
+interface CallContext extends GatewayHost {
   readonly metadata: Metadata;
   /** Whether requests arrive as WebSocket messages. */
   readonly isSocket: boolean;
 }
 
-class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
+class GatewayCall implements ServerCall<AnyMessage>, BudgetHolder {
   readonly path: string;
   readonly metadata: Metadata;
   readonly remote: Address;
@@ -104,7 +104,7 @@ class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
   readonly certificate = null;
   readonly #exchange: HttpExchange;
   readonly #served: ServedMethod;
-  readonly #host: CallFacts;
+  readonly #host: CallContext;
   readonly #headers: HttpHeaders;
   readonly #controller = new AbortController();
   #handler: StreamHandler<AnyMessage> | undefined;
@@ -114,7 +114,7 @@ class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
   #responded = false;
   over = false;
 
-  constructor(exchange: HttpExchange, served: ServedMethod, host: CallFacts) {
+  constructor(exchange: HttpExchange, served: ServedMethod, host: CallContext) {
     this.#exchange = exchange;
     this.#served = served;
     this.#host = host;
@@ -131,7 +131,7 @@ class GatewayCall implements ServerCall<AnyMessage>, RoomHolder {
     };
     this.#body = new RequestBody({
       bytesMax: host.bodyBytesMax,
-      room: host.unfinished,
+      budget: host.unfinished,
       refuse: (why) => this.finish(statusOf('resource-exhausted', why)),
     });
     this.#outflow = new Outflow(exchange, host.clock, () => {

@@ -17,7 +17,7 @@ import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import { JsonBytes } from './json-bytes.ts';
 
 /** The approximate size of each output chunk. */
-const pieceBytes = 65_536;
+const chunkBytes = 65_536;
 
 type Fields = Readonly<Record<string, unknown>>;
 type Write = (out: JsonBytes, value: unknown) => void;
@@ -41,12 +41,12 @@ export function* jsonOf<Message extends DescMessage>(
 ): Generator<Uint8Array, void> {
   const out = new JsonBytes();
   out.ascii(before);
-  yield* inPieces(out, schema, message as typeof message & Fields);
+  yield* inChunks(out, schema, message as typeof message & Fields);
   out.ascii(behind);
   yield out.take();
 }
 
-function* inPieces(
+function* inChunks(
   out: JsonBytes,
   schema: DescMessage,
   message: Fields,
@@ -58,7 +58,7 @@ function* inPieces(
     if (!part.isList) {
       out.ascii(mark + part.label);
       if (part.long === undefined) part.write(out, value);
-      else yield* inPieces(out, part.long, value as Fields);
+      else yield* inChunks(out, part.long, value as Fields);
       mark = ',';
       continue;
     }
@@ -66,9 +66,9 @@ function* inPieces(
     for (const element of value as Iterable<unknown>) {
       out.ascii(begin);
       if (part.long === undefined) part.write(out, element);
-      else yield* inPieces(out, part.long, element as Fields);
+      else yield* inChunks(out, part.long, element as Fields);
       begin = ',';
-      if (out.length >= pieceBytes) yield out.take();
+      if (out.length >= chunkBytes) yield out.take();
     }
     if (begin !== ',') continue;
     out.ascii(']');

@@ -1,13 +1,13 @@
 /** Sources of process, disk and peer metrics for `/metrics`. */
 import type { PeerFigures } from '../../kv/api.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { ProcessFigures } from '../../ports/process-figures.ts';
+import type { ProcessStats } from '../../ports/process-stats.ts';
 import type { DiskWatch } from '../measured-ports.ts';
 import { Histogram, headLines } from './histogram.ts';
 
 /** Additional metric sources. Metrics without a source are omitted. */
 export interface MetricSources {
-  readonly process?: () => ProcessFigures;
+  readonly process?: () => ProcessStats;
   readonly disk?: DiskTimes;
   readonly peers?: PeerLinks;
 }
@@ -49,18 +49,18 @@ export class PeerLinks {
   readonly #peers: () => readonly PeerFigures[];
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #seen = new Map<bigint, { failures: number; readonly roundTrips: Histogram }>();
-  #lookedMs: number;
+  #sampledMs: number;
 
   constructor(peers: () => readonly PeerFigures[], clock: Pick<Clock, 'monotonicMs'>) {
     this.#peers = peers;
     this.#clock = clock;
-    this.#lookedMs = clock.monotonicMs();
+    this.#sampledMs = clock.monotonicMs();
   }
 
   lines(): string[] {
     const nowMs = this.#clock.monotonicMs();
-    const passedSeconds = Math.floor((nowMs - this.#lookedMs) / 1_000);
-    this.#lookedMs += 1_000 * passedSeconds;
+    const passedSeconds = Math.floor((nowMs - this.#sampledMs) / 1_000);
+    this.#sampledMs += 1_000 * passedSeconds;
     const { received, sent, failures, roundTrips } = peerNames;
     const lines = {
       received: headLines(received, 'counter', 'Bytes received from a peer.'),

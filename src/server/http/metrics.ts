@@ -8,7 +8,7 @@ import { toldQuota } from '../../etcd/convert/responses.ts';
 import type { EndedCall, GrpcServer } from '../../grpc/server.ts';
 import type { Kv, KvFigures } from '../../kv/api.ts';
 import { Counter, Gauge, Registry } from '../../member/monitoring/prometheus.ts';
-import type { ProcessFigures } from '../../ports/process-figures.ts';
+import type { ProcessStats } from '../../ports/process-stats.ts';
 import { headLines } from './histogram.ts';
 import type { MetricSources } from './metric-sources.ts';
 import { RpcCounts } from './rpc-counts.ts';
@@ -83,7 +83,7 @@ const counters: readonly (readonly [string, string, (figures: KvFigures) => numb
 const processGauges: readonly (readonly [
   string,
   string,
-  (figures: ProcessFigures) => number | undefined,
+  (figures: ProcessStats) => number | undefined,
 ])[] = [
   ['process_resident_memory_bytes', 'Resident memory size in bytes.', (f) => f.residentBytes],
   [

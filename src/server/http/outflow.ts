@@ -6,7 +6,7 @@ import type { Clock } from '../../ports/clock.ts';
 import type { HttpExchange } from '../../ports/http.ts';
 
 /** Amounts to a few milliseconds of work. */
-const piecesATurn = 16;
+const chunksPerTurn = 16;
 
 export class Outflow {
   readonly #exchange: Pick<HttpExchange, 'write' | 'end'>;
@@ -15,7 +15,7 @@ export class Outflow {
   readonly #drained: () => void;
   readonly #parts: Iterator<Uint8Array, void>[] = [];
   #state: 'flowing' | 'full' | 'resting' = 'flowing';
-  #piecesThisTurn = 0;
+  #chunksThisTurn = 0;
   #awaited = false;
   #ended = false;
   #closed = false;
@@ -31,9 +31,9 @@ export class Outflow {
   }
 
   /** Queues chunks for sending. Returns false if the caller should wait for `drained`. */
-  write(pieces: Iterable<Uint8Array, void>): boolean {
+  write(chunks: Iterable<Uint8Array, void>): boolean {
     if (this.#closed || this.#ended) return false;
-    this.#parts.push(pieces[Symbol.iterator]());
+    this.#parts.push(chunks[Symbol.iterator]());
     this.#flow();
     this.#awaited ||= this.#state !== 'flowing';
     return !this.#awaited;
@@ -62,13 +62,13 @@ export class Outflow {
     if (this.#state !== 'flowing' || this.#closed) return;
     while (this.#parts.length > 0) {
       // Yield even if the socket accepts everything without backpressure.
-      if (this.#piecesThisTurn >= piecesATurn) return this.#rest();
+      if (this.#chunksThisTurn >= chunksPerTurn) return this.#rest();
       const { done, value } = this.#parts[0]!.next();
       if (done === true) {
         this.#parts.shift();
         continue;
       }
-      if (this.#piecesThisTurn++ === 0) this.#clock.endOfTurn(() => this.#newTurn());
+      if (this.#chunksThisTurn++ === 0) this.#clock.endOfTurn(() => this.#newTurn());
       if (!this.#exchange.write(value)) {
         this.#state = 'full';
         return;
@@ -93,6 +93,6 @@ export class Outflow {
   }
 
   #newTurn(): void {
-    this.#piecesThisTurn = 0;
+    this.#chunksThisTurn = 0;
   }
 }

@@ -8,7 +8,7 @@
 import { clusterVersion, etcdVersion } from '../../base/etcd-version.ts';
 import type { Kv } from '../../kv/api.ts';
 import type { HttpExchange } from '../../ports/http.ts';
-import { answerText, answerWhenWhole } from './front.ts';
+import { answerText, respondAfterBody } from './front.ts';
 
 /** Dependencies of the status endpoints. */
 export interface PagesHost {
@@ -60,7 +60,7 @@ export function answerPage(
 ): boolean {
   const page = pageOf(url.path);
   if (page === undefined) return false;
-  answerWhenWhole(exchange, () => {
+  respondAfterBody(exchange, () => {
     const { method } = exchange.request;
     if (method !== 'GET' && method !== 'HEAD') {
       answerText(exchange, 405, { text: 'Method Not Allowed\n', headers: { allow: 'GET' } });

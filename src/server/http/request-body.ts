@@ -3,26 +3,26 @@
  * and incomplete bodies share one budget across connections.
  */
 import { QuorateError } from '../../base/errors.ts';
-import type { MemoryBudget, RoomHolder } from '../../base/memory-budget.ts';
+import type { BudgetHolder, MemoryBudget } from '../../base/memory-budget.ts';
 
 const nothing = new Uint8Array(0);
 
 export class RequestBody {
   readonly #bytesMax: number;
-  readonly #room: MemoryBudget;
-  readonly #holder: RoomHolder;
+  readonly #budget: MemoryBudget;
+  readonly #holder: BudgetHolder;
   readonly #refuse: (why: string) => void;
   #bytes: Uint8Array = nothing;
   #length = 0;
 
   constructor(init: {
     readonly bytesMax: number;
-    readonly room: MemoryBudget;
+    readonly budget: MemoryBudget;
     /** Called if the body is too large or is evicted from the memory budget. */
     readonly refuse: (why: string) => void;
   }) {
     this.#bytesMax = init.bytesMax;
-    this.#room = init.room;
+    this.#budget = init.budget;
     this.#refuse = init.refuse;
     this.#holder = {
       onEvicted: () => init.refuse("incomplete requests exceed the server's memory limit"),
@@ -32,7 +32,7 @@ export class RequestBody {
   /** Accounts for bytes that the transport buffers before it delivers them. */
   reserve(length: number): void {
     if (length > this.#bytesMax) this.#refuse('the request body is too large');
-    else this.#room.hold(this.#holder, length);
+    else this.#budget.hold(this.#holder, length);
   }
 
   add(bytes: Uint8Array): void {
@@ -45,7 +45,7 @@ export class RequestBody {
     }
     this.#bytes.set(bytes, this.#length);
     this.#length = length;
-    this.#room.hold(this.#holder, this.#bytes.length);
+    this.#budget.hold(this.#holder, this.#bytes.length);
   }
 
   /**
@@ -65,6 +65,6 @@ export class RequestBody {
   drop(): void {
     this.#bytes = nothing;
     this.#length = 0;
-    this.#room.release(this.#holder);
+    this.#budget.release(this.#holder);
   }
 }

@@ -120,16 +120,16 @@ function textFor(flag: FlagName, value: unknown, what: string): string {
     throw invalid(`${what} has a value of the wrong type`);
   }
   const { kind } = flagTable[flag];
-  if (kind === 'whole') return wholeText(value);
+  if (kind === 'whole') return integerText(value);
   if (kind === 'switch') return switchWords.get(value.toLowerCase()) ?? value;
   if (kind !== 'duration') return value;
   // A Go duration without a unit is in nanoseconds.
-  const number = wholeText(value);
+  const number = integerText(value);
   return /^\d+$/.test(number) ? `${number}ns` : value;
 }
 
 /** Normalizes integers that generators write as floats, such as `10000.0` or `8.589934592e+09`. */
-function wholeText(text: string): string {
+function integerText(text: string): string {
   const isFraction = /^[+-]?\d+(\.\d+)?(e\+?\d+)?$/i.test(text) && /[.e]/i.test(text);
   return isFraction && Number.isSafeInteger(Number(text)) ? String(Number(text)) : text;
 }

@@ -69,9 +69,9 @@ export class Flags {
     throw invalid(`invalid boolean value "${text}" for -${name}`);
   }
 
-  whole(name: FlagName, range: { least?: number; most?: number } = {}): number {
+  integer(name: FlagName, range: { least?: number; most?: number } = {}): number {
     const text = this.text(name);
-    const value = wholeNumber(text);
+    const value = parseInteger(text);
     const { least = 0, most = Number.MAX_SAFE_INTEGER } = range;
     if (value === undefined || value < least || value > most) {
       throw invalid(
@@ -88,7 +88,7 @@ export class Flags {
 }
 
 /** Parses an integer in Go syntax: `0x10`, `0o20`, `020` and `1_6` are all sixteen. */
-function wholeNumber(text: string): number | undefined {
+function parseInteger(text: string): number | undefined {
   const forms = /^([+-]?)(?:0o?([0-7_]*[0-7])|(0x[\da-f_]*[\da-f]|0b[01_]*[01]|0|[1-9][\d_]*))$/i;
   const match = forms.exec(text);
   if (match === null) return undefined;

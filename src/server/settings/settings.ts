@@ -108,8 +108,8 @@ export async function readSettings(sources: SettingsSources): Promise<ServerSett
   const warnings = [...given.warnings, ...featureGateWarnings(flags)];
   const listenPeer = parseUrls(flags.list('listen-peer-urls'), 'listen-peer-urls');
   if (listenPeer.length === 0) throw invalid('listen-peer-urls: at least one URL is required');
-  const heartbeatIntervalMs = flags.whole('heartbeat-interval', { least: 1 });
-  const electionTimeoutMs = flags.whole('election-timeout', { least: 1, most: 50_000 });
+  const heartbeatIntervalMs = flags.integer('heartbeat-interval', { least: 1 });
+  const electionTimeoutMs = flags.integer('election-timeout', { least: 1, most: 50_000 });
   if (5 * heartbeatIntervalMs > electionTimeoutMs) {
     throw invalid(
       `--election-timeout[${electionTimeoutMs}ms] should be at least as 5 times as ` +
@@ -127,20 +127,23 @@ export async function readSettings(sources: SettingsSources): Promise<ServerSett
     ...clusterSettings(flags, name, isThere),
     heartbeatIntervalMs,
     electionTimeoutMs,
-    quotaBytes: flags.whole('quota-backend-bytes', { least: -(2 ** 52) }),
-    requestBytesMax: Math.min(flags.whole('max-request-bytes', { least: 1 }), requestBytesCeiling),
-    txnOperationsMax: flags.whole('max-txn-ops', { least: 1 }),
-    streamsMax: Math.min(flags.whole('max-concurrent-streams', { least: 1 }), 2 ** 31 - 1),
-    learnersMax: flags.whole('max-learners', { least: 1 }),
+    quotaBytes: flags.integer('quota-backend-bytes', { least: -(2 ** 52) }),
+    requestBytesMax: Math.min(
+      flags.integer('max-request-bytes', { least: 1 }),
+      requestBytesCeiling,
+    ),
+    txnOperationsMax: flags.integer('max-txn-ops', { least: 1 }),
+    streamsMax: Math.min(flags.integer('max-concurrent-streams', { least: 1 }), 2 ** 31 - 1),
+    learnersMax: flags.integer('max-learners', { least: 1 }),
     autoCompaction: autoCompaction(flags),
     strictReconfiguration: flags.switch('strict-reconfig-check'),
     repair: flags.switch('repair'),
     forceNewCluster: flags.switch('force-new-cluster'),
     clientAutoTls: flags.switch('auto-tls'),
     peerAutoTls: flags.switch('peer-auto-tls'),
-    autoTlsValidityYears: flags.whole('self-signed-cert-validity', { least: 1, most: 100 }),
+    autoTlsValidityYears: flags.integer('self-signed-cert-validity', { least: 1, most: 100 }),
     authToken: flags.text('auth-token'),
-    authTokenTtlMs: 1_000 * flags.whole('auth-token-ttl', { least: 1 }),
+    authTokenTtlMs: 1_000 * flags.integer('auth-token-ttl', { least: 1 }),
     pingIntervalMsMin: flags.duration('grpc-keepalive-min-time'),
     keepAliveIntervalMs: flags.duration('grpc-keepalive-interval') || 2 ** 31 - 1,
     keepAliveTimeoutMs: flags.duration('grpc-keepalive-timeout') || 20_000,
@@ -196,7 +199,7 @@ function doubts(flags: Flags): string[] {
     const text = `the member list will advertise ${advertisedUrls(flags).join()}`;
     doubts.push(`listen-client-urls is given without advertise-client-urls: ${text}`);
   }
-  const requestBytes = flags.whole('max-request-bytes');
+  const requestBytes = flags.integer('max-request-bytes');
   if (requestBytes > 32 * 2 ** 20) {
     doubts.push(
       `max-request-bytes: requests larger than ${requestBytesCeiling} bytes are always rejected`,

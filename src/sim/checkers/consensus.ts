@@ -33,7 +33,7 @@ interface Committed {
 }
 
 /** What is known about a group across all members. */
-interface GroupFacts {
+interface GroupInfo {
   /** The leader of each term. */
   readonly leaders: Map<number, string>;
   /** The most recently elected leader, frozen if it has crashed. */
@@ -74,7 +74,7 @@ interface Before {
 }
 
 /** The checker's state for a member's current process. */
-export interface WatchedLife {
+export interface WatchedIncarnation {
   readonly name: string;
   readonly number: number;
   readonly before: Map<number, Before>;
@@ -89,7 +89,7 @@ export type LeaderListener = (name: string, group: number, term: number) => void
 export class ConsensusChecker {
   readonly #findings: Findings;
   readonly #onLeader: LeaderListener;
-  readonly #groups = new Map<number, GroupFacts>();
+  readonly #groups = new Map<number, GroupInfo>();
   /** By member and group. */
   readonly #promises = new Map<string, Map<number, Invariants>>();
   /** Members whose disk was corrupted on purpose, and may have lost durable state. */
@@ -118,19 +118,19 @@ export class ConsensusChecker {
     return this.#groups.get(group)?.lastChange ?? 0;
   }
 
-  begin(name: string, number: number, ledger: DurableLedger): WatchedLife {
+  begin(name: string, number: number, ledger: DurableLedger): WatchedIncarnation {
     return { name, number, before: new Map(), configurations: new Map(), ledger };
   }
 
   /** Checks all replicas of a member after it has handled an event. */
-  look(life: WatchedLife, replicas: Iterable<Replica>): void {
+  look(life: WatchedIncarnation, replicas: Iterable<Replica>): void {
     for (const replica of replicas) {
       if (this.#lookAt(life, replica)) life.configurations.get(replica.id)?.look(replica);
     }
   }
 
   /** Returns whether the event changed the replica. Most events do not. */
-  #lookAt(life: WatchedLife, replica: Replica): boolean {
+  #lookAt(life: WatchedIncarnation, replica: Replica): boolean {
     const { core } = replica.raft;
     const { term, role, log, configuration } = core;
     const lastIndex = log.lastIndex();
@@ -189,7 +189,7 @@ export class ConsensusChecker {
   }
 
   /** Checks that a restarted replica still has the term, vote and entries that it promised. */
-  #returned(life: WatchedLife, replica: Replica, lastIndex: number): void {
+  #returned(life: WatchedIncarnation, replica: Replica, lastIndex: number): void {
     const promises = this.#promises.get(life.name)?.get(replica.id);
     if (promises === undefined || this.forgiven.has(life.name)) return;
     const { term, vote } = replica.raft.core;
@@ -211,7 +211,7 @@ export class ConsensusChecker {
     }
   }
 
-  #elected({ name, number }: WatchedLife, replica: Replica, lastIndex: number): void {
+  #elected({ name, number }: WatchedIncarnation, replica: Replica, lastIndex: number): void {
     const facts = this.#facts(replica.id);
     const { term, log } = replica.raft.core;
     const who = `${name} (process ${number})`;
@@ -240,7 +240,7 @@ export class ConsensusChecker {
   }
 
   /** Checks that a leader has votes from a majority of each voter set. Learners do not count. */
-  #voted(who: string, { id: group, raft }: Replica, { granted }: GroupFacts): void {
+  #voted(who: string, { id: group, raft }: Replica, { granted }: GroupInfo): void {
     const { id, term, configuration } = raft.core;
     const { voters, votersOutgoing } = configuration;
     const votes = granted.filter((each) => each.term === term && each.candidate === id);
@@ -252,7 +252,11 @@ export class ConsensusChecker {
   }
 
   /** Checks a leader's commit against the commit rule and the old or new configuration's quorum. */
-  #commits({ name, ledger }: WatchedLife, replica: Replica, before: ConfigurationState): void {
+  #commits(
+    { name, ledger }: WatchedIncarnation,
+    replica: Replica,
+    before: ConfigurationState,
+  ): void {
     const { id, term, log, configuration } = replica.raft.core;
     const index = log.committed;
     const where = (): string =>
@@ -271,7 +275,7 @@ export class ConsensusChecker {
     if (!decided) this.#wrong('commit-quorum', `${where()}, which no majority has acknowledged`);
   }
 
-  #committed({ name }: WatchedLife, replica: Replica, from: number): void {
+  #committed({ name }: WatchedIncarnation, replica: Replica, from: number): void {
     const facts = this.#facts(replica.id);
     const { core } = replica.raft;
     const { log } = core;
@@ -303,7 +307,11 @@ export class ConsensusChecker {
   }
 
   /** Checks an outgoing message: one vote per term, and none for a past term. */
-  sends({ name, ledger }: WatchedLife, { id: group, raft }: Replica, message: Message): void {
+  sends(
+    { name, ledger }: WatchedIncarnation,
+    { id: group, raft }: Replica,
+    message: Message,
+  ): void {
     if (!this.forgiven.has(name)) checkDurable(this.#findings, ledger, { name, group, message });
     if (message.type === 'heartbeat-reply') {
       this.#facts(group).confirmations.add(message);
@@ -363,7 +371,7 @@ export class ConsensusChecker {
     return promises;
   }
 
-  #facts(group: number): GroupFacts {
+  #facts(group: number): GroupInfo {
     let facts = this.#groups.get(group);
     if (facts === undefined) {
       facts = {

@@ -64,11 +64,11 @@ describe('a read', () => {
   function found(index: number, confirmedBy: (all: Confirmations) => void): string[] {
     const findings = new Findings();
     const confirmations = new Confirmations();
-    const reads = { ask: () => 1, again: () => {}, confirmed: () => {} };
+    const reads = { startBatch: () => 1, again: () => {}, confirmed: () => {} };
     const replica = { id: 7, raft: { core }, reads } as unknown as Replica;
     watchReads(findings, replica, { name: 'a', committed: () => 9, confirmations });
     confirmations.add({ type: 'heartbeat-reply', from: 2, to: 1, term: 4, round: 1 });
-    replica.reads.ask();
+    replica.reads.startBatch();
     confirmedBy(confirmations);
     replica.reads.confirmed(1, index, 0);
     return findings.all.map(({ message }) => message);

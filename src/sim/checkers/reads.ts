@@ -42,7 +42,7 @@ export class Confirmations {
 }
 
 /** What is known about a group across all members. */
-export interface ReadFacts {
+export interface ReadInfo {
   /** The last entry that is committed. */
   readonly committed: () => number;
   readonly confirmations: Confirmations;
@@ -60,11 +60,11 @@ interface Asked {
 export function watchReads(
   findings: Findings,
   { id, raft: { core }, reads }: Replica,
-  { name, committed, confirmations }: ReadFacts & { readonly name: string },
+  { name, committed, confirmations }: ReadInfo & { readonly name: string },
 ): void {
   const batches = new Map<number, Asked>();
-  const ask = reads.ask.bind(reads);
-  reads.ask = () => {
+  const ask = reads.startBatch.bind(reads);
+  reads.startBatch = () => {
     const ledTerm = core.role === 'leader' ? core.term : undefined;
     const batch = ask();
     batches.set(batch, { committed: committed(), moment: confirmations.begin(), ledTerm });

@@ -4,7 +4,7 @@
  * them and an entry that the winner lacks.
  */
 import type { Replica } from '../../engine/group/replica.ts';
-import { NOBODY } from '../../raft/entry.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
 import type { Findings } from './findings.ts';
 
 /** Checks every vote that a replica grants. */
@@ -13,12 +13,12 @@ export function watchVotes(findings: Findings, { id, raft }: Replica, name: stri
   const step = raft.step.bind(raft);
   raft.step = (input) => {
     if (input.type !== 'vote') return step(input);
-    const before = core.term === input.term ? core.vote : NOBODY;
+    const before = core.term === input.term ? core.vote : NO_MEMBER;
     const result = step(input);
     const { term, vote, log } = core;
     if (term !== input.term || vote !== input.from || vote === before) return result;
     const where = `${name}, group ${id}, term ${term}`;
-    if (before !== NOBODY) {
+    if (before !== NO_MEMBER) {
       findings.report('one-vote', `${where}: voted for ${vote} after voting for ${before}`);
     }
     if (!log.isUpToDate({ term: input.lastTerm, index: input.lastIndex })) {

@@ -8,8 +8,8 @@ import type { MemberId } from '../../raft/entry.ts';
 import type { Message } from '../../raft/message.ts';
 import type { Fact } from '../../recording/recording.ts';
 import type { World } from '../world.ts';
-import type { EntryWords } from './entry-words.ts';
-import { kindOf, textOf } from './message-words.ts';
+import type { EntryDescriptions } from './entry-descriptions.ts';
+import { kindOf, textOf } from './message-descriptions.ts';
 
 /** A message counts as lost after this multiple of the usual latency. */
 const patience = 10;
@@ -26,7 +26,7 @@ interface Flight {
 export interface WatchedMessages {
   readonly world: World;
   readonly nameOf: (id: MemberId) => string;
-  readonly words: EntryWords;
+  readonly words: EntryDescriptions;
   readonly add: (fact: Fact, atMs?: number) => void;
 }
 

@@ -6,11 +6,11 @@ import type { Engine } from '../../engine/engine.ts';
 import { lastPart } from '../../recording/last-part.ts';
 import type { Fact, Recorded, Recording } from '../../recording/recording.ts';
 import type { AppliedHere } from '../checkers/states.ts';
-import type { MachineWords } from '../report/last-commands.ts';
+import type { MachineDescriber } from '../report/last-commands.ts';
 import { cut, shownBytes, shownValue } from '../report/shown.ts';
 import type { StoryEvent } from '../run/story.ts';
 import type { World } from '../world.ts';
-import { EntryWords } from './entry-words.ts';
+import { EntryDescriptions } from './entry-descriptions.ts';
 import { MessageWatch } from './message-watch.ts';
 import { ReplicaWatch } from './replica-watch.ts';
 
@@ -18,7 +18,7 @@ import { ReplicaWatch } from './replica-watch.ts';
 export interface RecorderOptions {
   /** The name of the group. */
   readonly group: string;
-  readonly words: MachineWords;
+  readonly words: MachineDescriber;
   /** How many of the latest events are retained. Up to twice as many are held temporarily. */
   readonly eventsMax: number;
   /** Whether to stop at the first violation, since later events do not help to explain it. */
@@ -40,14 +40,14 @@ export class Recorder {
   /** Events that were dropped at the beginning. */
   omitted = 0;
   readonly #options: RecorderOptions;
-  readonly #words: EntryWords;
+  readonly #words: EntryDescriptions;
   #cluster: RecordedCluster | undefined;
   #messages: MessageWatch | undefined;
   #over = false;
 
   constructor(options: RecorderOptions) {
     this.#options = options;
-    this.#words = new EntryWords(options.words);
+    this.#words = new EntryDescriptions(options.words);
   }
 
   /** Starts recording. Call it before the cluster's first member is created. */

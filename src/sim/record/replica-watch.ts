@@ -2,7 +2,7 @@
 import type { Replica } from '../../engine/group/replica.ts';
 import { type Entry, type MemberId, noPosition, type Position } from '../../raft/entry.ts';
 import type { Fact, ReplicaFact } from '../../recording/recording.ts';
-import type { EntryWords } from './entry-words.ts';
+import type { EntryDescriptions } from './entry-descriptions.ts';
 
 /** Entries are read in chunks of this size. */
 const readBytesMax = 2 ** 20;
@@ -13,7 +13,7 @@ export interface WatchedReplica {
   readonly member: string;
   readonly add: (fact: Fact) => void;
   readonly nameOf: (id: MemberId) => string;
-  readonly words: EntryWords;
+  readonly words: EntryDescriptions;
 }
 
 export class ReplicaWatch {

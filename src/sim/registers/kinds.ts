@@ -8,7 +8,7 @@ import { map } from '../../machine/parts.ts';
 import type { Group } from '../../member/groups/group.ts';
 import type { Member } from '../../member/member.ts';
 import type { OpenOptions } from '../run/cluster.ts';
-import { applyTo, type Change, noRegister, type Register, Registers } from './registers.ts';
+import { applyTo, noRegister, type Register, type RegisterChange, Registers } from './registers.ts';
 import type { RegisterService } from './service.ts';
 import { openVersioned } from './upgraded.ts';
 
@@ -42,7 +42,7 @@ const onDisk = machine({
     effects: map<string, number>({ on: 'disk' }),
   },
   commands: {
-    change({ registers, effects }, { input, id }: Change): Register {
+    change({ registers, effects }, { input, id }: RegisterChange): Register {
       const after = applyTo(registers.get(input.key) ?? noRegister, input);
       registers.set(input.key, after);
       if (id !== undefined) effects.set(id, (effects.get(id) ?? 0) + 1);
@@ -79,6 +79,6 @@ function serviceOf(group: Group<Registers>): RegisterService {
   };
 }
 
-function encode({ input, id }: Change): Uint8Array {
+function encode({ input, id }: RegisterChange): Uint8Array {
   return encoder.encode(JSON.stringify(id === undefined ? input : { ...input, id }));
 }

@@ -33,7 +33,7 @@ export interface Register {
 const decoder = new TextDecoder();
 
 /** A change. Its optional id is used to count how often it took effect. */
-export interface Change {
+export interface RegisterChange {
   readonly input: RegisterInput;
   readonly id?: string | undefined;
 }

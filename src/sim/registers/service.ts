@@ -1,10 +1,10 @@
 /** The storage-independent register interface used by clients and checkers. */
 import type { ProposeOptions } from '../../member/groups/group.ts';
-import type { Change, Register } from './registers.ts';
+import type { Register, RegisterChange } from './registers.ts';
 
 /** A group of registers, in memory or on disk. */
 export interface RegisterService {
-  change(change: Change, options?: ProposeOptions): Promise<Register>;
+  change(change: RegisterChange, options?: ProposeOptions): Promise<Register>;
   /** Linearizable. */
   read(key: string): Promise<Register>;
   /** How often each change that has an id took effect, in this member's own state. */

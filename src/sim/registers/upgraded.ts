@@ -8,7 +8,7 @@ import { cell, map } from '../../machine/parts.ts';
 import type { TypedGroup } from '../../member/groups/typed-group.ts';
 import type { Member } from '../../member/member.ts';
 import type { OpenOptions } from '../run/cluster.ts';
-import { applyTo, type Change, noRegister, type Register } from './registers.ts';
+import { applyTo, noRegister, type Register, type RegisterChange } from './registers.ts';
 import type { RegisterService } from './service.ts';
 
 const parts = { registers: map<string, Register>(), effects: map<string, number>() };
@@ -17,7 +17,7 @@ const parts = { registers: map<string, Register>(), effects: map<string, number>
 export const registersOne = machine({
   state: parts,
   commands: {
-    change({ registers, effects }, { input, id }: Change): Register {
+    change({ registers, effects }, { input, id }: RegisterChange): Register {
       const after = applyTo(registers.get(input.key) ?? noRegister, input);
       registers.set(input.key, after);
       if (id !== undefined) effects.set(id, (effects.get(id) ?? 0) + 1);
@@ -39,7 +39,7 @@ export const registersTwo = machine({
     for (const { version } of registers.values()) changes.value += version;
   },
   commands: {
-    change({ registers, effects, changes }, { input, id }: Change): Register {
+    change({ registers, effects, changes }, { input, id }: RegisterChange): Register {
       const before = registers.get(input.key) ?? noRegister;
       const after = applyTo(before, input);
       registers.set(input.key, after);

@@ -13,7 +13,7 @@ export interface AppliedCommand {
 }
 
 /** How to replay and format a machine's commands. */
-export interface MachineWords {
+export interface MachineDescriber {
   /** Undefined where a machine cannot be made without a member. */
   readonly fresh?: (() => Machine) | undefined;
   /** Formats a command as a call. Returns undefined for internal commands. */
@@ -30,7 +30,7 @@ const stateCharactersMax = 400;
 /** Formats the last commands before a failure. `breaking` comes from {@link firstBreaking}. */
 export function lastCommands(
   applied: readonly AppliedCommand[],
-  words: MachineWords,
+  words: MachineDescriber,
   breaking: number | undefined,
 ): string[] {
   const until = breaking === undefined ? applied.length : breaking + 1;
@@ -55,7 +55,7 @@ export function lastCommands(
 }
 
 /** The positions of the last client commands. */
-function toldOnes(applied: readonly AppliedCommand[], words: MachineWords): Set<number> {
+function toldOnes(applied: readonly AppliedCommand[], words: MachineDescriber): Set<number> {
   const places: number[] = [];
   for (let at = applied.length - 1; at >= 0 && places.length < toldMax; at--) {
     const ofCaller =
@@ -68,7 +68,7 @@ function toldOnes(applied: readonly AppliedCommand[], words: MachineWords): Set<
 /** The position of the command after which the check keeps failing, if it ever held. */
 export function firstBreaking(
   applied: readonly AppliedCommand[],
-  { fresh, check }: MachineWords,
+  { fresh, check }: MachineDescriber,
 ): number | undefined {
   if (fresh === undefined || check === undefined) return undefined;
   const machine = fresh();

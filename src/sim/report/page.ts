@@ -21,7 +21,7 @@ const colours: Readonly<Record<StoryEvent['kind'], string>> = {
 };
 
 /** What the page shows besides the run itself. */
-export interface PageFacts {
+export interface PageInfo {
   readonly title: string;
   /** The command that repeats the run. */
   readonly replay: string;
@@ -30,7 +30,7 @@ export interface PageFacts {
 }
 
 /** The page, as text. */
-export function page(result: RunResult, { title, replay, commands }: PageFacts): string {
+export function page(result: RunResult, { title, replay, commands }: PageInfo): string {
   const { story, standing, findings, plan } = result;
   const endMs = Math.max(1, result.virtualMs);
   const names = [...new Set(story.flatMap(({ who }) => who ?? []))].sort();

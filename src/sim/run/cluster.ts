@@ -67,7 +67,7 @@ export interface ClientContext {
 }
 
 /** One process lifetime of a member. */
-export interface Life<Service> {
+export interface Incarnation<Service> {
   readonly number: number;
   member: Member | undefined;
   /** The engine, which can still be inspected after the member has closed. */
@@ -81,7 +81,7 @@ export interface Life<Service> {
 }
 
 /** A process that has joined and opened its application. */
-export type RunningLife<Service> = Life<Service> & {
+export type RunningIncarnation<Service> = Incarnation<Service> & {
   member: Member;
   engine: Engine;
   service: Service;
@@ -131,7 +131,7 @@ export class SimCluster<Service> {
   readonly #options: ClusterOptions<Service>;
   /** The number of rejected client steps, by error code. */
   readonly refusals = new Map<string, number>();
-  readonly #lives = new Map<string, Life<Service>>();
+  readonly #incarnations = new Map<string, Incarnation<Service>>();
   /** The names of all past and present member ids. */
   readonly #nameOfId = new Map<number, string>();
   #nextClient = 1;
@@ -179,22 +179,22 @@ export class SimCluster<Service> {
     const known = this.#nameOfId.get(id);
     if (known !== undefined) return known;
     // Peers learn a joining member's id before it does.
-    for (const { engine } of this.#lives.values()) {
+    for (const { engine } of this.#incarnations.values()) {
       const found = engine?.system.state.members.find((member) => member.id === id);
       if (found !== undefined) return found.name;
     }
     return `member ${id}`;
   }
 
-  life(name: string): Life<Service> | undefined {
-    return this.#lives.get(name);
+  life(name: string): Incarnation<Service> | undefined {
+    return this.#incarnations.get(name);
   }
 
   /** A member's process, if it is running and has opened its application. */
-  running(name: string): RunningLife<Service> | undefined {
-    const life = this.#lives.get(name);
+  running(name: string): RunningIncarnation<Service> | undefined {
+    const life = this.#incarnations.get(name);
     if (life?.service === undefined || life.ended !== undefined) return undefined;
-    return this.#isCurrent(name, life) ? (life as RunningLife<Service>) : undefined;
+    return this.#isCurrent(name, life) ? (life as RunningIncarnation<Service>) : undefined;
   }
 
   /** Starts a new member, which joins through the others. Returns its name. */
@@ -217,7 +217,7 @@ export class SimCluster<Service> {
     const node = this.node(name);
     if (this.gone.has(name)) return;
     if (node.running) {
-      if (this.#lives.get(name)?.ended === undefined) return;
+      if (this.#incarnations.get(name)?.ended === undefined) return;
       node.crash({ power: 'kept' });
     }
     this.story.tell('start', name, `${name} starts again`);
@@ -272,7 +272,7 @@ export class SimCluster<Service> {
     recorder?.add({ type: 'process', member: name, state: isGone ? 'removed' : state });
   }
 
-  #isCurrent(name: string, life: Life<Service>): boolean {
+  #isCurrent(name: string, life: Incarnation<Service>): boolean {
     const node = this.node(name);
     return node.running && node.starts === life.number;
   }
@@ -284,7 +284,7 @@ export class SimCluster<Service> {
   ): Promise<void> {
     const node = this.node(name);
     const number = node.starts;
-    const life: Life<Service> = {
+    const life: Incarnation<Service> = {
       number,
       member: undefined,
       engine: undefined,
@@ -293,7 +293,7 @@ export class SimCluster<Service> {
       steps: 0,
       ended: undefined,
     };
-    this.#lives.set(name, life);
+    this.#incarnations.set(name, life);
     const { application, clientsPerMember } = this.#options;
     const version = this.upgraded.has(name) ? 2 : 1;
     try {
@@ -341,7 +341,7 @@ export class SimCluster<Service> {
     for (let i = 0; i < clientsPerMember; i++) void this.#client(name, ports, life);
   }
 
-  #ended(name: string, life: Life<Service>, error: QuorateError | null): void {
+  #ended(name: string, life: Incarnation<Service>, error: QuorateError | null): void {
     if (life.ended !== undefined || !this.#isCurrent(name, life)) return;
     life.ended = error;
     if (error === null) {
@@ -367,7 +367,7 @@ export class SimCluster<Service> {
   }
 
   /** A client in a member's process: one step at a time, with pauses. */
-  async #client(name: string, ports: Ports, life: Life<Service>): Promise<void> {
+  async #client(name: string, ports: Ports, life: Incarnation<Service>): Promise<void> {
     const { application, thinkMs } = this.#options;
     const { clock } = ports;
     const client = this.#nextClient++;

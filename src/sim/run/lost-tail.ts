@@ -15,7 +15,7 @@ const lostBytesMax = 2_000;
 /** A run of this many printable bytes counts as text. */
 const textBytes = 24;
 /** The polling interval for the member's recovery. */
-const lookEveryMs = 200;
+const pollEveryMs = 200;
 
 /** Returns whether there was anything to destroy. */
 export function loseTail(
@@ -46,7 +46,7 @@ export function loseTail(
   later(forMs / 4, `start ${name}`, () => cluster.restart(name));
   const look = (): void => {
     if (repairs.damaged !== name) return;
-    if (!isTrusted()) return cluster.world.after(lookEveryMs, `look at ${name}`, look);
+    if (!isTrusted()) return cluster.world.after(pollEveryMs, `look at ${name}`, look);
     repairs.damaged = undefined;
     tell(`${name} has repaired its log`, name);
   };
@@ -58,7 +58,7 @@ export function loseTail(
       (id) => !engine.log.isSuspect(id),
     );
   };
-  cluster.world.after(forMs / 4 + lookEveryMs, `look at ${name}`, look);
+  cluster.world.after(forMs / 4 + pollEveryMs, `look at ${name}`, look);
   return true;
 }
 

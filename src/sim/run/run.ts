@@ -7,7 +7,7 @@ import type { Machine } from '../../engine/group/machine.ts';
 import type { Finding } from '../checkers/findings.ts';
 import { compareSessions } from '../checkers/sessions.ts';
 import type { Recorder } from '../record/recorder.ts';
-import type { AppliedCommand, MachineWords } from '../report/last-commands.ts';
+import type { AppliedCommand, MachineDescriber } from '../report/last-commands.ts';
 import { SimulationError } from '../scheduler.ts';
 import { type Application, SimCluster } from './cluster.ts';
 import { describeMembers } from './describe-members.ts';
@@ -21,7 +21,7 @@ export interface Subject<Service> {
   /** Creates a fresh machine, on which the whole run is replayed. */
   readonly fresh: (() => Machine) | undefined;
   /** How a failure report formats the machine's commands. */
-  readonly words?: MachineWords | undefined;
+  readonly words?: MachineDescriber | undefined;
   /** Runs at the end on every running member. It fails by throwing or returning the problem. */
   readonly check?: ((service: Service, member: string) => unknown) | undefined;
   /** Once all members are healthy, whether they have reached the expected state. */

@@ -8,7 +8,7 @@ import type { Event } from '../../engine/event.ts';
 import type { Outcome } from '../../engine/group/machine.ts';
 import type { Ticket } from '../../engine/ids.ts';
 import type { Member } from '../../member/member.ts';
-import type { ConsensusChecker, WatchedLife } from '../checkers/consensus.ts';
+import type { ConsensusChecker, WatchedIncarnation } from '../checkers/consensus.ts';
 import type { Asked, OrderChecker } from '../checkers/order.ts';
 import type { StateChecker } from '../checkers/states.ts';
 
@@ -23,7 +23,7 @@ export interface Checkers {
 export interface TapInit {
   readonly name: string;
   readonly member: Member;
-  readonly life: WatchedLife;
+  readonly life: WatchedIncarnation;
   readonly checkers: Checkers;
   /** Whether this is still the member's current process. */
   readonly alive: () => boolean;

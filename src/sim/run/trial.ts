@@ -4,7 +4,7 @@
  */
 import type { Recording } from '../../recording/recording.ts';
 import { Recorder } from '../record/recorder.ts';
-import { firstBreaking, lastCommands, type MachineWords } from '../report/last-commands.ts';
+import { firstBreaking, lastCommands, type MachineDescriber } from '../report/last-commands.ts';
 import { page } from '../report/page.ts';
 import { playablePage } from '../report/playable.ts';
 import { timeline } from '../report/timeline.ts';
@@ -94,7 +94,7 @@ function report(
   told: RunResult,
   first: Plan,
   how: {
-    readonly words: MachineWords;
+    readonly words: MachineDescriber;
     readonly replay: TrialOptions['replay'];
     /** The page that plays the run, if there is one. */
     readonly playable: (head: RecordingHead, breaking: number | undefined) => string | undefined;

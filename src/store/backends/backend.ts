@@ -41,7 +41,7 @@ export interface WatchReceiver {
    * Delivers the remaining events up to and including `revision`. Returning false accepts them, but
    * pauses the watch until {@link BackendWatch.resume}.
    */
-  told(events: readonly KeyEvent[], revision: number): boolean;
+  received(events: readonly KeyEvent[], revision: number): boolean;
   /**
    * The range has almost certainly had no further changes up to `revision`. Resume from there only
    * if the exact revision has been compacted.

@@ -101,7 +101,7 @@ export class EtcdConnections {
   }
 
   /** Calls a specific endpoint over a temporary connection. */
-  async askOne<Request, Response>(
+  async callEndpoint<Request, Response>(
     endpoint: Endpoint,
     method: Method<Request, Response>,
     request: Request,

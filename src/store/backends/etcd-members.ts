@@ -32,7 +32,7 @@ export async function probeMembers(
   const probe = async (url: string): Promise<pb.StatusResponse[]> => {
     try {
       const [endpoint] = parseClientUrls([url], 'client URL');
-      const status = await connections.askOne(endpoint!, statusMethod, peerReportRequest());
+      const status = await connections.callEndpoint(endpoint!, statusMethod, peerReportRequest());
       return status.header?.clusterId === header?.clusterId ? [status] : [];
     } catch (error) {
       logger.debug({ err: error, url }, 'status request failed');

@@ -105,7 +105,7 @@ export class EtcdWatch implements BackendWatch {
       const revision = events.at(-1)?.kv.modRevision ?? Number(response.header?.revision ?? 0n);
       this.#nextRevision = Math.max(this.#nextRevision, revision + 1);
     }
-    if (!this.#receiver.told(events, this.#nextRevision - 1)) this.#pause();
+    if (!this.#receiver.received(events, this.#nextRevision - 1)) this.#pause();
   }
 }
 

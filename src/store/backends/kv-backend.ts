@@ -98,7 +98,7 @@ export class KvBackend implements Backend {
     let watch: KvWatch;
     try {
       watch = watchKv(this.#kv, range, {
-        told: (events, revision) => receiver.told(events, revision),
+        received: (events, revision) => receiver.received(events, revision),
         ended: (error) => {
           stop();
           receiver.ended(error);
@@ -223,8 +223,8 @@ export function watchKv(
       return true;
     }
     // The creation response carries the current revision, which is ahead of a watch on history.
-    if (created && startRevision > 0) return receiver.told([], startRevision - 1);
-    return receiver.told(events, events.at(-1)?.kv.modRevision ?? revision);
+    if (created && startRevision > 0) return receiver.received([], startRevision - 1);
+    return receiver.received(events, events.at(-1)?.kv.modRevision ?? revision);
   };
   const stream = kv.watch({ send, ended: end }, { requireLeader: true });
   stream.create({

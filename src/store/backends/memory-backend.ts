@@ -104,7 +104,7 @@ export class MemoryBackend implements Backend {
       ended(error);
     };
     this.#watches.add(end);
-    const watch = watchKv(kv, range, { told: receiver.told.bind(receiver), ended });
+    const watch = watchKv(kv, range, { received: receiver.received.bind(receiver), ended });
     const close = (): void => {
       this.#watches.delete(end);
       watch.close();

@@ -45,7 +45,7 @@ export class MemoryCluster {
         get compactRevision() {
           return model.compactRevision;
         },
-        isWhole: true,
+        isComplete: true,
         history: (request) => model.history(request),
         check: () => {},
       },

@@ -18,9 +18,9 @@ import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { ManagedStatus } from '../../member/cluster/manager.ts';
 import { hexadecimalId } from '../../member/cluster/member-lookup.ts';
 import {
-  type ClusterQuestion,
+  type ClusterRequest,
   type ClusterStatus,
-  operatorQuestions,
+  operatorRequestKinds,
 } from '../../member/cluster/operator-calls.ts';
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -47,7 +47,7 @@ import {
   txnMessage,
 } from './etcd-messages.ts';
 import { RemoteWatches } from './remote-watches.ts';
-import { storeQuestions } from './store-calls.ts';
+import { storeRequestKinds } from './store-calls.ts';
 
 /** The backend's dependencies. Closing the backend closes the client. */
 export interface RemoteBackendInit {
@@ -81,9 +81,9 @@ export class RemoteBackend implements Backend {
   }
 
   /** Sends a cluster status or administration request to a member. */
-  async cluster(question: ClusterQuestion, options: AskOptions = {}): Promise<ClusterStatus> {
-    const payload = joinBytes([Uint8Array.of(operatorQuestions.cluster), encodeJson(question)]);
-    const answer = await this.#ask(payload, options, 'ordinary', question.type !== 'status');
+  async cluster(kind: ClusterRequest, options: AttemptOptions = {}): Promise<ClusterStatus> {
+    const payload = joinBytes([Uint8Array.of(operatorRequestKinds.cluster), encodeJson(kind)]);
+    const answer = await this.#request(payload, options, 'ordinary', kind.type !== 'status');
     return parseJson(new TextDecoder().decode(answer)) as ClusterStatus;
   }
 
@@ -99,14 +99,17 @@ export class RemoteBackend implements Backend {
   }
 
   async transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse> {
-    const asked = toBinary(pb.TxnRequestSchema, txnMessage(request));
-    const answer = await this.#answer('transact', asked, { limits, schema: pb.TxnResponseSchema });
+    const encoded = toBinary(pb.TxnRequestSchema, txnMessage(request));
+    const answer = await this.#answer('transact', encoded, {
+      limits,
+      schema: pb.TxnResponseSchema,
+    });
     return txnAnswer(answer, Number(answer.header?.revision));
   }
 
   async range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse> {
-    const asked = toBinary(pb.RangeRequestSchema, rangeMessage(request));
-    const answer = await this.#answer('range', asked, { limits, schema: pb.RangeResponseSchema });
+    const encoded = toBinary(pb.RangeRequestSchema, rangeMessage(request));
+    const answer = await this.#answer('range', encoded, { limits, schema: pb.RangeResponseSchema });
     return rangeAnswer(answer, Number(answer.header?.revision));
   }
 
@@ -116,24 +119,24 @@ export class RemoteBackend implements Backend {
 
   async grantLease(ttlSeconds: number, limits: AttemptLimits): Promise<Lease> {
     const request = create(pb.LeaseGrantRequestSchema, { TTL: BigInt(ttlSeconds) });
-    const asked = toBinary(pb.LeaseGrantRequestSchema, request);
+    const encoded = toBinary(pb.LeaseGrantRequestSchema, request);
     const schema = pb.LeaseGrantResponseSchema;
-    const { ID, TTL, header } = await this.#answer('grantLease', asked, { limits, schema });
+    const { ID, TTL, header } = await this.#answer('grantLease', encoded, { limits, schema });
     return { id: ID, ttlSeconds: Number(TTL), clusterId: header?.clusterId };
   }
 
   async keepLease(id: bigint, limits: AttemptLimits, clusterId?: bigint): Promise<number> {
     const request = create(pb.LeaseKeepAliveRequestSchema, { ID: id });
-    const asked = toBinary(pb.LeaseKeepAliveRequestSchema, request);
+    const encoded = toBinary(pb.LeaseKeepAliveRequestSchema, request);
     const schema = pb.LeaseGrantResponseSchema;
-    return renewedSeconds(await this.#answer('keepLease', asked, { limits, schema }), clusterId);
+    return renewedSeconds(await this.#answer('keepLease', encoded, { limits, schema }), clusterId);
   }
 
   async revokeLease(id: bigint, limits: AttemptLimits): Promise<void> {
     const request = create(pb.LeaseRevokeRequestSchema, { ID: id });
-    const asked = toBinary(pb.LeaseRevokeRequestSchema, request);
+    const encoded = toBinary(pb.LeaseRevokeRequestSchema, request);
     const schema = pb.LeaseRevokeResponseSchema;
-    await this.#answer('revokeLease', asked, { limits, schema });
+    await this.#answer('revokeLease', encoded, { limits, schema });
   }
 
   async members(limits: AttemptLimits): Promise<readonly StoreMember[]> {
@@ -172,35 +175,35 @@ export class RemoteBackend implements Backend {
 
   async #answer<Schema extends DescMessage>(
     what: RequestKind,
-    asked: Uint8Array,
+    encoded: Uint8Array,
     { limits, schema }: { readonly limits: AttemptLimits; readonly schema: Schema },
   ): Promise<MessageShape<Schema>> {
-    return fromBinary(schema, await this.#send(what, asked, limits));
+    return fromBinary(schema, await this.#send(what, encoded, limits));
   }
 
   #send(kind: RequestKind, request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array> {
-    const head = Uint8Array.of(operatorQuestions.application, storeQuestions[kind]);
+    const head = Uint8Array.of(operatorRequestKinds.application, storeRequestKinds[kind]);
     const isSinglePoll = kind === 'native' && request[0] === messageKinds.poll;
     const lane = isSinglePoll ? 'poll' : lanes[kind];
-    return this.#ask(joinBytes([head, request]), limits, lane).catch(rethrowLost);
+    return this.#request(joinBytes([head, request]), limits, lane).catch(rethrowLost);
   }
 
-  #ask(
+  #request(
     bytes: Uint8Array,
-    options: AskOptions,
+    options: AttemptOptions,
     lane: Lane,
     namesMember = false,
   ): Promise<Uint8Array> {
     return this.#client.requests.run(
       options,
-      (request) => request.ask('operator', { group: '', bytes }, namesMember),
+      (request) => request.request('operator', { group: '', bytes }, namesMember),
       lane,
     );
   }
 }
 
-type AskOptions = Partial<AttemptLimits>;
-type RequestKind = keyof typeof storeQuestions;
+type AttemptOptions = Partial<AttemptLimits>;
+type RequestKind = keyof typeof storeRequestKinds;
 
 const lanes: Readonly<Record<RequestKind, Lane>> = {
   range: 'ordinary',

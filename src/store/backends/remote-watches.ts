@@ -75,16 +75,16 @@ export class RemoteWatches {
         previous = { clusterId, source: source ?? previous?.source };
         receiver.servedBy?.(clusterId, isBehind || hasMoved);
         startRevision = Math.max(startRevision, revision + 1);
-        return receiver.told(events, startRevision - 1);
+        return receiver.received(events, startRevision - 1);
       };
       while (!stopped.aborted) {
         const next = { ...range, startRevision };
         const { changes, isLost, error } = await this.#poll(next, stopped, deliver);
-        const hasRoom = changes === undefined || stopped.aborted || deliver(changes);
+        const hasCapacity = changes === undefined || stopped.aborted || deliver(changes);
         if (error !== undefined) throw error;
         if (stopped.aborted) return;
         if (isLost && previous !== undefined) receiver.servedBy?.(previous.clusterId, true);
-        if (hasRoom) continue;
+        if (hasCapacity) continue;
         await new Promise<void>((resolve) => {
           wake = resolve;
         });

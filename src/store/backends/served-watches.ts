@@ -35,7 +35,7 @@ const subjectShape = is.tuple(is.byteString, is.byteString, is.count);
 export function nextChanges(kv: Kv, clock: WatchClock, range: WatchedRange): Promise<Uint8Array> {
   let wait: ChangesWait | undefined;
   return new Promise<Uint8Array>((end, fail) => {
-    wait = new ChangesWait(kv, range, { hasRoom: () => true, end, fail });
+    wait = new ChangesWait(kv, range, { hasCapacity: () => true, end, fail });
     wait.endAfter(clock, quietMsMax);
   }).finally(() => wait?.close());
 }
@@ -95,7 +95,7 @@ class ChangesWait {
     this.#revision = startRevision - 1;
     this.isAhead = startRevision > kv.header().revision + 1;
     this.#watch = watchKv(kv, range, {
-      told: (events, upTo) => {
+      received: (events, upTo) => {
         this.#revision = Math.max(this.#revision, upTo);
         // A watch that starts now returns at once, so that the client learns its start revision.
         if (events.length > 0 || startRevision === 0) this.#end(events);
@@ -130,7 +130,7 @@ class ChangesWait {
   #end(found: readonly KeyEvent[]): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    if (!this.#sink.hasRoom()) return this.#sink.end(addAgain);
+    if (!this.#sink.hasCapacity()) return this.#sink.end(addAgain);
     const { events, revision } = firstPage({ events: found, revision: this.#revision });
     const response = create(pb.WatchResponseSchema, {
       header: headerOf(this.#kv.header(), revision),

@@ -12,7 +12,7 @@ import { WaitSessions } from '../../kv/store/wait-sessions.ts';
 import { nextChanges, quietMsMax, type WatchClock, WatchSource } from './served-watches.ts';
 
 /** Request kinds, sent as the first byte. */
-export const storeQuestions = {
+export const storeRequestKinds = {
   range: 0,
   transact: 1,
   grantLease: 2,
@@ -35,36 +35,36 @@ export function answerStores(
   return async (payload) => {
     const bytes = payload.subarray(1);
     switch (payload[0]) {
-      case storeQuestions.native:
+      case storeRequestKinds.native:
         return kv.storeRequest(bytes);
-      case storeQuestions.range: {
+      case storeRequestKinds.range: {
         const response = await kv.range(rangeRequest(fromBinary(pb.RangeRequestSchema, bytes)));
         const header = headerOf(kv.header(), response.revision);
         return toBinary(pb.RangeResponseSchema, rangeResponse(response, header));
       }
-      case storeQuestions.transact: {
+      case storeRequestKinds.transact: {
         const response = await kv.txn(txnRequest(fromBinary(pb.TxnRequestSchema, bytes)));
         const header = headerOf(kv.header(), response.revision);
         return toBinary(pb.TxnResponseSchema, txnResponse(response, header));
       }
-      case storeQuestions.grantLease: {
+      case storeRequestKinds.grantLease: {
         const { TTL } = fromBinary(pb.LeaseGrantRequestSchema, bytes);
         const { id, ttlSeconds } = await kv.leaseGrant({ id: 0n, ttlSeconds: exact(TTL) });
         return leaseAnswer(kv, id, ttlSeconds);
       }
-      case storeQuestions.keepLease: {
+      case storeRequestKinds.keepLease: {
         const { ID } = fromBinary(pb.LeaseKeepAliveRequestSchema, bytes);
         return leaseAnswer(kv, ID, (await kv.leaseKeepAlive(ID)).ttlSeconds);
       }
-      case storeQuestions.revokeLease: {
+      case storeRequestKinds.revokeLease: {
         await kv.leaseRevoke(fromBinary(pb.LeaseRevokeRequestSchema, bytes).ID);
         return new Uint8Array();
       }
-      case storeQuestions.changes: {
+      case storeRequestKinds.changes: {
         const { key, rangeEnd, startRevision } = fromBinary(pb.WatchCreateRequestSchema, bytes);
         return nextChanges(kv, clock, { key, rangeEnd, startRevision: exact(startRevision) });
       }
-      case storeQuestions.watches:
+      case storeRequestKinds.watches:
         return watches.handle(bytes, { identity: '', openSource });
     }
     throw new QuorateError('malformed-message', `unknown store request kind ${payload[0]}`);

@@ -184,7 +184,7 @@ export class SwitchingBackend implements Backend {
       const ended = (error: unknown) => end(this.#translate(error, backend) as QuorateError);
       try {
         inner = backend.watch(range, {
-          told: (events, revision) => stopped.aborted || receiver.told(events, revision),
+          received: (events, revision) => stopped.aborted || receiver.received(events, revision),
           quiet: (revision) => receiver.quiet?.(revision),
           servedBy: (clusterId, mayHaveRestarted) => {
             const hasChanged = clusterId !== (lastClusterId ?? clusterId);
@@ -244,9 +244,9 @@ export class SwitchingBackend implements Backend {
   onEnd(listener: (error: QuorateError) => void): () => void {
     let isWanted = true;
     // Never synchronously: a store subscribes in its constructor.
-    const tell = (error: unknown): void =>
+    const report = (error: unknown): void =>
       void Promise.resolve().then(() => isWanted && listener(error as QuorateError));
-    const unlisten = whenFired([this.#ended], tell);
+    const unlisten = whenFired([this.#ended], report);
     return () => {
       isWanted = false;
       unlisten();

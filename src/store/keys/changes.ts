@@ -48,19 +48,20 @@ export function changesOf(
   let started = (): void => {};
   const feed = new AsyncQueue<KeyEvent>({
     limit: bufferedMax,
-    room: () => watch?.resume(),
+    onDrain: () => watch?.resume(),
     stopped: () => {
       stopped.fire(undefined);
       deadline.end();
       started();
     },
   });
-  const told = (events: readonly KeyEvent[], revision: number): boolean => {
-    let hasRoom = true;
-    for (const event of events) if (event.kv.modRevision > delivered!) hasRoom = feed.push(event);
+  const received = (events: readonly KeyEvent[], revision: number): boolean => {
+    let hasCapacity = true;
+    for (const event of events)
+      if (event.kv.modRevision > delivered!) hasCapacity = feed.push(event);
     if (events.length > 0 || revision > delivered!) history.reached(revision, events.at(-1));
     delivered = Math.max(delivered!, revision);
-    return hasRoom;
+    return hasCapacity;
   };
   const quiet = (revision: number): void => {
     quietUpTo = revision;
@@ -78,7 +79,7 @@ export function changesOf(
     watch = client.backend.watch(
       { ...range, startRevision: delivered + 1 },
       {
-        told: (events, revision) => ended.aborted || told(events, revision),
+        received: (events, revision) => ended.aborted || received(events, revision),
         quiet,
         servedBy: (clusterId, mayHaveRestarted) => {
           if (!history.isFrom(clusterId) || mayHaveRestarted) ended.fire(verifyFirst);

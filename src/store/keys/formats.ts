@@ -127,20 +127,20 @@ export async function decoded<Value>(
   format: Format<Value, never>,
   key: string,
   value: Uint8Array,
-  facts: { readonly revision?: number; readonly offset?: number } = {},
+  fields: { readonly revision?: number; readonly offset?: number } = {},
 ): Promise<Value> {
   try {
     return await format.decode(value);
   } catch (cause) {
-    throw invalidValue(key, cause, facts);
+    throw invalidValue(key, cause, fields);
   }
 }
 
 /** The error for a stored value that its format rejected. */
-export function invalidValue(key: string, cause: unknown, facts: object): QuorateError {
+export function invalidValue(key: string, cause: unknown, fields: object): QuorateError {
   const reason = cause instanceof Error ? cause.message : String(cause);
   const message = `the value of "${key}" is invalid: ${reason}`;
-  const details = { key, ...facts, ...(cause instanceof QuorateError ? cause.details : {}) };
+  const details = { key, ...fields, ...(cause instanceof QuorateError ? cause.details : {}) };
   return new QuorateError('invalid-input', message, { cause, details });
 }
 

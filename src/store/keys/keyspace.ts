@@ -414,8 +414,8 @@ export class Keyspace<Value, Given = Value> {
     createRevision,
   }: Omit<KeyValue, 'version' | 'lease'>): Promise<Entry<Value>> {
     const name = this.#ranges.name(key);
-    const facts = { revision: modRevision };
-    const decodedValue = await decoded(this.#format, keyText(key), value, facts);
+    const fields = { revision: modRevision };
+    const decodedValue = await decoded(this.#format, keyText(key), value, fields);
     return { key: name, value: decodedValue, revision: modRevision, createRevision };
   }
 }

@@ -57,9 +57,9 @@ export class Ranges {
 
   /** @throws QuorateError `key-not-provided` */
   key(key: Key): Uint8Array {
-    const whole = joinBytes([this.#place.prefix, keyBytes(key)]);
-    if (whole.length === 0) throw new QuorateError('key-not-provided', 'a key must not be empty');
-    return whole;
+    const fullKey = joinBytes([this.#place.prefix, keyBytes(key)]);
+    if (fullKey.length === 0) throw new QuorateError('key-not-provided', 'a key must not be empty');
+    return fullKey;
   }
 
   /** A key as commands carry it. @throws QuorateError `key-not-provided`, `invalid-name` */
@@ -71,11 +71,11 @@ export class Ranges {
 
   /** Like `wireKey`, for a write. @throws QuorateError also `reserved-key` */
   written(key: Key): ByteString {
-    const whole = this.wireKey(key);
-    if (this.#place.own || !whole.startsWith(ownPrefix)) return whole;
+    const fullKey = this.wireKey(key);
+    if (this.#place.own || !fullKey.startsWith(ownPrefix)) return fullKey;
     throw new QuorateError(
       'reserved-key',
-      `cannot write "${toText(whole)}": keys under ${ownPrefix} are reserved for the store`,
+      `cannot write "${toText(fullKey)}": keys under ${ownPrefix} are reserved for the store`,
     );
   }
 

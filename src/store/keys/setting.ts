@@ -127,7 +127,7 @@ export class Setting<Value, Given = Value> {
           after: this.#revision,
           signal,
         })) {
-          await this.#hear(type === 'put' ? kv.value : undefined, kv.modRevision);
+          await this.#receive(type === 'put' ? kv.value : undefined, kv.modRevision);
         }
       },
     );
@@ -144,11 +144,11 @@ export class Setting<Value, Given = Value> {
     const [bytes, known] = [kvs[0]?.value, this.#bytes];
     const isSame = bytes && known ? compareBytes(bytes, known) === 0 : bytes === known;
     this.#revision = isSame ? revision : revision - 1;
-    await this.#hear(bytes, revision);
+    await this.#receive(bytes, revision);
   }
 
   /** Another writer may store a value that this program rejects. The previous value then stays. */
-  async #hear(value: Uint8Array | undefined, revision: number): Promise<void> {
+  async #receive(value: Uint8Array | undefined, revision: number): Promise<void> {
     try {
       await this.#take(value, revision);
     } catch (error) {
@@ -165,10 +165,10 @@ export class Setting<Value, Given = Value> {
     this.#revision = revision;
     this.#bytes = bytes;
     this.#value = value;
-    for (const listener of this.#listeners) this.#tell(listener);
+    for (const listener of this.#listeners) this.#notify(listener);
   }
 
-  #tell(listener: (value: Value) => void): void {
+  #notify(listener: (value: Value) => void): void {
     try {
       listener(this.#value);
     } catch (error) {

@@ -165,7 +165,7 @@ class LockWatch {
     const watch = client.backend.watch(
       { key: request.key, rangeEnd: request.rangeEnd, startRevision: revision + 1 },
       {
-        told: (events) => ended.aborted || this.#apply(events),
+        received: (events) => ended.aborted || this.#apply(events),
         servedBy: (_, mayHaveRestarted) => {
           if (mayHaveRestarted) ended.fire(readAgain);
         },

@@ -3,7 +3,7 @@
  * conflicts with itself on a hot key, and its pushes keep their order.
  */
 import type { Changes } from '../../primitives/changes.ts';
-import type { Call } from '../runtime/calls.ts';
+import type { StoreCall } from '../runtime/calls.ts';
 
 export interface LaneSpec {
   readonly name: string;
@@ -17,7 +17,7 @@ const pushLane = (queue: string): LaneSpec => ({ name: `push ${queue}`, callsMax
 const recordLane = (key: string): LaneSpec => ({ name: key, callsMax: 1_000, isRecord: true });
 
 /** Undefined for a call that gets a transaction, and so a revision, of its own. */
-export function laneOf({ rule, args }: Call): LaneSpec | undefined {
+export function laneOf({ rule, args }: StoreCall): LaneSpec | undefined {
   const { queue, changes, unchanged } = Object(args) as {
     queue?: string;
     changes?: Changes;

@@ -7,7 +7,7 @@ import { deleteRequest, putRequest, txnRequest } from '../../mvcc/make-request.t
 import type { RangeRequest, RangeResponse, TxnOperation } from '../../mvcc/request.ts';
 import { toBytes, toText } from '../../primitives/byte-string.ts';
 import type { AttemptLimits } from '../backends/backend.ts';
-import type { Call, PendingCalls } from '../runtime/calls.ts';
+import type { PendingCalls, StoreCall } from '../runtime/calls.ts';
 import type { ClusterMode } from '../runtime/cluster-mode.ts';
 import { hasCode } from '../runtime/failures.ts';
 import type { RetryingClient } from '../runtime/retrying-client.ts';
@@ -25,11 +25,11 @@ export interface OptimisticInit {
   readonly cluster: ClusterMode;
   readonly sessions: SessionKeeper;
   /** Takes back calls because the cluster has become native. */
-  reroute(calls: readonly Call[]): void;
+  reroute(calls: readonly StoreCall[]): void;
 }
 
 interface Lane extends LaneSpec {
-  queue: Call[];
+  queue: StoreCall[];
   /** Calls that settled while they were queued. */
   abandoned: number;
   running: boolean;
@@ -59,7 +59,7 @@ export class OptimisticExecutor {
     this.#history = new HistoryCheck(init.client);
   }
 
-  add(call: Call): void {
+  add(call: StoreCall): void {
     this.#init.cluster.refresh();
     const spec = laneOf(call);
     if (spec === undefined) return void this.#run([call]);
@@ -101,7 +101,7 @@ export class OptimisticExecutor {
   }
 
   /** Settles or reroutes all calls. */
-  async #run(calls: readonly Call[], lane?: Lane): Promise<void> {
+  async #run(calls: readonly StoreCall[], lane?: Lane): Promise<void> {
     const { cluster, reroute } = this.#init;
     const retry = this.#retryWhileWanted(calls);
     try {
@@ -127,7 +127,7 @@ export class OptimisticExecutor {
     }
   }
 
-  #retryWhileWanted(calls: readonly Call[]): Retry {
+  #retryWhileWanted(calls: readonly StoreCall[]): Retry {
     const { client, pending } = this.#init;
     const signal = new CancelController();
     let open = calls.filter(({ settled }) => !settled).length;
@@ -144,7 +144,7 @@ export class OptimisticExecutor {
       );
   }
 
-  async #transact(all: readonly Call[], lane: Lane | undefined, retry: Retry): Promise<void> {
+  async #transact(all: readonly StoreCall[], lane: Lane | undefined, retry: Retry): Promise<void> {
     const { client, cluster, reroute } = this.#init;
     let snapshot = new Snapshot();
     // The time is fixed per snapshot, or a rule whose scans depend on it would never find them fetched.
@@ -206,7 +206,7 @@ export class OptimisticExecutor {
 
   /** Resolves to undefined if nothing was sent and the rules have to run again. */
   async #commit(
-    calls: readonly Call[],
+    calls: readonly StoreCall[],
     view: SnapshotView,
     lane: Lane | undefined,
     retry: Retry,
@@ -258,7 +258,7 @@ export class OptimisticExecutor {
 }
 
 /** A rule that is aborted by {@link missing} has put its reads into `view.wanted`. */
-function runRule({ rule, args, blobs }: Call, view: SnapshotView): Outcome {
+function runRule({ rule, args, blobs }: StoreCall, view: SnapshotView): Outcome {
   view.attached = [];
   try {
     return { value: rule.run(view, args, blobs), blobs: view.attached };

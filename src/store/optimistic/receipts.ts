@@ -38,7 +38,7 @@ export class Receipts {
    * Call it only if the write's outcome is known. Otherwise the next write could be mistaken for
    * it.
    */
-  giveBack(receipt: Receipt): void {
+  release(receipt: Receipt): void {
     this.#free.push(receipt);
   }
 

@@ -5,7 +5,7 @@ import type { RetryingClient } from '../runtime/retrying-client.ts';
 interface Shared {
   readonly id: Promise<bigint>;
   /** The earliest time at which it can expire, on the monotonic clock. */
-  readonly livesUntilMs: number;
+  readonly validUntilMs: number;
 }
 
 const ttlSecondsMin = 8;
@@ -33,9 +33,9 @@ export class SharedLeases {
     const ttlSeconds = Math.max(ttlSecondsMin, 2 ** Math.ceil(Math.log2(Math.max(wanted, 1))));
     const nowMs = clock.monotonicMs();
     const known = this.#leases.get(ttlSeconds);
-    if (known !== undefined && known.livesUntilMs - nowMs >= durationMs) return known.id;
+    if (known !== undefined && known.validUntilMs - nowMs >= durationMs) return known.id;
     const granted = this.#client.retry({}, (limits) => backend.grantLease(ttlSeconds, limits));
-    const shared = { id: granted.then(({ id }) => id), livesUntilMs: nowMs + ttlSeconds * 1000 };
+    const shared = { id: granted.then(({ id }) => id), validUntilMs: nowMs + ttlSeconds * 1000 };
     this.#leases.set(ttlSeconds, shared);
     shared.id.catch(() => this.#leases.delete(ttlSeconds));
     return shared.id;

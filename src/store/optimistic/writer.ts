@@ -3,7 +3,7 @@ import { QuorateError } from '../../base/errors.ts';
 import { txnRequest } from '../../mvcc/make-request.ts';
 import type { Compare, KeyValue, TxnOperation, TxnResponse } from '../../mvcc/request.ts';
 import type { AttemptLimits } from '../backends/backend.ts';
-import type { Call } from '../runtime/calls.ts';
+import type { StoreCall } from '../runtime/calls.ts';
 import { hasCode, mayBeApplied } from '../runtime/failures.ts';
 import type { RetryingClient } from '../runtime/retrying-client.ts';
 import { leaseGone, type Session, type SessionKeeper } from '../runtime/session.ts';
@@ -29,9 +29,9 @@ export interface Written {
 /** A transaction in flight, and whether an attempt without a response may have applied it. */
 class Transmission {
   unsure = false;
-  readonly #calls: readonly Call[];
+  readonly #calls: readonly StoreCall[];
 
-  constructor(calls: readonly Call[]) {
+  constructor(calls: readonly StoreCall[]) {
     this.#calls = calls;
   }
 
@@ -69,7 +69,11 @@ export class Writer {
    * Keeps `maybeApplied` of the calls up to date.
    * @returns undefined if nothing was written and the caller should start over
    */
-  async write(calls: readonly Call[], retry: Retry, draft: Draft): Promise<Written | undefined> {
+  async write(
+    calls: readonly StoreCall[],
+    retry: Retry,
+    draft: Draft,
+  ): Promise<Written | undefined> {
     const transmission = new Transmission(calls);
     await this.#client.held;
     try {
@@ -121,7 +125,7 @@ export class Writer {
       hasCode(failure, 'lease-not-found') &&
       (await retry((limits) => backend.keepLease(session.lease, limits))) <= 0;
     if (isReceiptGone || isLeaseGone) return void session.loseLease();
-    receipts.giveBack(receipt);
+    receipts.release(receipt);
     if (failure !== undefined) throw failure;
     return written && { ...written, found: written.found.slice(1) };
   }

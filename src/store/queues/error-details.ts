@@ -49,18 +49,18 @@ export function reviveError(
   return errorOf({ ...(JSON.parse(json ?? '{}') as Stored), message }, stack);
 }
 
-interface Room {
+interface Budget {
   left: number;
   readonly lengthMax: number;
 }
 
-function detailsOf(error: unknown, path: Set<unknown>, room: Room): Stored {
+function detailsOf(error: unknown, path: Set<unknown>, budget: Budget): Stored {
   const clip = <Value>(value: Value) =>
-    typeof value === 'string' ? clipText(value, room.lengthMax) : value;
+    typeof value === 'string' ? clipText(value, budget.lengthMax) : value;
   const name = fieldOf(error, 'name');
-  const cause = innerOf(fieldOf(error, 'cause'), path, room);
+  const cause = innerOf(fieldOf(error, 'cause'), path, budget);
   const errors = listOf(fieldOf(error, 'errors'))
-    .map((each) => innerOf(each, path, room))
+    .map((each) => innerOf(each, path, budget))
     .filter((each) => each !== undefined);
   return {
     name: typeof name === 'string' ? clip(name) : undefined,
@@ -70,13 +70,13 @@ function detailsOf(error: unknown, path: Set<unknown>, room: Room): Stored {
   };
 }
 
-function innerOf(value: unknown, path: Set<unknown>, room: Room): unknown {
-  if (value === undefined || path.has(value) || room.left-- <= 0) return undefined;
+function innerOf(value: unknown, path: Set<unknown>, budget: Budget): unknown {
+  if (value === undefined || path.has(value) || budget.left-- <= 0) return undefined;
   // Errors of other realms fail `instanceof`.
   const json = typeof fieldOf(value, 'stack') === 'string' ? undefined : jsonOf(value);
-  if (json !== undefined && json.length <= room.lengthMax) return JSON.parse(json);
-  const message = clipText(describeError(value).error, room.lengthMax);
-  const { name = 'Error', ...details } = detailsOf(value, new Set(path).add(value), room);
+  if (json !== undefined && json.length <= budget.lengthMax) return JSON.parse(json);
+  const message = clipText(describeError(value).error, budget.lengthMax);
+  const { name = 'Error', ...details } = detailsOf(value, new Set(path).add(value), budget);
   return { name, message, ...details };
 }
 

@@ -26,7 +26,7 @@ import {
 } from '../../primitives/native/protocol.ts';
 import { claimItems } from '../../primitives/queue/work.ts';
 import type { Shape } from '../../primitives/shape.ts';
-import type { Call, PendingCalls } from './calls.ts';
+import type { PendingCalls, StoreCall } from './calls.ts';
 import type { ClusterMode } from './cluster-mode.ts';
 import { hasCode, isTransient, mayBeApplied } from './failures.ts';
 import type { RetryingClient } from './retrying-client.ts';
@@ -37,11 +37,11 @@ export interface BatcherInit {
   /** What the client knows about the cluster. */
   readonly cluster: ClusterMode;
   /** Takes back calls because the cluster is not native any more. */
-  fallBack(calls: readonly Call[]): void;
+  fallBack(calls: readonly StoreCall[]): void;
 }
 
 interface Batch {
-  readonly calls: Call[];
+  readonly calls: StoreCall[];
   readonly request: Uint8Array;
   readonly isPipelined: boolean;
   /** Whether a failed attempt may have been applied, or may still be. */
@@ -74,7 +74,7 @@ export class Batcher {
   readonly #writes: boolean;
   readonly #id: string;
   #sequence = 0;
-  #queue: Call[] = [];
+  #queue: StoreCall[] = [];
   #taken = 0;
   #running = false;
   /** The unacknowledged batches, with consecutive sequence numbers. */
@@ -93,7 +93,7 @@ export class Batcher {
     this.#id = [0, 1, 2].map(() => random.uint32().toString(36)).join('.');
   }
 
-  add(call: Call): void {
+  add(call: StoreCall): void {
     this.#queue.push(call);
     if (this.#running) this.#pipelineSoon();
     else void this.#run();
@@ -243,7 +243,7 @@ export class Batcher {
     return !this.#isSupported(next) || (this.#writes && this.#init.cluster.isTimeStale);
   }
 
-  #isSupported({ feature }: Call): boolean {
+  #isSupported({ feature }: StoreCall): boolean {
     return feature === undefined || this.#init.cluster.has(feature);
   }
 
@@ -286,7 +286,7 @@ export class Batcher {
     const { cluster } = this.#init;
     // JSON is measured in characters, which take up to three bytes.
     const sizeMax = Math.min(batchBytesMax, cluster.requestBytesMax / 4);
-    const calls: Call[] = [];
+    const calls: StoreCall[] = [];
     const blobs: Uint8Array[] = [];
     let json = '';
     let claimsLeft = cluster.has('store-guards') ? batchCallsMax : unguardedClaimsMax;
@@ -335,7 +335,7 @@ export class Batcher {
   }
 
   /** Also drops settled calls, which would pile up during an outage. */
-  #putBack(calls: readonly Call[]): void {
+  #putBack(calls: readonly StoreCall[]): void {
     this.#queue = calls.concat(this.#queue.slice(this.#taken)).filter(({ settled }) => !settled);
     this.#taken = 0;
   }
@@ -383,7 +383,7 @@ function responseTo({ calls }: Batch): Shape<Response> {
 }
 
 /** Returns undefined, and rejects the call, if it is too long for a string. */
-function encodeCall(call: Call, previous: Call | undefined): string | undefined {
+function encodeCall(call: StoreCall, previous: StoreCall | undefined): string | undefined {
   if (isRepeated(call, previous)) return `${sameCall}`;
   try {
     return `["${call.rule.name}",${stringifyJson(call.args)},${call.blobs.length}]`;
@@ -405,7 +405,7 @@ function upgradeRequired(feature: Feature): QuorateError {
   return new QuorateError('native-store-required', text, { details: { feature } });
 }
 
-function isRepeated({ rule, args, blobs }: Call, previous: Call | undefined): boolean {
+function isRepeated({ rule, args, blobs }: StoreCall, previous: StoreCall | undefined): boolean {
   if (rule !== previous?.rule || blobs.length !== previous.blobs.length) return false;
   const before = previous.args;
   if (!Array.isArray(args) || !Array.isArray(before)) return args === before;

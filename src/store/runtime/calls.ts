@@ -47,7 +47,7 @@ export class FieldReceiver<Value, Field extends keyof Reply<Value>> implements R
   }
 }
 
-export class Call {
+export class StoreCall {
   readonly rule: AnyRule;
   readonly args: unknown;
   readonly blobs: readonly Uint8Array[];
@@ -61,8 +61,8 @@ export class Call {
   timeoutMs = 0;
   deadlineMs = 0;
   unlisten: Cancel | undefined;
-  previous: { next: Call | undefined } | undefined;
-  next: Call | undefined;
+  previous: { next: StoreCall | undefined } | undefined;
+  next: StoreCall | undefined;
   readonly #receiver: Receiver<unknown>;
 
   constructor(
@@ -112,7 +112,7 @@ export class PendingCalls {
   count = 0;
   readonly #client: RetryingClient;
   readonly #bytes: PendingBytes;
-  readonly #head: { next: Call | undefined } = { next: undefined };
+  readonly #head: { next: StoreCall | undefined } = { next: undefined };
   #isResponding = false;
   /** The responses since a call was last made in a turn without a response. */
   #responses = 0;
@@ -129,7 +129,7 @@ export class PendingCalls {
   }
 
   /** Enforces the call's limits. Returns false if they are exceeded already. */
-  track(call: Call, { signal, timeoutMs = this.#client.timeoutMs }: Limits): boolean {
+  track(call: StoreCall, { signal, timeoutMs = this.#client.timeoutMs }: Limits): boolean {
     const { clock, closed } = this.#client;
     if (!(timeoutMs > 0) || signal?.aborted || closed.aborted) {
       checkNumber('timeoutMs', timeoutMs, { min: Number.NEGATIVE_INFINITY });
@@ -177,7 +177,7 @@ export class PendingCalls {
     });
   }
 
-  untrack(call: Call): void {
+  untrack(call: StoreCall): void {
     this.count--;
     this.#bytes.release(call.bytes);
   }
@@ -191,7 +191,7 @@ export class PendingCalls {
 
   #expire(dueMs: number): void {
     const nowMs = Math.max(dueMs, this.#client.clock.monotonicMs());
-    const expired: Call[] = [];
+    const expired: StoreCall[] = [];
     let earliestMs = Number.POSITIVE_INFINITY;
     for (let call = this.#head.next; call !== undefined; call = call.next) {
       if (call.deadlineMs <= nowMs) expired.push(call);

@@ -4,7 +4,7 @@ import type { CancelSignal } from '../../base/cancel-signal.ts';
 import type { AnyRule, Rule } from '../../primitives/view.ts';
 import { OptimisticExecutor } from '../optimistic/optimistic-executor.ts';
 import { Batcher } from './batcher.ts';
-import { Call, FieldReceiver, PendingCalls, type Receiver, type Reply } from './calls.ts';
+import { FieldReceiver, PendingCalls, type Receiver, type Reply, StoreCall } from './calls.ts';
 import { ClusterMode } from './cluster-mode.ts';
 import type { Limits } from './deadline.ts';
 import { isTransient } from './failures.ts';
@@ -25,15 +25,15 @@ export class Executor {
   readonly #optimistic: OptimisticExecutor;
   readonly #polls: Polls;
   /** Calls made before the cluster's mode is known. */
-  #early: Call[] = [];
+  #early: StoreCall[] = [];
 
   constructor(client: RetryingClient, sessions: SessionKeeper, pendingBytes: PendingBytes) {
     const cluster = new ClusterMode(client);
     const pending = new PendingCalls(client, pendingBytes);
-    const reroute = (calls: readonly Call[]): void => {
+    const reroute = (calls: readonly StoreCall[]): void => {
       for (const call of calls) this.#route(call);
     };
-    const fallBack = (calls: readonly Call[]): void => {
+    const fallBack = (calls: readonly StoreCall[]): void => {
       cluster.mode = undefined;
       reroute(calls);
     };
@@ -85,7 +85,7 @@ export class Executor {
     blobs: readonly Uint8Array[],
     receiver: Receiver<Value>,
   ): void {
-    const call = new Call(rule as AnyRule, args, blobs, receiver);
+    const call = new StoreCall(rule as AnyRule, args, blobs, receiver);
     if (this.#pending.track(call, limits)) this.#route(call);
   }
 
@@ -101,7 +101,7 @@ export class Executor {
     return this.#polls.poll(rule as AnyRule, args, signal) as Promise<Reply<Value>>;
   }
 
-  #route(call: Call): void {
+  #route(call: StoreCall): void {
     const { mode } = this.cluster;
     if (mode === undefined || this.#early.length > 0) {
       if (this.#early.push(call) === 1) void this.#connect();

@@ -4,7 +4,6 @@ import { QuorateError } from '../../base/errors.ts';
 import { parseJson } from '../../base/json.ts';
 import { checkOptions } from '../../base/known-options.ts';
 import { ordinary } from '../../base/prototypes.ts';
-import { nextTimeOf } from '../../kv/store/timetable.ts';
 import { rangeRequest } from '../../mvcc/make-request.ts';
 import { fromText } from '../../primitives/byte-string.ts';
 import { deleteRange, write } from '../../primitives/keys.ts';
@@ -12,6 +11,7 @@ import { keyText, namedKey, ownPrefix, strictText, unescaped } from '../key-layo
 import type { Core } from '../runtime/core.ts';
 import { withOutcome } from '../runtime/failures.ts';
 import { type CallOptions, callOptionNames } from '../runtime/options.ts';
+import { nextTimeOf } from './timetable.ts';
 
 export const runsKept = 100;
 

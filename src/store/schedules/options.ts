@@ -1,7 +1,7 @@
 /** The options of a scheduled job, and what its handler receives. */
 import type { NamesOf } from '../../base/known-options.ts';
-import type { Timetable } from '../../kv/store/timetable.ts';
 import type { Run } from '../locks/once.ts';
+import type { Timetable } from './timetable.ts';
 
 /** Options of `schedule()`. */
 export interface ScheduleOptions {

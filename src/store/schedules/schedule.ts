@@ -4,7 +4,6 @@
  */
 import { whenFired } from '../../base/cancel-signal.ts';
 import { checkOptions } from '../../base/known-options.ts';
-import { Timetable } from '../../kv/store/timetable.ts';
 import { checkNumber } from '../check-number.ts';
 import { namedKey } from '../key-layout.ts';
 import { campaign } from '../locks/lead.ts';
@@ -17,6 +16,7 @@ import {
   type ScheduleOptions,
   scheduleOptionNames,
 } from './options.ts';
+import { Timetable } from './timetable.ts';
 
 /** How many schedules of each name are active on a store. */
 const activeNames = new WeakMap<Core, Map<string, number>>();

@@ -23,7 +23,7 @@ export class Owner {
   readonly #ownership: Ownership;
   readonly #serveConsoles: ServeConsoles;
   readonly #logger: Logger;
-  readonly #guests = new Map<LocalLink, WorkerChannel>();
+  readonly #clients = new Map<LocalLink, WorkerChannel>();
   readonly #opened: Promise<Backend>;
   #onOpened!: (backend: Backend) => void;
   #client: RetryingClient | undefined;
@@ -56,7 +56,7 @@ export class Owner {
 
   /** The other stores end too, because opening the directory again cannot succeed. */
   announceRemoval(error: QuorateError): void {
-    for (const channel of this.#guests.values()) channel.notify('ended', error);
+    for (const channel of this.#clients.values()) channel.notify('ended', error);
   }
 
   /**
@@ -66,7 +66,7 @@ export class Owner {
    */
   async dismiss(): Promise<boolean> {
     this.#isClosing = true;
-    for (const [link, channel] of this.#guests) disconnect(link, channel);
+    for (const [link, channel] of this.#clients) disconnect(link, channel);
     try {
       return (await this.#ownership.survey()).alive > 0;
     } catch (err) {
@@ -96,7 +96,7 @@ export class Owner {
   #accept(link: LocalLink): void {
     if (this.#isClosing) return link.close();
     const channel: WorkerChannel = new Channel(link);
-    this.#guests.set(link, channel);
+    this.#clients.set(link, channel);
     channel.serve({
       attach: async () => {
         const backend = await this.#opened;
@@ -109,7 +109,7 @@ export class Owner {
     });
     void link.closed.then((err) => {
       this.#logger.debug({ err }, 'a store that shares the data directory has disconnected');
-      this.#guests.delete(link);
+      this.#clients.delete(link);
       disconnect(link, channel);
       this.#sweepDue.fire(undefined);
     });

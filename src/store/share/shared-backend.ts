@@ -62,7 +62,7 @@ class Participant {
   /** Fires when the store is closing, and no longer counts as alive. */
   readonly #left = new CancelController();
   /** Fires when a closing store stops waiting for anything. */
-  readonly #givenUp = new CancelController();
+  readonly #abandoned = new CancelController();
   readonly #unlisten: () => void;
   #settle!: { resolve(): void; reject(error: unknown): void };
   /** The outcome of closing the real backend, which `close()` reports. */
@@ -92,7 +92,7 @@ class Participant {
     const patientUntilMs = ports.clock.monotonicMs() + directoryWaitMs;
     try {
       await this.#entered;
-      while (!this.#givenUp.aborted) {
+      while (!this.#abandoned.aborted) {
         const ownership = await directory.tryOwn();
         if (ownership !== undefined) return await this.#own(ownership);
         const link = await directory.connect().catch((error: unknown) => {
@@ -133,7 +133,7 @@ class Participant {
       () => allowed.fire(undefined),
       () => link.close(),
     );
-    await fired(allowed, lost, this.#givenUp);
+    await fired(allowed, lost, this.#abandoned);
     this.front.use(undefined, noOwner);
     disconnect(link, channel);
     return allowed.aborted ? 'left' : 'lost';
@@ -171,7 +171,7 @@ class Participant {
     const { name, open, directoryWaitMs = 0 } = this.#init;
     const stop = new AbortController();
     // Only while it opens: afterwards, the signal would close the member.
-    const signals = [this.#givenUp, this.#left.aborted ? undefined : this.#init.signal];
+    const signals = [this.#abandoned, this.#left.aborted ? undefined : this.#init.signal];
     const unlisten = whenFired(signals, () => stop.abort());
     try {
       return await open({
@@ -211,14 +211,14 @@ class Participant {
     const isRemoved = hasCode(this.#failure, 'removed-member');
     const cancel = after(ports.clock, lastCloseMsMax, () => {
       if (this.#released === undefined) ports.logger.warn({ waitedMs: lastCloseMsMax }, mayStay);
-      this.#givenUp.fire(undefined);
+      this.#abandoned.fire(undefined);
     });
     try {
       await Promise.allSettled([this.#entered]);
       await directory.leave({ keepsSession: isRemoved });
     } finally {
       this.#left.fire(undefined);
-      if (isRemoved || !needsLastClose) this.#givenUp.fire(undefined);
+      if (isRemoved || !needsLastClose) this.#abandoned.fire(undefined);
       await this.#running.finally(cancel);
     }
     await this.#released;

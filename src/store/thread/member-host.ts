@@ -46,13 +46,13 @@ export function hostMember(
 }
 
 function forwardingLogger(channel: WorkerChannel, verbose: boolean, bound: LogFacts): Logger {
-  const forward = (level: LogLevel) => (facts: LogFacts, message: string) =>
-    channel.notify('log', { level, facts: { ...bound, ...facts }, message });
+  const forward = (level: LogLevel) => (fields: LogFacts, message: string) =>
+    channel.notify('log', { level, facts: { ...bound, ...fields }, message });
   return {
     debug: verbose ? forward('debug') : () => {},
     info: verbose ? forward('info') : () => {},
     warn: forward('warn'),
     error: forward('error'),
-    child: (facts) => forwardingLogger(channel, verbose, { ...bound, ...facts }),
+    child: (fields) => forwardingLogger(channel, verbose, { ...bound, ...fields }),
   };
 }

@@ -14,7 +14,7 @@ export function serveWatches(channel: WorkerChannel, backend: Backend): void {
     watch: ({ id, range }) => {
       const state = watches.set(id, { unacknowledged: 0 }).get(id)!;
       state.watch = backend.watch(range, {
-        told: (lazy, revision) => {
+        received: (lazy, revision) => {
           // Cloning skips the getters of these events. The store never asks for `prevKv`.
           const events = lazy.map(({ type, kv }) => ({ type, kv, prevKv: undefined }));
           channel.notify('watchEvents', { id, events, revision });
@@ -53,7 +53,7 @@ export function proxyWatches(channel: MainChannel): Backend['watch'] {
       const state = watches.get(id);
       if (state === undefined) return;
       state.batches++;
-      if (state.receiver.told(events, revision)) acknowledge(id);
+      if (state.receiver.received(events, revision)) acknowledge(id);
     },
     watchQuiet: ({ id, revision }) => watches.get(id)?.receiver.quiet?.(revision),
     watchServedBy: ({ id, clusterId, mayHaveRestarted }) =>

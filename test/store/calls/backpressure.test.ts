@@ -1,6 +1,6 @@
 /** `pendingBytesMax` bounds the memory of pending calls, but never keeps work from finishing. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { heapLimitBytes } from '../../../src/platform/process/process-facts.ts';
+import { heapLimitBytes } from '../../../src/platform/process/process-info.ts';
 import { configureQueue } from '../../../src/primitives/queue/manage.ts';
 import { ManualClock } from '../../../src/store/backends/manual-clock.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';

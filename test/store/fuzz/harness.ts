@@ -5,7 +5,7 @@ import { allFeatures, type Features } from '../../../src/base/features.ts';
 import type { Outcome } from '../../../src/engine/group/machine.ts';
 import { type Command, encodeCommand } from '../../../src/kv/command.ts';
 import { KvMachine, type KvMachineOptions } from '../../../src/kv/machine.ts';
-import type { AuthCommand, AuthIdentity } from '../../../src/mvcc/auth-store.ts';
+import type { AuthCommand, AuthIdentity } from '../../../src/mvcc/auth-rules.ts';
 import { toBytes } from '../../../src/primitives/byte-string.ts';
 import type { AppliedBatch } from '../../../src/primitives/native/batch-runner.ts';
 import { sizeOf } from '../../../src/primitives/native/entry-budget.ts';

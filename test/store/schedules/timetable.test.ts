@@ -1,6 +1,6 @@
 /** The times of single dates and of patterns that end, and the next time of a stored job. */
 import { expect, it } from 'vitest';
-import { nextTimeOf, Timetable } from '../../../src/kv/store/timetable.ts';
+import { nextTimeOf, Timetable } from '../../../src/store/schedules/timetable.ts';
 import { rejects } from '../support/rig.ts';
 
 const zone = 'Asia/Kolkata';

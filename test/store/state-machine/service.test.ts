@@ -323,7 +323,7 @@ it('ends polls on time, on a leader change and on close', async () => {
     [10, empty],
     [1_000, empty],
   ]);
-  const installing = vi.spyOn(t.machine, 'isWhole', 'get').mockReturnValue(false);
+  const installing = vi.spyOn(t.machine, 'isComplete', 'get').mockReturnValue(false);
   expect((await rejects(t.send('commands', t.batch([add])), 'leader-changed')).maybeApplied).toBe(
     true,
   );

@@ -18,7 +18,7 @@ import type { WaitsResponse } from '../../../src/primitives/native/wait-protocol
 import { whenRegularReady } from '../../../src/primitives/queue/work.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { RemoteWatches } from '../../../src/store/backends/remote-watches.ts';
-import { answerStores, storeQuestions } from '../../../src/store/backends/store-calls.ts';
+import { answerStores, storeRequestKinds } from '../../../src/store/backends/store-calls.ts';
 import { Core } from '../../../src/store/runtime/core.ts';
 import { queryEveryMs, singlePollsMax } from '../../../src/store/runtime/polls.ts';
 import type { Store } from '../../../src/store.ts';
@@ -224,7 +224,7 @@ describe('the watches of a connected store', () => {
         member.requests++;
         if (member.isDown) throw new QuorateError('unreachable', 'the member is down');
         const unknown = isReleased && kind === 'watches';
-        return member.answer(Uint8Array.of(unknown ? 99 : storeQuestions[kind], ...request));
+        return member.answer(Uint8Array.of(unknown ? 99 : storeRequestKinds[kind], ...request));
       },
     });
     const watch = (key: string, startRevision = memory.hub.revision + 1) => {
@@ -232,7 +232,7 @@ describe('the watches of a connected store', () => {
       const handle = watches.watch(
         { key: toBytes(key), rangeEnd: new Uint8Array(), startRevision },
         {
-          told(events, revision) {
+          received(events, revision) {
             state.seen.push(...events.map(({ kv }) => latin1(kv.value)));
             state.revision = revision;
             return state.hasRoom;

@@ -4,8 +4,8 @@
  */
 import type { Act, Session } from '../../../src/lab/session.ts';
 import type { MemberMoment, Moment } from '../../../src/recording/moment.ts';
-import { sidesOf } from '../seats.ts';
-import { isParted, leaderOf, runningIn } from '../standing.ts';
+import { isParted, leaderOf, runningIn } from '../cluster-state.ts';
+import { sidesOf } from '../geometry.ts';
 import type { TourName } from './en.ts';
 
 export interface Step {

@@ -1,7 +1,7 @@
 /** A large gossip cluster as dots, with lines that show how a value spreads. */
 import { useRef } from 'preact/hooks';
 import type { MemberMoment } from '../../../src/recording/moment.ts';
-import { fieldOf, narrowField, type Point, wideField } from '../seats.ts';
+import { fieldOf, narrowField, type Point, wideField } from '../geometry.ts';
 import { moment } from '../state/player.ts';
 import { isNarrow } from '../state/screen.ts';
 import { isSelected, select } from '../state/selected.ts';
@@ -16,7 +16,7 @@ export function Field() {
   const frame = isNarrow.value ? narrowField : wideField;
   const members = shownMembers(now);
   const names = members.map(({ name }) => name);
-  const seats = fieldOf(names, frame, now.sides.length > 1);
+  const positions = fieldOf(names, frame, now.sides.length > 1);
   const value = latestValue(members);
   const knowing = members.filter((member) => knows(member, value));
   const box = useRef<SVGSVGElement>(null);
@@ -40,15 +40,15 @@ export function Field() {
         {/* biome-ignore lint/a11y/noAriaHiddenOnFocusable: nothing in it can be focused. */}
         <g class="told" aria-hidden="true">
           {knowing.map((member) => (
-            <Told key={member.name} member={member} value={value} seats={seats} />
+            <Told key={member.name} member={member} value={value} positions={positions} />
           ))}
         </g>
-        <Messages seats={seats} radius={0} />
+        <Messages positions={positions} radius={0} />
         {members.map((member, at) => (
           <Dot
             key={member.name}
             member={member}
-            at={seats.get(member.name)!}
+            at={positions.get(member.name)!}
             radius={frame.radius}
             value={value}
             isStop={at === 0}
@@ -70,14 +70,14 @@ export function Field() {
 function Told({
   member,
   value,
-  seats,
+  positions,
 }: {
   readonly member: MemberMoment;
   readonly value: string | undefined;
-  readonly seats: ReadonlyMap<string, Point>;
+  readonly positions: ReadonlyMap<string, Point>;
 }) {
-  const teller = seats.get(member.heard.get(value ?? '') ?? '');
-  const listener = seats.get(member.name);
+  const teller = positions.get(member.heard.get(value ?? '') ?? '');
+  const listener = positions.get(member.name);
   if (teller === undefined || listener === undefined) return null;
   return <path d={`M${teller.x} ${teller.y}L${listener.x} ${listener.y}`} />;
 }

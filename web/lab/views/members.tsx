@@ -1,16 +1,16 @@
 /** Members in the diagram. Role, term, vote and health do not rely on colour alone. */
 import type { MemberMoment } from '../../../src/recording/moment.ts';
-import type { Point } from '../seats.ts';
+import type { Point } from '../geometry.ts';
 import { isSelected, select } from '../state/selected.ts';
 import { words } from '../words/words.ts';
 import { onPress } from './press.ts';
 
 export function Members({
-  seats,
+  positions,
   radius,
   members,
 }: {
-  readonly seats: ReadonlyMap<string, Point>;
+  readonly positions: ReadonlyMap<string, Point>;
   readonly radius: number;
   readonly members: readonly MemberMoment[];
 }) {
@@ -20,7 +20,7 @@ export function Members({
         <Member
           key={member.name}
           member={member}
-          at={seats.get(member.name)!}
+          at={positions.get(member.name)!}
           radius={radius}
           votes={votesFor(member, members)}
         />

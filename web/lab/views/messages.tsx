@@ -1,6 +1,6 @@
 /** In-flight messages. Requests are filled shapes, and responses are hollow. */
 import type { MessageFact } from '../../../src/recording/recording.ts';
-import { type Point, pointOn, wayBetween } from '../seats.ts';
+import { type Point, pointOn, wayBetween } from '../geometry.ts';
 import { moment, playback, timeMs } from '../state/player.ts';
 import { isStill } from '../state/screen.ts';
 import { words } from '../words/words.ts';
@@ -21,10 +21,10 @@ const marks: Readonly<Record<Kind, string>> = {
 const lostAt = 0.6;
 
 export function Messages({
-  seats,
+  positions,
   radius,
 }: {
-  readonly seats: ReadonlyMap<string, Point>;
+  readonly positions: ReadonlyMap<string, Point>;
   readonly radius: number;
 }) {
   const messages = playback.value.messages(moment.value, timeMs.value);
@@ -32,7 +32,7 @@ export function Messages({
     // biome-ignore lint/a11y/noAriaHiddenOnFocusable: nothing in it can be focused.
     <g class="messages" aria-hidden="true">
       {messages.map(({ message, from, to, kind, text, fraction, lost }) => {
-        const [begin, end] = [seats.get(from), seats.get(to)];
+        const [begin, end] = [positions.get(from), positions.get(to)];
         if (begin === undefined || end === undefined) return null;
         const way = wayBetween(begin, end, { radius, aside: 6 });
         const { x, y } = pointOn(way, isStill.value ? 0.4 : fraction * (lost ? lostAt : 1));

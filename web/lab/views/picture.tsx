@@ -1,6 +1,6 @@
 /** The cluster diagram: members, links and messages. */
 import type { MemberMoment, Moment } from '../../../src/recording/moment.ts';
-import { narrowFrame, seatsOf, wideFrame } from '../seats.ts';
+import { narrowFrame, positionsOf, wideFrame } from '../geometry.ts';
 import { moment } from '../state/player.ts';
 import { isNarrow } from '../state/screen.ts';
 import { words } from '../words/words.ts';
@@ -12,7 +12,7 @@ export function Picture() {
   const now = moment.value;
   const frame = isNarrow.value ? narrowFrame : wideFrame;
   const members = shownMembers(now);
-  const seats = seatsOf(
+  const positions = positionsOf(
     members.map(({ name }) => name),
     frame,
   );
@@ -24,9 +24,9 @@ export function Picture() {
         role="group"
         aria-label={words.value.cluster}
       >
-        <Ways seats={seats} radius={frame.radius} now={now} />
-        <Messages seats={seats} radius={frame.radius} />
-        <Members seats={seats} radius={frame.radius} members={members} />
+        <Ways positions={positions} radius={frame.radius} now={now} />
+        <Messages positions={positions} radius={frame.radius} />
+        <Members positions={positions} radius={frame.radius} members={members} />
       </svg>
       <Legend />
     </figure>

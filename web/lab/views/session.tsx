@@ -1,8 +1,8 @@
 /** Controls that start a new run and share a link to it. */
 import { useState } from 'preact/hooks';
 import { Choice } from '../../parts/basics.tsx';
-import { Said, say } from '../../parts/said.tsx';
-import { ringMax } from '../seats.ts';
+import { showToast, Toast } from '../../parts/toast.tsx';
+import { ringMax } from '../geometry.ts';
 import { enter, isBusy, linkHere, session } from '../state/laboratory.ts';
 import { endTour } from '../state/tour.ts';
 import { words } from '../words/words.ts';
@@ -25,7 +25,7 @@ export function SessionBar() {
     const made = linkHere();
     try {
       await navigator.clipboard.writeText(made);
-      say(text.copied);
+      showToast(text.copied);
     } catch {
       // Clipboard access can be denied, as on `file:` pages, so show the link instead.
       setLink(made);
@@ -56,7 +56,7 @@ export function SessionBar() {
           onBlur={() => setLink('')}
         />
       )}
-      <Said />
+      <Toast />
     </div>
   );
 }

@@ -1,7 +1,7 @@
 /** Network links, which can be cut or slowed. */
 import { linkKey, type Moment } from '../../../src/recording/moment.ts';
 import type { LinkFact } from '../../../src/recording/recording.ts';
-import { type Point, pointOn, wayBetween } from '../seats.ts';
+import { type Point, pointOn, wayBetween } from '../geometry.ts';
 import { isSelected, select } from '../state/selected.ts';
 import { words } from '../words/words.ts';
 import { onPress } from './press.ts';
@@ -17,20 +17,20 @@ export function wayState({ links, sides }: Moment, from: string, to: string): Wa
 }
 
 export function Ways({
-  seats,
+  positions,
   radius,
   now,
 }: {
-  readonly seats: ReadonlyMap<string, Point>;
+  readonly positions: ReadonlyMap<string, Point>;
   readonly radius: number;
   readonly now: Moment;
 }) {
-  const names = [...seats.keys()];
+  const names = [...positions.keys()];
   const pairs = names.flatMap((a, at) => names.slice(at + 1).map((b) => [a, b] as const));
   return (
     <g>
       {pairs.map((pair) => (
-        <Way key={pair.join(' ')} pair={pair} seats={seats} radius={radius} now={now} />
+        <Way key={pair.join(' ')} pair={pair} positions={positions} radius={radius} now={now} />
       ))}
     </g>
   );
@@ -38,18 +38,18 @@ export function Ways({
 
 function Way({
   pair,
-  seats,
+  positions,
   radius,
   now,
 }: {
   readonly pair: readonly [string, string];
-  readonly seats: ReadonlyMap<string, Point>;
+  readonly positions: ReadonlyMap<string, Point>;
   readonly radius: number;
   readonly now: Moment;
 }) {
   const text = words.value;
   const [a, b] = pair;
-  const way = wayBetween(seats.get(a)!, seats.get(b)!, { radius });
+  const way = wayBetween(positions.get(a)!, positions.get(b)!, { radius });
   const there = wayState(now, a, b);
   const back = wayState(now, b, a);
   const middle = pointOn(way, 0.5);

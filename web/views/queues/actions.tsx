@@ -2,7 +2,7 @@
 import type { QueueSummary } from '../../../src/console/queue-protocol.ts';
 import type { ItemState } from '../../../src/primitives/queue/lifecycle.ts';
 import { ActionButton } from '../../parts/action.tsx';
-import { say } from '../../parts/said.tsx';
+import { showToast } from '../../parts/toast.tsx';
 import { call } from '../../state/server.ts';
 import { words } from '../../words/words.ts';
 
@@ -47,7 +47,7 @@ export function ItemActions({ queue, state, id }: Target) {
       id,
       action,
     });
-    say(text.itemsChanged(changed));
+    showToast(text.itemsChanged(changed));
   };
   return (
     <div class="tools">

@@ -36,7 +36,7 @@ export class Discovery {
     }
   }
 
-  heard({ uid }: BusMessage): void {
+  received({ uid }: BusMessage): void {
     this.#expected.delete(uid);
     this.recheck();
   }

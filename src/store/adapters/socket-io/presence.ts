@@ -42,7 +42,7 @@ export class Presence {
       this.#keys.clear();
       this.#known();
     });
-    if (holdsKey) core.tasks.run(hold, true).catch((error: unknown) => this.#gaveUp(error));
+    if (holdsKey) core.tasks.run(hold, true).catch((error: unknown) => this.#failed(error));
   }
 
   get servers(): Iterable<string> {
@@ -63,10 +63,10 @@ export class Presence {
       signal: this.#stopped,
       isFinal: (error: unknown) => hasCode(error, 'access-denied') || this.#stopped.aborted,
     };
-    return this.#core.client.supervise(task, attempt).catch((error) => this.#gaveUp(error));
+    return this.#core.client.supervise(task, attempt).catch((error) => this.#failed(error));
   }
 
-  #gaveUp(err: unknown): void {
+  #failed(err: unknown): void {
     if (this.#stopped.aborted) return;
     const text = 'the Socket.IO adapter cannot use its keys, and sends heartbeats instead';
     this.#core.logger.info({ err, prefix: this.#prefix }, text);

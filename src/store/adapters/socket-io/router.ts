@@ -101,10 +101,10 @@ export class Router implements BusListener {
   received(message: BusMessage, offset: string): void {
     const { type, uid, nsp } = message;
     if (type === MessageType.ADAPTER_CLOSE) this.#peers.delete(uid);
-    else if (uid !== anonymousUid) this.#heard(message);
+    else if (uid !== anonymousUid) this.#receive(message);
     for (const adapter of this.#adapters.get(nsp) ?? [])
       this.guard(() => adapter.received(message, offset));
-    this.discovery.heard(message);
+    this.discovery.received(message);
   }
 
   recalled(batch: PastBatch): void {
@@ -147,7 +147,7 @@ export class Router implements BusListener {
     logger[warns ? 'warn' : 'debug']({ err }, text);
   }
 
-  #heard(message: BusMessage): void {
+  #receive(message: BusMessage): void {
     const { type, uid, nsp } = message;
     const known = this.#peers.get(uid);
     if (known === undefined) this.#forgetSilentPeers();

@@ -2,21 +2,21 @@
 import { signal } from '@preact/signals';
 
 const shownMs = 6_000;
-const said = signal('');
+const toast = signal('');
 let going: ReturnType<typeof setTimeout> | undefined;
 
-export function say(text: string): void {
-  said.value = text;
+export function showToast(text: string): void {
+  toast.value = text;
   clearTimeout(going);
   going = setTimeout(() => {
-    said.value = '';
+    toast.value = '';
   }, shownMs);
 }
 
-export function Said() {
+export function Toast() {
   return (
     <output class="said" aria-live="polite">
-      {said.value}
+      {toast.value}
     </output>
   );
 }

@@ -2,7 +2,7 @@
 import { reports, update } from '../state/live.ts';
 import { numberText, sizeText, words } from '../words/words.ts';
 
-export function StoreFigures() {
+export function StoreMetrics() {
   const text = words.value;
   const store = reports.value.get(update.value?.self ?? 0)?.store;
   if (store === undefined) return null;

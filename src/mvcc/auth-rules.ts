@@ -19,7 +19,7 @@ import {
   authRows,
   decodeRole,
   decodeUser,
-  encodeAuthFacts,
+  encodeAuthMetadata,
   encodeRole,
   encodeUser,
   type PermissionType,
@@ -76,7 +76,7 @@ interface Granted {
   readonly write: KeyIntervals;
 }
 
-export class AuthStore {
+export class AuthRules {
   readonly #table: AuthTable;
   #enabled = false;
   #revision = 1;
@@ -183,7 +183,7 @@ export class AuthStore {
 
   /**
    * Requires the root role.
-   * @throws as {@link AuthStore.checkUser}
+   * @throws as {@link AuthRules.checkUser}
    */
   checkAdmin(identity: AuthIdentity | undefined): void {
     this.checkUser(identity);
@@ -192,7 +192,7 @@ export class AuthStore {
 
   /**
    * Requires read or write permission for the entire range.
-   * @throws as {@link AuthStore.checkUser}
+   * @throws as {@link AuthRules.checkUser}
    */
   checkRange(
     identity: AuthIdentity | undefined,
@@ -218,7 +218,7 @@ export class AuthStore {
     if (root === undefined) refuse('root-user-missing');
     if (!root.roles.includes(ROOT)) refuse('root-role-missing');
     this.#enabled = true;
-    this.#writeFacts();
+    this.#writeMetadata();
   }
 
   #userAdd(command: AuthCommand & { type: 'user-add' }): void {
@@ -340,12 +340,12 @@ export class AuthStore {
   #changed(): void {
     this.#revision++;
     this.#granted.clear();
-    this.#writeFacts();
+    this.#writeMetadata();
   }
 
-  #writeFacts(): void {
-    const facts = encodeAuthFacts({ enabled: this.#enabled, revision: this.#revision });
-    this.#table.put(authRowKey(authRows.facts, ''), facts);
+  #writeMetadata(): void {
+    const metadata = encodeAuthMetadata({ enabled: this.#enabled, revision: this.#revision });
+    this.#table.put(authRowKey(authRows.facts, ''), metadata);
   }
 }
 

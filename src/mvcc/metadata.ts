@@ -6,7 +6,7 @@ import { ByteReader, ByteWriter } from '../base/binary.ts';
 import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import type { LayeredStore } from '../storage/layered-store.ts';
-import { factsPrefix } from './layout.ts';
+import { metadataPrefix } from './layout.ts';
 
 export type AlarmType = 'no-space' | 'corrupt';
 
@@ -17,18 +17,18 @@ export interface Alarm {
 }
 
 /** The metadata that a transaction reads and updates. */
-export interface WrittenFacts {
+export interface WriteMetadata {
   revision: number;
   readonly compactRevision: number;
   hash: number;
 }
 
-const factsKey = Uint8Array.of(factsPrefix);
+const metadataKey = Uint8Array.of(metadataPrefix);
 const version = 1;
 const alarmTypes: readonly AlarmType[] = ['no-space', 'corrupt'];
 
 /** Fields change as commands are applied. */
-export class Facts implements WrittenFacts {
+export class Metadata implements WriteMetadata {
   /** The latest revision: 1 before anything was written. */
   revision = 1;
   /** Earlier revisions cannot be read. As in etcd, −1 before the first compaction. */
@@ -47,7 +47,7 @@ export class Facts implements WrittenFacts {
   /** @throws QuorateError `format-too-new` */
   constructor(store: LayeredStore) {
     this.#store = store;
-    const bytes = store.get(factsKey);
+    const bytes = store.get(metadataKey);
     if (bytes === undefined) return;
     const reader = new ByteReader(bytes);
     const found = reader.byte();
@@ -98,6 +98,6 @@ export class Facts implements WrittenFacts {
     const bytes = writer.finish();
     if (this.#saved !== undefined && equalBytes(this.#saved, bytes)) return;
     this.#saved = bytes;
-    this.#store.put(factsKey, bytes);
+    this.#store.put(metadataKey, bytes);
   }
 }

@@ -4,7 +4,7 @@ import type { GroupId } from '../../engine/ids.ts';
 import { SYSTEM_GROUP } from '../../engine/ids.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import type { Requests } from '../requests.ts';
-import type { GroupFigures, MemberFigures } from './metrics.ts';
+import type { GroupStats, MemberStats } from './metrics.ts';
 
 /** Counts the leader changes seen in each group. */
 export class LeaderChanges {
@@ -27,18 +27,18 @@ export class LeaderChanges {
 }
 
 /** Collects a running member's metric values. */
-export function memberFigures(
+export function memberStats(
   name: string,
   engine: Engine,
   parts: { readonly requests: Requests; readonly leaderChanges: LeaderChanges },
-): MemberFigures {
+): MemberStats {
   const { requests, leaderChanges } = parts;
   const { members, groups } = engine.system.state;
   const named = [{ id: SYSTEM_GROUP, name: 'system' }, ...groups];
   return {
     name,
     id: engine.self,
-    groups: named.flatMap((group): GroupFigures[] => {
+    groups: named.flatMap((group): GroupStats[] => {
       const replica = engine.replica(group.id);
       if (replica === undefined) return [];
       return [

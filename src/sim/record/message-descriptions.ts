@@ -2,7 +2,7 @@
 import type { MemberId } from '../../raft/entry.ts';
 import type { Message } from '../../raft/message.ts';
 import type { MessageFact } from '../../recording/recording.ts';
-import type { EntryWords } from './entry-words.ts';
+import type { EntryDescriptions } from './entry-descriptions.ts';
 
 type Kind = (MessageFact & { type: 'sent' })['kind'];
 
@@ -32,7 +32,7 @@ export function kindOf({ type }: Message): Kind {
 /** Describes a message. The text is the same for the sender and the receiver. */
 export function textOf(
   message: Message,
-  words: EntryWords,
+  words: EntryDescriptions,
   nameOf: (id: MemberId) => string,
 ): string {
   const { term } = message;
@@ -82,7 +82,7 @@ export function textOf(
 
 function appendText(
   { previousIndex, entries, commit, term }: Message & { type: 'append' },
-  words: EntryWords,
+  words: EntryDescriptions,
 ): string {
   const committed = `committed up to #${commit}`;
   if (entries.length === 0) return `${capital(committed)} in term ${term}`;

@@ -9,9 +9,9 @@ import { itemsMax, type KeyChange, type WatchedChanges } from './protocol.ts';
 const previewBytes = 1024;
 
 /** A key range with etcd's semantics. */
-export type KeyRange = Pick<RangeRequest, 'key' | 'rangeEnd'>;
+export type WatchedRange = Pick<RangeRequest, 'key' | 'rangeEnd'>;
 
-export class Watching {
+export class ChangeBuffer {
   /** Stops the watches. */
   close: () => void = () => {};
   #changes: KeyChange[] = [];
@@ -39,15 +39,19 @@ export class Watching {
   }
 }
 
-export function watchKv(kv: Kv, ranges: readonly KeyRange[], { caller }: CallOptions): Watching {
-  const watching = new Watching();
+export function watchKv(
+  kv: Kv,
+  ranges: readonly WatchedRange[],
+  { caller }: CallOptions,
+): ChangeBuffer {
+  const buffer = new ChangeBuffer();
   const stream = kv.watch(
     {
       send({ events, canceled, cancelReason }) {
-        if (canceled) watching.end(cancelReason?.code ?? 'watch-canceled');
-        return watching.add(events);
+        if (canceled) buffer.end(cancelReason?.code ?? 'watch-canceled');
+        return buffer.add(events);
       },
-      ended: ({ code }) => watching.end(code),
+      ended: ({ code }) => buffer.end(code),
     },
     { caller },
   );
@@ -64,20 +68,20 @@ export function watchKv(kv: Kv, ranges: readonly KeyRange[], { caller }: CallOpt
       fragment: false,
     });
   }
-  watching.close = () => stream.close();
-  return watching;
+  buffer.close = () => stream.close();
+  return buffer;
 }
 
-export function watchBackend(backend: Backend, ranges: readonly KeyRange[]): Watching {
-  const watching = new Watching();
+export function watchBackend(backend: Backend, ranges: readonly WatchedRange[]): ChangeBuffer {
+  const buffer = new ChangeBuffer();
   const watches = ranges.map((range) =>
     backend.watch(
       { ...range, startRevision: 0 },
-      { told: (events) => watching.add(events), ended: ({ code }) => watching.end(code) },
+      { received: (events) => buffer.add(events), ended: ({ code }) => buffer.end(code) },
     ),
   );
-  watching.close = () => {
+  buffer.close = () => {
     for (const watch of watches) watch.close();
   };
-  return watching;
+  return buffer;
 }

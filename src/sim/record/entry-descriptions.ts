@@ -1,16 +1,16 @@
 /** Short descriptions of the client commands in a log. Internal entries have none. */
 import { unwrap } from '../../engine/group/envelope.ts';
 import type { Entry } from '../../raft/entry.ts';
-import type { MachineWords } from '../report/last-commands.ts';
+import type { MachineDescriber } from '../report/last-commands.ts';
 import { cut, shownBytes } from '../report/shown.ts';
 
 /** The maximum length of a command's description. */
 const entryCharactersMax = 60;
 
-export class EntryWords {
-  readonly #words: MachineWords;
+export class EntryDescriptions {
+  readonly #words: MachineDescriber;
 
-  constructor(words: MachineWords) {
+  constructor(words: MachineDescriber) {
     this.#words = words;
   }
 

@@ -19,7 +19,7 @@ export const moments = signal<ReadonlyMap<number, readonly Moment[]>>(new Map())
 
 const last = new Map<number, { readonly atMs: number; readonly counts: Counts }>();
 
-export function rememberFigures({ atMs, reports }: Update): void {
+export function recordMetrics({ atMs, reports }: Update): void {
   const next = new Map(moments.value);
   for (const { number, counts } of reports) {
     const before = last.get(number);

@@ -27,7 +27,7 @@ const labelHeight = 34;
 const margin = 8;
 
 /** Places members on a ring, clockwise from the top. */
-export function seatsOf(names: readonly string[], frame: Frame): ReadonlyMap<string, Point> {
+export function positionsOf(names: readonly string[], frame: Frame): ReadonlyMap<string, Point> {
   const { width, height, radius } = frame;
   const across = width / 2 - 1.6 * radius - margin;
   const upright = (height - labelHeight) / 2 - radius - margin;
@@ -97,7 +97,7 @@ export function fieldOf(
 
 /** The left and the right half of the field. */
 export function sidesOf(names: readonly string[]): readonly [string[], string[]] {
-  const seats = fieldOf(names, wideField);
-  const isLeft = (name: string): boolean => seats.get(name)!.x < wideField.width / 2;
+  const positions = fieldOf(names, wideField);
+  const isLeft = (name: string): boolean => positions.get(name)!.x < wideField.width / 2;
   return [names.filter(isLeft), names.filter((name) => !isLeft(name))];
 }

@@ -23,7 +23,7 @@ export const bucketCount = 256;
 /** Remote writes may fill the store up to this multiple of the limits. */
 const foreignShare = 1.25;
 
-/** The limits of a {@link ValuesStore}. */
+/** The limits of a {@link ValueTable}. */
 export interface StoreLimits {
   /** The maximum number of keys, including tombstones. */
   readonly entriesMax: number;
@@ -45,7 +45,7 @@ interface Stored {
 }
 
 /** Holds the winning entry for each key. */
-export class ValuesStore {
+export class ValueTable {
   readonly #limits: StoreLimits;
   readonly #collections = new Map<string, Map<string, Stored>>();
   /** Two halves for each bucket: the exclusive-or of its entries' hashes. */

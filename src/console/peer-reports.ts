@@ -7,7 +7,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { LinkState, MemberReport } from './protocol.ts';
 
 /** A peer that does not respond within this time is omitted from the update. */
-const patienceMs = 700;
+const peerTimeoutMs = 700;
 /** The minimum interval between round-trip measurements. */
 const measureEveryMs = 900;
 /** Older round-trip measurements are ignored. */
@@ -18,22 +18,22 @@ const decoder = new TextDecoder();
 /** The peer requests: a ping, which gets an empty response, and a request for a report. */
 const [ping, wantsReport] = [Uint8Array.of(0), Uint8Array.of(1)];
 
-export interface NeighboursInit {
+export interface PeerReportsInit {
   readonly member: Member;
   readonly clock: Clock;
   /** Builds this member's report, without round-trip times. */
   readonly report: () => MemberReport;
 }
 
-export class Neighbours {
-  readonly #init: NeighboursInit;
+export class PeerReports {
+  readonly #init: PeerReportsInit;
   readonly #ways = new Map<number, { readonly tookMs: number; readonly atMs: number }>();
   #measuredMs = Number.NEGATIVE_INFINITY;
 
-  constructor(init: NeighboursInit) {
+  constructor(init: PeerReportsInit) {
     this.#init = init;
-    init.member.onAsked(async ([question]) => {
-      if (question !== wantsReport[0]) return new Uint8Array();
+    init.member.onAsked(async ([request]) => {
+      if (request !== wantsReport[0]) return new Uint8Array();
       return encoder.encode(JSON.stringify(this.#own()));
     });
   }
@@ -41,7 +41,7 @@ export class Neighbours {
   /** The reports of this member and of every peer that responds in time. */
   async reports(): Promise<readonly MemberReport[]> {
     const { member } = this.#init;
-    const others = member.engine.peers.connected().map((peer) => this.#ask(peer));
+    const others = member.engine.peers.connected().map((peer) => this.#fetchReport(peer));
     const answers = await Promise.all(others);
     return [this.#own(), ...answers.filter((report) => report !== undefined)];
   }
@@ -74,10 +74,10 @@ export class Neighbours {
   }
 
   /** Undefined if the peer times out, or runs a release that does not support the request. */
-  #ask(peer: number): Promise<MemberReport | undefined> {
+  #fetchReport(peer: number): Promise<MemberReport | undefined> {
     const { member, clock } = this.#init;
     return new Promise((resolve) => {
-      const cancel = clock.after(patienceMs, () => resolve(undefined));
+      const cancel = clock.after(peerTimeoutMs, () => resolve(undefined));
       const done = (answer: Uint8Array | undefined): void => {
         cancel();
         resolve(answer && (JSON.parse(decoder.decode(answer)) as MemberReport));

@@ -19,7 +19,7 @@ export type Access = Pick<MemberOptions, 'secret' | 'tls'>;
 /** Longer than one attempt, so that a member that hangs is skipped. */
 const requestMsMax = 2_500;
 
-export class Guest {
+export class ClusterConnection {
   readonly client: Client;
   /** 0 until the first response, if any cluster will do. */
   clusterId: number;
@@ -47,7 +47,7 @@ export class Guest {
   }
 
   /** @throws QuorateError `timeout`, `aborted`, `wrong-secret`, `wrong-cluster` */
-  async ask(request: CoordinatorRequest, limits: RequestOptions): Promise<Verdict> {
+  async request(request: CoordinatorRequest, limits: RequestOptions): Promise<Verdict> {
     const verdict = await this.#send<Verdict>(request, limits);
     this.clusterId = verdict.clusterId;
     this.use(verdict.endpoints);
@@ -63,7 +63,7 @@ export class Guest {
     const call = { group: '', bytes: encodeRequest(request) };
     const bytes = await this.client.requests.run(
       { timeoutMs: requestMsMax, ...limits },
-      (attempts) => attempts.ask('operator', call, false, true),
+      (attempts) => attempts.request('operator', call, false, true),
       'lease',
     );
     return decodeMessage<Response>(bytes);

@@ -1,6 +1,6 @@
 /** The resource usage of this process, for metrics. */
 
-export interface ProcessFigures {
+export interface ProcessStats {
   readonly residentBytes: number;
   readonly cpuSeconds: number;
   /** The process start time, in seconds since the Unix epoch. */

@@ -16,7 +16,7 @@ export interface Founder {
  * The system group's initial state, which is identical on all initial members. Member ids count up
  * from 1 in name order, and the cluster id is derived from their shared configuration.
  */
-export function foundingState(founders: readonly Founder[], clusterId: number): SystemState {
+export function bootstrapState(founders: readonly Founder[], clusterId: number): SystemState {
   const sorted = [...founders].sort((a, b) => (a.name < b.name ? -1 : 1));
   const members = sorted.map(({ name, address, incarnation }, i) => {
     return { id: i + 1, name, address, incarnation, tags: {} };
@@ -35,9 +35,9 @@ export function foundingState(founders: readonly Founder[], clusterId: number): 
  * The id of a cluster whose initial members have exchanged incarnations. A different directory
  * yields a different id, so members of the two clusters never accept each other.
  */
-export function clusterIdOfLives(token: string, founders: readonly Founder[]): number {
-  const lives = founders.map(({ name, incarnation }) => `${name} ${incarnation}`).sort();
-  return clusterIdFrom(stringifyJson([token, lives]), founders);
+export function clusterIdOfIncarnations(token: string, founders: readonly Founder[]): number {
+  const incarnations = founders.map(({ name, incarnation }) => `${name} ${incarnation}`).sort();
+  return clusterIdFrom(stringifyJson([token, incarnations]), founders);
 }
 
 /**
@@ -47,11 +47,11 @@ export function clusterIdOfLives(token: string, founders: readonly Founder[]): n
 export function hasOtherToken(token: string, beginning: SystemState | undefined): boolean {
   if (token === '' || beginning === undefined) return false;
   const { members, clusterId } = beginning;
-  const tells = members.every(({ incarnation }) => incarnation !== undefined);
+  const hasIncarnations = members.every(({ incarnation }) => incarnation !== undefined);
   // A single member that bootstraps again after losing its disk gets the same cluster id, so that
   // members that know its previous incarnation reject it for that reason.
-  const idOf = members.length === 1 ? clusterIdFrom : clusterIdOfLives;
-  return tells && idOf(token, members) !== clusterId;
+  const idOf = members.length === 1 ? clusterIdFrom : clusterIdOfIncarnations;
+  return hasIncarnations && idOf(token, members) !== clusterId;
 }
 
 /** The error for a process whose token does not match the cluster's. */

@@ -59,8 +59,8 @@ export function decodeOutcome(bytes: Uint8Array): Outcome {
   reader.end();
   if (code === '') return { ok: false, error: Object.assign(new Error(message), { name }) };
   const known = Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : 'peer-failed';
-  const facts = { maybeApplied, ...(details === undefined ? {} : { details }) };
-  return { ok: false, error: new QuorateError(known, message, facts) };
+  const fields = { maybeApplied, ...(details === undefined ? {} : { details }) };
+  return { ok: false, error: new QuorateError(known, message, fields) };
 }
 
 /** Encodes an outcome with the machine's codec, or with the default one. */

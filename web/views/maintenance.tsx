@@ -2,13 +2,13 @@
 import { useState } from 'preact/hooks';
 import { Dialog, problemOf } from '../parts/dialog.tsx';
 import { TextField } from '../parts/inputs.tsx';
-import { say } from '../parts/said.tsx';
+import { showToast } from '../parts/toast.tsx';
 import { reports, update } from '../state/live.ts';
 import { call, request } from '../state/server.ts';
 import { session } from '../state/session.ts';
 import { words } from '../words/words.ts';
 
-export function UpkeepTools() {
+export function MaintenanceTools() {
   const text = words.value;
   const [isCompacting, setCompacting] = useState(false);
   const [isSaving, setSaving] = useState(false);
@@ -18,7 +18,7 @@ export function UpkeepTools() {
       const response = await request('snapshot');
       download(await response.blob(), `quorate-${session.value?.cluster}-${fileDate()}.db`);
     } catch (error) {
-      say(text.failed(problemOf(error)));
+      showToast(text.failed(problemOf(error)));
     }
     setSaving(false);
   };

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import v8 from 'node:v8';
 import { resourceLimits } from 'node:worker_threads';
-import type { ProcessFigures } from '../../ports/process-figures.ts';
+import type { ProcessStats } from '../../ports/process-stats.ts';
 
 /** The machine's host name. */
 export function hostName(): string {
@@ -27,7 +27,7 @@ export function isUnderPm2(): boolean {
 }
 
 /** The operating system, architecture, Node version and CPU count. */
-export function runtimeFacts(): Readonly<Record<string, string>> {
+export function runtimeInfo(): Readonly<Record<string, string>> {
   return {
     os: process.platform,
     arch: process.arch,
@@ -37,7 +37,7 @@ export function runtimeFacts(): Readonly<Record<string, string>> {
 }
 
 /** The current resource usage of this process. */
-export function processFigures(): ProcessFigures {
+export function processStats(): ProcessStats {
   const { user, system } = process.cpuUsage();
   return {
     residentBytes: process.memoryUsage.rss(),
