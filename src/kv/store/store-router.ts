@@ -204,13 +204,8 @@ export class StoreRouter {
       ) {
         return encodeResponse({ mode: 'upgrading', nowMs: 0, requestBytesMax, migrating: false });
       }
-      // The leader's service may still be starting. Release 0.2 words this as "no question".
-      const unknownRequest = /unknown leader request kind|no question/;
-      if (
-        code === 'unknown-group' ||
-        (code === 'malformed-message' && unknownRequest.test(message))
-      )
-        throw notLeader();
+      // The leader's service may still be starting.
+      if (code === 'unknown-group' || isUnknownRequestKind(error)) throw notLeader();
       if (leaderChanged.aborted) {
         throw new QuorateError('leader-changed', 'the leader changed during the request', {
           maybeApplied: writes,
@@ -242,4 +237,13 @@ export class StoreRouter {
 
 function notLeader(): QuorateError {
   return new QuorateError('no-leader', 'no leader is ready to serve the store');
+}
+
+/**
+ * Whether the leader has no handler for the request. Released members report that as
+ * `malformed-message` and recognize it only by its text, so it cannot get a code of its own.
+ * Release 0.2 words it as "no question".
+ */
+function isUnknownRequestKind({ code, message }: QuorateError): boolean {
+  return code === 'malformed-message' && /unknown leader request kind|no question/.test(message);
 }
