@@ -1,5 +1,6 @@
 /** A bounded buffer of changes to the keys that a viewer watches. */
 import type { CallOptions, Kv } from '../kv/api.ts';
+import { watchRequest } from '../kv/watch/watch-request.ts';
 import type { KeyEvent, RangeRequest } from '../mvcc/request.ts';
 import type { Backend } from '../store/backends/backend.ts';
 import { keyState } from './key-calls.ts';
@@ -55,19 +56,7 @@ export function watchKv(
     },
     { caller },
   );
-  for (const { key, rangeEnd } of ranges) {
-    stream.create({
-      key,
-      rangeEnd,
-      startRevision: 0,
-      progressNotify: false,
-      noPut: false,
-      noDelete: false,
-      prevKv: false,
-      watchId: 0n,
-      fragment: false,
-    });
-  }
+  for (const { key, rangeEnd } of ranges) stream.create(watchRequest({ key, rangeEnd }));
   buffer.close = () => stream.close();
   return buffer;
 }

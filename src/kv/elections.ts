@@ -26,11 +26,11 @@ import type {
   KvLeases,
   LeaderKey,
   LockResponse,
-  WatchCreateRequest,
   WatchResponse,
   WatchStreamOptions,
 } from './api.ts';
 import type { LongLivedCallers } from './long-lived-callers.ts';
+import { watchRequest } from './watch/watch-request.ts';
 
 const nothing = new Uint8Array();
 /** The number of responses buffered for a slow observer before its watch is paused. */
@@ -250,18 +250,8 @@ export class Elections implements KvElections {
     };
     if (signal?.aborted === true) abort();
     signal?.addEventListener('abort', abort, { once: true });
-    const request: WatchCreateRequest = {
-      key,
-      rangeEnd: single ? nothing : prefixEnd(key)!,
-      startRevision,
-      progressNotify: false,
-      noPut: false,
-      noDelete: false,
-      prevKv: false,
-      watchId: 0n,
-      fragment: false,
-    };
-    stream.create(request);
+    const rangeEnd = single ? nothing : prefixEnd(key)!;
+    stream.create(watchRequest({ key, rangeEnd, startRevision }));
     try {
       for await (const response of queue) {
         if (response.compactRevision > 0)

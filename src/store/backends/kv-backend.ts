@@ -3,6 +3,7 @@
 import type { Registry } from 'prom-client';
 import { QuorateError } from '../../base/errors.ts';
 import type { CallOptions, Kv, WatchResponse } from '../../kv/api.ts';
+import { watchRequest } from '../../kv/watch/watch-request.ts';
 import type { Member } from '../../member/member.ts';
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from '../../mvcc/request.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -227,17 +228,7 @@ export function watchKv(
     return receiver.received(events, events.at(-1)?.kv.modRevision ?? revision);
   };
   const stream = kv.watch({ send, ended: end }, { requireLeader: true });
-  stream.create({
-    key,
-    rangeEnd,
-    startRevision,
-    progressNotify: true,
-    noPut: false,
-    noDelete: false,
-    prevKv: false,
-    watchId: 0n,
-    fragment: false,
-  });
+  stream.create(watchRequest({ key, rangeEnd, startRevision, progressNotify: true }));
   return {
     progress: () => stream.progress(),
     resume: () => stream.resume(),
