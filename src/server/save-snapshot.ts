@@ -2,14 +2,16 @@
  * Saves a snapshot from an etcd-compatible server. The Maintenance service streams the database and
  * a trailing SHA-256, which is verified during the download.
  */
+
 import { create } from '@bufbuild/protobuf';
 import { equalBytes } from '../base/compare-bytes.ts';
 import { QuorateError } from '../base/errors.ts';
 import { methodOf } from '../etcd/methods.ts';
 import * as pb from '../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
+import { downloadSnapshot } from '../etcd/snapshot-download.ts';
 import { type Endpoint, parseClientUrls } from '../etcd/urls.ts';
-import { type ClientStream, GrpcClient } from '../grpc/client.ts';
-import { rpcError, type Status, statusCodes } from '../grpc/status.ts';
+import { GrpcClient } from '../grpc/client.ts';
+import { rpcError, statusCodes } from '../grpc/status.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Compression } from '../ports/compression.ts';
 import { type Crypto, sha256Bytes } from '../ports/crypto.ts';
@@ -89,37 +91,30 @@ interface Streaming {
   readonly write: (bytes: Uint8Array) => Promise<void>;
 }
 
-function stream(client: GrpcClient, { token, crypto, write }: Streaming): Promise<SavedSnapshot> {
-  const checksum = new Checksum(crypto);
-  let version = '';
-  let last = Promise.resolve();
-  return new Promise((resolve, reject) => {
-    const metadata = token === undefined ? {} : { token };
-    const call: ClientStream<pb.SnapshotRequest> = client.stream(
-      methodOf(pb.Maintenance.method.snapshot),
+async function stream(
+  client: GrpcClient,
+  { token, crypto, write }: Streaming,
+): Promise<SavedSnapshot> {
+  const metadata = token === undefined ? {} : { token };
+  const responses = downloadSnapshot((method, { received, ended }) =>
+    client.stream(
+      method,
       { metadata },
       {
-        received: (response) => {
-          version = response.version;
-          checksum.add(response.blob);
-          // Backpressure: pause the stream until the chunk is written.
-          call.pause();
-          last = last.then(() => write(response.blob)).then(() => call.resume());
-          last.catch((error: unknown) => {
-            call.cancel();
-            reject(error);
-          });
-        },
-        ended: (status: Status) => {
-          if (status.code !== statusCodes.ok) return reject(rpcError(status));
-          const saved = { sizeBytes: checksum.sizeBytes, version };
-          last.then(() => checksum.check()).then(() => resolve(saved), reject);
-        },
+        received,
+        ended: (status) => ended(status.code === statusCodes.ok ? undefined : rpcError(status)),
       },
-    );
-    call.send(create(pb.SnapshotRequestSchema));
-    call.end();
-  });
+    ),
+  );
+  const checksum = new Checksum(crypto);
+  let version = '';
+  for await (const response of responses) {
+    version = response.version;
+    checksum.add(response.blob);
+    await write(response.blob);
+  }
+  checksum.check();
+  return { sizeBytes: checksum.sizeBytes, version };
 }
 
 /** Hashes the stream except for its last 32 bytes, which are the expected checksum. */

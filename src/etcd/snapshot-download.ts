@@ -1,0 +1,51 @@
+/** Streams a snapshot from a server's Maintenance service, only as fast as it is consumed. */
+import { create } from '@bufbuild/protobuf';
+import type { QuorateError } from '../base/errors.ts';
+import type { ClientStream } from '../grpc/client.ts';
+import type { Method } from '../grpc/method.ts';
+import { methodOf } from './methods.ts';
+import * as pb from './proto/gen/etcdserverpb/rpc_pb.ts';
+
+type SnapshotCall = ClientStream<pb.SnapshotRequest>;
+
+/** Starts the call on the caller's connection. `ended` gets no error if the call succeeded. */
+type OpenCall = (
+  method: Method<pb.SnapshotRequest, pb.SnapshotResponse>,
+  listener: {
+    received(response: pb.SnapshotResponse): void;
+    ended(error: QuorateError | undefined): void;
+  },
+) => SnapshotCall | Promise<SnapshotCall>;
+
+/** Yields the server's responses. A consumer that stops early cancels the call. */
+export async function* downloadSnapshot(open: OpenCall): AsyncGenerator<pb.SnapshotResponse, void> {
+  const responses: pb.SnapshotResponse[] = [];
+  let end: { readonly error: QuorateError | undefined } | undefined;
+  let wake = (): void => {};
+  const call = await open(methodOf(pb.Maintenance.method.snapshot), {
+    received(response) {
+      responses.push(response);
+      call.pause();
+      wake();
+    },
+    ended(error) {
+      end = { error };
+      wake();
+    },
+  });
+  try {
+    call.send(create(pb.SnapshotRequestSchema));
+    call.end();
+    while (responses.length > 0 || end === undefined) {
+      if (responses.length > 0) yield responses.shift()!;
+      else
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+          call.resume();
+        });
+    }
+    if (end.error !== undefined) throw end.error;
+  } finally {
+    if (end === undefined) call.cancel();
+  }
+}
