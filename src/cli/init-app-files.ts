@@ -1,4 +1,5 @@
 /** The files that `quorate init --app` writes, for an application that opens its store with `cluster`. */
+import { disruptionBudget, installSteps, spreadConstraint } from './init-fragments.ts';
 
 /** Describes the application to deploy. */
 export interface App {
@@ -124,14 +125,7 @@ spec:
   ports:
     - { name: http, port: 80, targetPort: http }
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: "${name}"
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: { app: "${name}" }
+${disruptionBudget(name)}
 ---
 ${deployment(app)}`;
 }
@@ -139,11 +133,7 @@ ${deployment(app)}`;
 function deployment(app: App): string {
   const { name, replicas, image = name, port, script } = app;
   const spread = ['topology.kubernetes.io/zone', 'kubernetes.io/hostname'].map(
-    (key) => `        - maxSkew: 1
-          topologyKey: ${key}
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: { app: "${name}" }
+    (key) => `${spreadConstraint(name, { over: key })}
           matchLabelKeys: [pod-template-hash]`,
   );
   return `apiVersion: apps/v1
@@ -215,10 +205,7 @@ ${field('ZONE', "metadata.labels['topology.kubernetes.io/zone']")}`;
 export function appDockerfile({ image = 'node:22-slim', script }: App): string {
   return `# Save beside package.json, and list node_modules and .env in .dockerignore.
 # If you install Quorate from a tarball, keep that file beside package.json.
-FROM ${image}
-WORKDIR /app
-COPY package.json package-lock.json *.tgz ./
-RUN npm ci --omit=dev
+${installSteps(image)}
 COPY . .
 # A new Compose volume takes its owner from this directory.
 RUN mkdir ${bucketDir} && chown 1000:1000 ${bucketDir}

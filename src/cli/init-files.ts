@@ -1,4 +1,5 @@
 /** The files that `quorate init` writes. They pass settings in etcd's environment variables. */
+import { disruptionBudget, installSteps, spreadConstraint } from './init-fragments.ts';
 import type { Installation } from './installation.ts';
 
 /** Describes the deployment to generate. */
@@ -93,14 +94,7 @@ spec:
   ports:
     - { name: client, port: ${clientPort} }
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: "${name}"
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: { app: "${name}" }
+${disruptionBudget(name)}
 ---
 ${statefulSet({ name, members, image })}`;
 }
@@ -129,11 +123,7 @@ spec:
       enableServiceLinks: false
       securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 }
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: { app: "${name}" }
+${spreadConstraint(name, { over: 'kubernetes.io/hostname' })}
       containers:
         - name: quorate
           image: ${image}
@@ -180,10 +170,7 @@ spec:
 export function dockerfile({ image = 'node:22-slim' }: Deployed): string {
   return `# Installs the Quorate version in package.json. Run npm install, then docker build -t quorate .
 # If you install it from a tarball, keep that file beside package.json.
-FROM ${image}
-WORKDIR /app
-COPY package.json package-lock.json *.tgz ./
-RUN npm ci --omit=dev
+${installSteps(image)}
 ENV PATH=/app/node_modules/.bin:$PATH
 USER 1000
 CMD ["quorate", "serve"]`;

@@ -1,0 +1,30 @@
+/** The fragments that the generated files of servers and of applications have in common. */
+
+/** A Kubernetes PodDisruptionBudget that lets one pod be evicted at a time. */
+export function disruptionBudget(name: string): string {
+  return `apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: "${name}"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: "${name}" }`;
+}
+
+/** An item of `topologySpreadConstraints` that spreads the pods evenly where it is possible. */
+export function spreadConstraint(name: string, { over }: { readonly over: string }): string {
+  return `        - maxSkew: 1
+          topologyKey: ${over}
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app: "${name}" }`;
+}
+
+/** The start of a Dockerfile, which installs the dependencies, including local tarballs. */
+export function installSteps(image: string): string {
+  return `FROM ${image}
+WORKDIR /app
+COPY package.json package-lock.json *.tgz ./
+RUN npm ci --omit=dev`;
+}
