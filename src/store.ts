@@ -125,6 +125,8 @@ export type {
   WorkflowRun,
 } from './store/workflows/workflow.ts';
 
+// These must stay in this module: with `sideEffects: false`, bundlers drop a module that is imported
+// only for its effects.
 lockScopes.storage = new AsyncLocalStorage();
 pendingBytesDefault.max = Math.floor(heapLimitBytes() * 0.9);
 
