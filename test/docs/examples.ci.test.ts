@@ -44,7 +44,7 @@ function withFixtures(example: string): string {
 }
 
 // The package tests run the getting-started example, from an installed tarball.
-const examples = guideExamples.filter(({ place }) => !place.startsWith('docs/instances.md'));
+const examples = guideExamples.filter(({ place }) => !place.startsWith('docs/getting-started.md'));
 
 it.each(examples)('runs $place', async ({ code }) => {
   // Inside the checkout, `quorate` resolves to this build.

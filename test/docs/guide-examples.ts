@@ -12,7 +12,7 @@ export const guideExamples = examplesOf(readProject(root, [])).filter(({ place }
 );
 
 /** The store's and the state machines' opening examples. They need no setup, print something and exit. */
-export const firstExamples = ['README.md', 'docs/embed.md'].map(
+export const firstExamples = ['README.md', 'docs/state-machines.md'].map(
   (page) => guideExamples.find(({ place }) => place.startsWith(page))!,
 );
 

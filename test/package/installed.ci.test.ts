@@ -116,7 +116,7 @@ describe('installed in a project with tools', () => {
 
   // The example uses a topic, which works only on the native path.
   it("runs the guide's three instances, and continues after a kill", async () => {
-    const example = guideExamples.find(({ place }) => place.startsWith('docs/instances.md'))!;
+    const example = guideExamples.find(({ place }) => place.startsWith('docs/getting-started.md'))!;
     writeFileSync(join(project.folder, 'guide.mjs'), await runnable(example.code));
     const processes = new RuntimeProcesses({ command: process.execPath, args: [] }, project.folder);
     onTestFinished(() => processes.close());
