@@ -1,5 +1,5 @@
 /**
- * `npm run generate`: generates TypeScript from the `.proto` files in src/etcd/proto, and the table
+ * `npm run generate`: generates TypeScript from the `.proto` files in src/etcd/proto, and the tables
  * in docs/errors.md from the source. The output is committed, so users and `npm test` do not need
  * the generator. Tests check that it is current.
  */
@@ -29,16 +29,15 @@ export function generate(target) {
   if (run.status !== 0) throw new Error(`buf generate: ${run.stderr || run.error}`);
 }
 
-/** Regenerates the error table in docs/errors.md. */
+/** Regenerates the error tables in docs/errors.md. */
 async function writeErrorPage() {
   await setUpOrExit();
-  const { errorTable } = await import(pathToFileURL(builtPath('src/cli/explain.ts')).href);
+  const { errorReference } = await import(
+    pathToFileURL(builtPath('src/cli/error-reference.ts')).href
+  );
   const page = join(root, 'docs', 'errors.md');
   const text = readFileSync(page, 'utf8');
-  writeFileSync(
-    page,
-    text.replace(/^\| Code .*\n(?:\|.*\n?)*/m, () => `${errorTable()}\n`),
-  );
+  writeFileSync(page, text.replace(/^## Using the store$.*/ms, errorReference));
 }
 
 if (process.argv[1] === import.meta.filename) {

@@ -16,6 +16,9 @@ const replaceMember =
   'Remove the member from the cluster, and add it again with an empty directory.';
 const looseConfiguration = 'Fix the configuration of the rejected member.';
 
+/** Remedies that follow from whether an error is retryable. The reference page states them once. */
+export const genericRemedies: readonly string[] = [correct, again, slower];
+
 export const errorRemedies: Readonly<
   Partial<Record<ErrorCode | keyof typeof refusalCodes, string>>
 > = {
@@ -30,7 +33,8 @@ export const errorRemedies: Readonly<
   'key-not-found': 'Read again: the key was deleted, or never written.',
   'value-provided': correct,
   'lease-provided': correct,
-  'too-many-operations': 'Split the transaction, or raise `--max-txn-ops`.',
+  'too-many-operations':
+    'Split the transaction or batch. For the etcd API, a server can raise `--max-txn-ops`.',
   'duplicate-key': 'Write each key at most once in a transaction.',
   'invalid-sort-option': correct,
   'invalid-client-api-version': 'Use an etcd v3 client.',
@@ -144,7 +148,8 @@ export const errorRemedies: Readonly<
   'removed-member':
     'To bring the member back, add it again and start it with an empty directory. A server also needs `--initial-cluster-state existing`.',
   'wrong-secret': 'Give all members the same secret.',
-  'version-mismatch': 'Upgrade through an intermediate release: these two are not compatible.',
+  'version-mismatch':
+    'Use compatible releases. Processes that share a directory need the same one.',
   'unknown-group': 'Check the name; on a member, open the group first.',
   'duplicate-member':
     'Keep the process that is still running. Start this one with an empty directory and its own name.',

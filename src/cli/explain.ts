@@ -41,8 +41,8 @@ function explanation(code: Code): string {
   return [code, known[code].meaning, errorRemedies[code] ?? ''].join('\n  ').trimEnd();
 }
 
-/** All codes as a table, for the reference page. */
-export function errorTable(): string {
+/** All codes as one Markdown table. */
+function errorTable(): string {
   const rows = codes.map((code) => {
     const { retryable, meaning } = known[code];
     const cells = [`\`${code}\``, meaning, retryable ? 'yes' : '', errorRemedies[code] ?? ''];
