@@ -7,6 +7,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { errorReference } from './error-reference.mjs';
 import { builtPath } from './programs.mjs';
 import { root } from './set-up/root.mjs';
 import { setUpOrExit } from './set-up.mjs';
@@ -32,12 +33,14 @@ export function generate(target) {
 /** Regenerates the error tables in docs/errors.md. */
 async function writeErrorPage() {
   await setUpOrExit();
-  const { errorReference } = await import(
-    pathToFileURL(builtPath('src/cli/error-reference.ts')).href
-  );
+  const remedies = pathToFileURL(builtPath('src/cli/error-remedies.ts'));
+  const reference = errorReference((await import(remedies.href)).documentedErrors);
   const page = join(root, 'docs', 'errors.md');
   const text = readFileSync(page, 'utf8');
-  writeFileSync(page, text.replace(/^## Using the store$.*/ms, errorReference));
+  writeFileSync(
+    page,
+    text.replace(/^## Using the store$.*/ms, () => reference),
+  );
 }
 
 if (process.argv[1] === import.meta.filename) {

@@ -2,33 +2,28 @@
  * What to do about each error: one sentence for `quorate explain` and for the reference page.
  * Length: one table, which is easier to read in one piece.
  */
-import type { ErrorCode, refusalCodes } from '../base/errors.ts';
+import { type ErrorCode, errorCodes, refusalCodes } from '../base/errors.ts';
+import { etcdErrorCodes } from '../base/etcd-error-codes.ts';
 
 const correct = 'Fix the request; retrying it unchanged will fail again.';
 const again =
   'Retry after a short delay. If `maybeApplied` is true, use a session or an idempotency key.';
-const noMajority =
-  'Retry after a delay. If the error persists, check that a majority of the members is up.';
+const noMajority = 'If it persists, check that a majority of the members is up.';
 const slower = 'Retry with backoff, and reduce the number of concurrent requests.';
-const byAdmin = 'Ask an administrator for the permission, or log in as a user that has it.';
+const byAdmin = 'Use a user that has the permission.';
 const fixDisk = 'Check the disk and the system log, then restart the member.';
-const replaceMember =
-  'Remove the member from the cluster, and add it again with an empty directory.';
+const replaceMember = 'Remove the member, and add it again with an empty directory.';
 const looseConfiguration = 'Fix the configuration of the rejected member.';
-
-/** Remedies that follow from whether an error is retryable. The reference page states them once. */
-export const genericRemedies: readonly string[] = [correct, again, slower];
 
 export const errorRemedies: Readonly<
   Partial<Record<ErrorCode | keyof typeof refusalCodes, string>>
 > = {
   'command-failed':
-    'Check the message, and `cause` on the member that received the request. Throw a `Refusal` with your own code for errors that callers need to distinguish.',
-  'bucket-failed':
-    "Retry after a delay. If the error persists, check the bucket's endpoint and the network.",
+    'Check the message and `cause`. For expected errors, throw a `Refusal` with your own code.',
+  'bucket-failed': "If it persists, check the bucket's endpoint and the network.",
   'bucket-rejected':
     "Check the bucket's name, region and credentials. It needs get, put, list and delete permissions, and conditional writes.",
-  'cluster-restored': 'Restart the process. It then joins the restored store.',
+  'cluster-restored': 'Restart the process.',
   'key-not-provided': correct,
   'key-not-found': 'Read again: the key was deleted, or never written.',
   'value-provided': correct,
@@ -110,8 +105,8 @@ export const errorRemedies: Readonly<
   'value-too-large': 'Split the value, or store it elsewhere and replicate a reference to it.',
   'read-only': 'Change the state in a command.',
   'plain-state-too-large': 'Move growing data into a `map()`, `list()` or `set()`.',
-  'changes-compacted': 'Read the state, and follow the changes from its index.',
-  'version-not-active': 'Upgrade the remaining members; the command works once all support it.',
+  'changes-compacted': 'Read changes faster, or raise `changesKeptMax`.',
+  'version-not-active': 'Upgrade the remaining members.',
   'machine-too-old': 'Run the newer release of the program on this member.',
   'machine-too-new':
     'First upgrade to a release of your program that still lists the earlier version in `from`.',
@@ -146,7 +141,7 @@ export const errorRemedies: Readonly<
   'wrong-cluster': `${looseConfiguration} Its directory, or an address, belongs to another cluster.`,
   'wrong-member': `${looseConfiguration} An address or a certificate belongs to another member.`,
   'removed-member':
-    'To bring the member back, add it again and start it with an empty directory. A server also needs `--initial-cluster-state existing`.',
+    'Add it again with an empty directory. A server also needs `--initial-cluster-state existing`.',
   'wrong-secret': 'Give all members the same secret.',
   'version-mismatch':
     'Use compatible releases. Processes that share a directory need the same one.',
@@ -154,36 +149,35 @@ export const errorRemedies: Readonly<
   'duplicate-member':
     'Keep the process that is still running. Start this one with an empty directory and its own name.',
   'wrong-incarnation': replaceMember,
-  'group-open': 'Use the group that was opened before.',
+  'group-open': 'Reuse that group.',
   closing: 'Send the request to another member.',
   'snapshot-damaged': replaceMember,
   'link-damaged': 'Copy the complete link.',
   'recording-damaged': 'Use the unmodified file, or record again.',
-  'backup-damaged': 'Use another backup: this file is corrupt.',
+  'backup-damaged': 'Use another backup.',
   'wrong-machine':
     'Open the group with the machine that it was created with. To rename or remove a command or a state field, give the machine a new version.',
   'group-exists': 'Restore under another name, or delete the group first.',
   'restore-unfinished': 'Delete the group, and restore it again.',
   'unknown-transfer': 'No action is needed: the transfer restarts automatically.',
-  'not-a-member': 'Check the path: the directory contains no member data.',
+  'not-a-member': 'Check the path.',
   'replica-diverged':
-    'Run the same code on all members, or fix the nondeterminism; then start the member with `repair`. Changing what a command does requires a new version of the machine.',
-  'machine-failed':
-    'Fix the state machine problem described in the message, then restart the member.',
+    'Fix the cause, then start the member with `repair`. A changed command needs a new version.',
+  'machine-failed': 'Fix what the message describes, then restart.',
   'member-failed': 'Restart the member, and report the message: this is a bug in Quorate.',
-  aborted: 'Check `maybeApplied` to see whether an aborted write may have been applied.',
+  aborted: 'For a write, check `maybeApplied`.',
   'not-a-voter': 'Specify a voting member.',
-  'session-expired':
-    'Read the state to see whether the command was applied, then start a new session.',
-  'answer-not-kept': 'Read the state: the command took effect.',
+  'session-expired': 'Read the state, then start a new session.',
+  'answer-not-kept': 'Read the state instead.',
   'invalid-name': correct,
   'group-deleted': 'Open the group again to create a new, empty group with that name.',
-  'stale-term': 'Stop the leader-only work: leadership has changed.',
+  'stale-term': 'Stop the leader-only work.',
   removed: 'Stop the member, or add it again with an empty directory.',
   'lock-taken': 'Retry later, or raise `waitMs`.',
   'lock-lost': 'Stop the work that the lock protects. Acquire the lock again to continue.',
-  'outcome-unknown': 'Read the state to see whether the write took effect.',
-  'native-store-required': 'Use Quorate members, upgrade all of them and run `quorate finalize`.',
+  'outcome-unknown': 'Read the state to find out.',
+  'native-store-required':
+    'Use Quorate members, and upgrade all of them. Run `quorate finalize` if the store is older than 0.3.',
   'subscriber-behind':
     'Subscribe again from `details.oldestOffset - 1`, or raise the retention of the topic.',
   'store-overloaded': 'Await earlier calls before making more, or raise `pendingBytesMax`.',
@@ -205,8 +199,7 @@ export const errorRemedies: Readonly<
   'file-in-use': 'Close the program that has the file open.',
   'file-too-large': 'Check that it is the right file.',
   'directory-not-empty': 'Choose an empty directory.',
-  'directory-locked':
-    'Stop the other process that uses the directory, or give this member its own directory.',
+  'directory-locked': 'Stop that process, use another directory, or set `share` on both stores.',
   'permission-denied': 'Grant the user running this process access to the file or port.',
   'too-many-files': 'Raise the limit of open files (`ulimit -n`).',
   'address-in-use': 'Stop the process that uses the port, or choose another port.',
@@ -230,11 +223,19 @@ export const errorRemedies: Readonly<
   'vote-damaged': 'Start the member with `repair`, while the others have a majority without it.',
   'identity-damaged': replaceMember,
   'quarantine-damaged': replaceMember,
-  'wrong-directory': 'Check `dataDir`: it holds files of another member.',
+  'wrong-directory': 'Check `dataDir`.',
   'format-too-new': 'Run the newer release that wrote the file.',
   'socket-failed': again,
   'gossip-too-large': 'Send a smaller payload.',
   'gossip-overloaded': 'Retry with backoff.',
   'gossip-stopped': 'If the agent should still be running, open it again.',
   'gossip-unknown': 'List the members, and check the name.',
+};
+
+/** The input of scripts/error-reference.mjs. */
+export const documentedErrors = {
+  codes: { ...errorCodes, ...refusalCodes },
+  etcdCodes: Object.keys(etcdErrorCodes),
+  remedies: errorRemedies,
+  genericRemedies: [correct, again, slower],
 };

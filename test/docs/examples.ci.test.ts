@@ -14,9 +14,6 @@ const member = `(await ${library}.openMember({ name: 'a', dataDir: 'a' }))`;
 const declared: Readonly<Record<string, string>> = {
   store: "await (await import('quorate/store')).openStore({ name: 'a', dataDir: 'a' })",
   member,
-  group: `await ${member}.group('g', {
-    apply: () => ({ ok: true }), snapshot: () => [].values(), restore: () => ({ chunk() {}, finish() {} }),
-  })`,
 };
 
 /** The clusters that examples connect to. Each is started just before the text that is its key. */

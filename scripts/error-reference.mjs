@@ -1,25 +1,26 @@
 /** Generates the tables of docs/errors.md, with the codes grouped by who has to act on them. */
-import { errorCodes, refusalCodes } from '../base/errors.ts';
-import { etcdErrorCodes } from '../base/etcd-error-codes.ts';
-import { errorRemedies, genericRemedies } from './error-remedies.ts';
 
-const known = { ...errorCodes, ...refusalCodes };
-type Code = keyof typeof known;
+/**
+ * @typedef {object} Errors
+ * @property {Record<string, { retryable: boolean, meaning: string }>} codes
+ * @property {readonly string[]} etcdCodes
+ * @property {Partial<Record<string, string>>} remedies
+ * @property {readonly string[]} genericRemedies are stated once on the page, and left out of the rows
+ */
 
-interface Section {
-  readonly title: string;
-  /** Matches the section's codes. The first section that matches a code lists it. */
-  readonly pattern: RegExp;
-  /** Replaces the remedies, for codes that few readers act on. */
-  readonly note?: string;
-}
-
-/** Matches any of the whitespace-separated codes, in which `*` is a wildcard. */
-function anyOf(codes: string): RegExp {
+/**
+ * Matches any of the whitespace-separated codes, in which `*` is a wildcard.
+ * @param {string} codes
+ */
+function anyOf(codes) {
   return new RegExp(`^(${codes.trim().replaceAll('*', '.*').split(/\s+/).join('|')})$`);
 }
 
-const sections: readonly Section[] = [
+/**
+ * The first section that matches a code lists it. A section with a note has no remedies.
+ * @param {readonly string[]} etcdCodes
+ */
+const sectionsOf = (etcdCodes) => [
   {
     title: 'Using the store',
     pattern: anyOf(`
@@ -48,7 +49,7 @@ const sections: readonly Section[] = [
   { title: 'Using gossip', pattern: anyOf('gossip-*') },
   {
     title: 'Using the etcd API',
-    pattern: anyOf(Object.keys(etcdErrorCodes).join(' ')),
+    pattern: anyOf(etcdCodes.join(' ')),
     note: "Most of these are etcd's own errors, with etcd's messages.",
   },
   {
@@ -58,26 +59,25 @@ const sections: readonly Section[] = [
   },
 ];
 
-function row(code: Code, { note }: Section): string {
-  const { retryable, meaning } = known[code];
-  const remedy = errorRemedies[code] ?? '';
-  let text: string = meaning;
-  if (note === undefined && !genericRemedies.includes(remedy)) {
-    text = `${meaning.replace(/\.?$/, '.')} ${remedy}`;
-  }
-  return `| \`${code}\`${retryable ? '†' : ''} | ${text.replaceAll('|', '\\|')} |`;
-}
-
-/** Every code once, in a Markdown section for its audience. */
-export function errorReference(): string {
-  const codes = Object.keys(known).sort() as Code[];
+/**
+ * Every code once, in a Markdown section for its audience.
+ * @param {Errors} errors
+ */
+export function errorReference({ codes, etcdCodes, remedies, genericRemedies }) {
+  const sections = sectionsOf(etcdCodes);
+  const sorted = Object.entries(codes).sort(([a], [b]) => (a < b ? -1 : 1));
   const blocks = sections.flatMap((section) => {
-    const rows = codes
-      .filter((code) => sections.find(({ pattern }) => pattern.test(code)) === section)
-      .map((code) => row(code, section));
-    const header = `| Code | ${section.note === undefined ? 'Meaning and remedy' : 'Meaning'} |`;
-    const table = [header, '|---|---|', ...rows].join('\n');
-    return [`## ${section.title}`, section.note ?? [], table].flat();
+    const { title, note } = section;
+    const rows = sorted
+      .filter(([code]) => sections.find(({ pattern }) => pattern.test(code)) === section)
+      .map(([code, { retryable, meaning }]) => {
+        const remedy = remedies[code] ?? '';
+        const hasRemedy = note === undefined && !genericRemedies.includes(remedy);
+        const text = hasRemedy ? `${meaning.replace(/\.?$/, '.')} ${remedy}` : meaning;
+        return `| \`${code}\`${retryable ? '†' : ''} | ${text.replaceAll('|', '\\|')} |`;
+      });
+    const header = `| Code | ${note === undefined ? 'Meaning and remedy' : 'Meaning'} |`;
+    return [`## ${title}`, note ?? [], [header, '|---|---|', ...rows].join('\n')].flat();
   });
   return `${blocks.join('\n\n')}\n`;
 }
