@@ -33,7 +33,7 @@ export class ClientBackup implements AsyncIterable<Uint8Array> {
   ): Promise<ClientBackup> {
     const options = { timeoutMs, ...(signal === undefined ? {} : { signal }) };
     const call: BackupCall = { type: 'begin', timeoutMs, ...backupOptions };
-    const answer = await ask(requests, options, call);
+    const answer = await send(requests, options, call);
     const begun = JSON.parse(new TextDecoder().decode(answer)) as {
       readonly name: string;
       readonly missing: readonly string[];
@@ -45,7 +45,7 @@ export class ClientBackup implements AsyncIterable<Uint8Array> {
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void> {
     for (let offset = 0; ; ) {
       const call: BackupCall = { type: 'next', name: this.#name, offset };
-      const answer = await ask(this.#requests, this.#options, call);
+      const answer = await send(this.#requests, this.#options, call);
       offset += answer.length - 1;
       yield answer.subarray(1);
       if (answer[0] !== backupMore) return;
@@ -53,7 +53,7 @@ export class ClientBackup implements AsyncIterable<Uint8Array> {
   }
 }
 
-function ask(requests: ClientRequests, options: RequestOptions, call: BackupCall) {
+function send(requests: ClientRequests, options: RequestOptions, call: BackupCall) {
   const bytes = encodeJson(call);
   return requests.run(options, (request) => request.request('backup', { group: '', bytes }));
 }

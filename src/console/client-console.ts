@@ -10,7 +10,7 @@ import type { KeyValue } from '../mvcc/request.ts';
 import type { Core } from '../store/runtime/core.ts';
 import type { DataContext } from './call.ts';
 import { watchBackend } from './change-buffer.ts';
-import { answerJson } from './exchange.ts';
+import { respondJson } from './exchange.ts';
 import { jobCalls } from './job-calls.ts';
 import { keyCalls } from './key-calls.ts';
 import type { Leases, Session } from './protocol.ts';
@@ -57,12 +57,12 @@ export class ClientConsole extends ConsoleServer {
     const core = this.#core;
     switch (name) {
       case 'session':
-        return answerJson(exchange, 200, {
+        return respondJson(exchange, 200, {
           ...{ cluster: '', member: core.instance, version, rights, accessControl: false },
           ...{ hasMember: false, hasStore: true, hasMachines: false },
         } satisfies Session);
       case 'leases':
-        return answerJson(exchange, 200, noLeases);
+        return respondJson(exchange, 200, noLeases);
       case 'live':
         return this.#viewers.serve(request, fields, async () => {
           await this.reauthorize(exchange);
@@ -76,7 +76,7 @@ export class ClientConsole extends ConsoleServer {
     }
     if (call.needs === 'write') checkWrite(rights);
     const context: DataContext = { kv: keysOf(core), options: {}, withCore: (run) => run(core) };
-    answerJson(exchange, 200, await call.run(fields, context));
+    respondJson(exchange, 200, await call.run(fields, context));
   }
 }
 

@@ -13,7 +13,7 @@ import { accessCalls, keyPermission } from './access-calls.ts';
 import type { StoreCall } from './call.ts';
 import { asCaller } from './caller-store.ts';
 import { clusterCalls } from './cluster-calls.ts';
-import { answerJson, type PageRequest } from './exchange.ts';
+import { type PageRequest, respondJson } from './exchange.ts';
 import type { Fields } from './fields.ts';
 import { jobCalls } from './job-calls.ts';
 import { keyCalls } from './key-calls.ts';
@@ -83,14 +83,14 @@ export class Console extends ConsoleServer {
     };
     switch (name) {
       case 'session':
-        return answerJson(exchange, 200, await this.#session(identify, rights));
+        return respondJson(exchange, 200, await this.#session(identify, rights));
       case 'live':
         return this.#viewers.serve(request, fields, async () => {
           await this.reauthorize(exchange);
           return identify();
         });
       case 'login':
-        return answerJson(exchange, 200, { token: await this.#login(fields) });
+        return respondJson(exchange, 200, { token: await this.#login(fields) });
       case 'snapshot':
         return this.#snapshot(request, rights, await identify());
     }
@@ -100,7 +100,7 @@ export class Console extends ConsoleServer {
       if (kv?.mayAdminister((await identify()).caller) === false) {
         throw new QuorateError('access-denied', 'only root can inspect state machines');
       }
-      return answerJson(exchange, 200, machineCalls[name]!(fields, member));
+      return respondJson(exchange, 200, machineCalls[name]!(fields, member));
     }
     const call = storeCalls.get(name);
     if (call === undefined || kv === undefined) {
@@ -112,7 +112,7 @@ export class Console extends ConsoleServer {
       ...context,
       withCore: (run) => asCaller(context, run),
     });
-    answerJson(exchange, 200, answer);
+    respondJson(exchange, 200, answer);
   }
 
   /**

@@ -15,7 +15,7 @@ const guardHeaders = {
 } as const;
 
 /** Sends a complete text response. */
-export function answerText(
+export function respondText(
   exchange: HttpExchange,
   status: number,
   answer: { readonly text: string; readonly type: string; readonly headers?: HttpHeaders },
@@ -31,8 +31,8 @@ export function answerText(
   exchange.end();
 }
 
-export function answerJson(exchange: HttpExchange, status: number, value: unknown): void {
-  answerText(exchange, status, { text: JSON.stringify(value), type: 'application/json' });
+export function respondJson(exchange: HttpExchange, status: number, value: unknown): void {
+  respondText(exchange, status, { text: JSON.stringify(value), type: 'application/json' });
 }
 
 /** The limit for one body. It fits the default maximum value size in base64. */

@@ -1,13 +1,13 @@
 /** Tests the console's checks of the host, origin and content type of browser requests. */
 import { expect, it } from 'vitest';
 import type { HttpRequest } from '../ports/http.ts';
-import { refusalOf } from './guards.ts';
+import { rejectionOf } from './guards.ts';
 
 const json = { 'content-type': 'application/json' };
 
 function asked(more: Partial<HttpRequest> = {}, hostNames: readonly string[] = []) {
   const request = { version: 1, method: 'POST', path: '/ui/api/put', headers: json } as const;
-  return refusalOf({ ...request, authority: '127.0.0.1:2379', ...more }, hostNames);
+  return rejectionOf({ ...request, authority: '127.0.0.1:2379', ...more }, hostNames);
 }
 
 it.each(['127.0.0.1:2379', 'localhost:2379', '[::1]:2379', 'LOCALHOST', 'db.internal:2379'])(

@@ -11,7 +11,7 @@ import type { HttpRequest } from '../ports/http.ts';
 export type HostNames = readonly string[];
 
 /** Returns the reason to reject a request, or undefined if it is allowed. */
-export function refusalOf(request: HttpRequest, hostNames: HostNames): string | undefined {
+export function rejectionOf(request: HttpRequest, hostNames: HostNames): string | undefined {
   const { headers, authority, method } = request;
   const host = hostOf(authority);
   if (host === undefined || !isKnown(host, hostNames)) {

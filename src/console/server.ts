@@ -3,9 +3,9 @@ import { type ErrorCode, QuorateError } from '../base/errors.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { PageFile, ReadConsolePage } from '../ports/console-page.ts';
 import type { HttpExchange } from '../ports/http.ts';
-import { answerJson, answerText, PageRequest } from './exchange.ts';
+import { PageRequest, respondJson, respondText } from './exchange.ts';
 import { Fields } from './fields.ts';
-import { type HostNames, refusalOf } from './guards.ts';
+import { type HostNames, rejectionOf } from './guards.ts';
 import type { Failure, Rights } from './protocol.ts';
 
 export interface ServerOptions {
@@ -58,12 +58,12 @@ export abstract class ConsoleServer {
   /** Handles one HTTP request. Never throws. */
   handle(exchange: HttpExchange): void {
     const request = new PageRequest(exchange);
-    this.#answer(request).catch((error: unknown) => refuse(request, error));
+    this.#respond(request).catch((error: unknown) => refuse(request, error));
   }
 
-  async #answer(request: PageRequest): Promise<void> {
+  async #respond(request: PageRequest): Promise<void> {
     const { exchange } = request;
-    const refusal = refusalOf(exchange.request, this.#options.hostNames);
+    const refusal = rejectionOf(exchange.request, this.#options.hostNames);
     if (refusal !== undefined) return answerPlain(exchange, 403, refusal);
     const rights = await this.#options.authorize(exchange);
     if (rights !== 'read' && rights !== 'write') {
@@ -85,14 +85,14 @@ export abstract class ConsoleServer {
     if (file === undefined && !name.includes('.')) {
       // Assets use relative URLs, so the console's URL must end in a slash.
       const headers = { location: `${name}/` };
-      return answerText(exchange, 307, { text: '', type: 'text/plain', headers });
+      return respondText(exchange, 307, { text: '', type: 'text/plain', headers });
     }
     if (file === undefined) return answerPlain(exchange, 404, '404 page not found');
     const headers = name.endsWith('.html')
       ? { 'content-security-policy': policyOf(file), 'cross-origin-opener-policy': 'same-origin' }
       : // Asset names contain a content hash.
         { 'cache-control': 'private, max-age=31536000, immutable' };
-    answerText(exchange, 200, { ...file, headers });
+    respondText(exchange, 200, { ...file, headers });
   }
 
   async #readCall(request: PageRequest, name: string, granted: Rights): Promise<void> {
@@ -125,7 +125,7 @@ function policyOf({ text }: PageFile): string {
 }
 
 function answerPlain(exchange: HttpExchange, status: number, text: string): void {
-  answerText(exchange, status, { text: `${text}\n`, type: 'text/plain; charset=utf-8' });
+  respondText(exchange, status, { text: `${text}\n`, type: 'text/plain; charset=utf-8' });
 }
 
 /** HTTP statuses that the web console or a proxy acts on. */
@@ -155,5 +155,5 @@ function refuse({ exchange, signal, streaming }: PageRequest, error: unknown): v
     message: error instanceof Error ? error.message : String(error),
   };
   const status = isCoded ? (statuses[error.code] ?? (error.retryable ? 503 : 400)) : 500;
-  answerJson(exchange, status, failure);
+  respondJson(exchange, status, failure);
 }

@@ -97,7 +97,7 @@ function text(reader: ByteReader): string {
   );
 }
 
-type AnswerCall = (result: CallResult) => void;
+type RespondToCall = (result: CallResult) => void;
 
 export class ClientCalls {
   readonly #context: Context;
@@ -117,7 +117,7 @@ export class ClientCalls {
    * Handles a client call. Returns false for any other kind of call.
    * @throws QuorateError `malformed-message`, `unknown-group`, `unknown-command`
    */
-  take(kind: number, payload: Uint8Array, answer: AnswerCall): boolean {
+  take(kind: number, payload: Uint8Array, answer: RespondToCall): boolean {
     const type = types.get(kind);
     if (type === undefined) return false;
     const call = decodeClientCall(type, payload);
@@ -152,7 +152,7 @@ export class ClientCalls {
   #query(
     group: GroupId,
     machine: Machine,
-    { call, answer }: { readonly call: ClientCall; readonly answer: AnswerCall },
+    { call, answer }: { readonly call: ClientCall; readonly answer: RespondToCall },
   ): void {
     if (machine.query === undefined) {
       throw new QuorateError(
@@ -174,7 +174,11 @@ export class ClientCalls {
     );
   }
 
-  #callLeader(group: GroupId, { bytes: payload, timeoutMs }: ClientCall, answer: AnswerCall): void {
+  #callLeader(
+    group: GroupId,
+    { bytes: payload, timeoutMs }: ClientCall,
+    answer: RespondToCall,
+  ): void {
     const deadlineMs = this.#context.nowMs + timeoutMs;
     this.#request(
       (ticket) => ({ type: 'call-leader', ticket, group, payload, deadlineMs }),

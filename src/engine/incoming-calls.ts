@@ -19,14 +19,14 @@ import { asCoded, noLeaderError } from './errors.ts';
 import type { HashChecks } from './guards/hash-checks.ts';
 import { decodeTermCall, encodeTerm } from './guards/lost-logs.ts';
 import type { Messages } from './messages.ts';
-import type { CallResult, Question } from './peers/calls.ts';
+import type { CallResult, IncomingRequest } from './peers/calls.ts';
 import type { PendingCalls } from './pending-calls.ts';
 import type { SnapshotWork } from './snapshots/snapshot-work.ts';
 
-type AnswerCall = (result: CallResult) => void;
+type RespondToCall = (result: CallResult) => void;
 
 /** The components that handle incoming calls. */
-export interface Answering {
+export interface CallHandlers {
   readonly system: SystemMachine;
   readonly cluster: Cluster;
   readonly snapshots: SnapshotWork;
@@ -43,14 +43,14 @@ export interface Answering {
 
 export class IncomingCalls {
   readonly #context: Context;
-  readonly #parts: Answering;
+  readonly #parts: CallHandlers;
 
-  constructor(context: Context, parts: Answering) {
+  constructor(context: Context, parts: CallHandlers) {
     this.#context = context;
     this.#parts = parts;
   }
 
-  take(call: Question, answer: AnswerCall): void {
+  take(call: IncomingRequest, answer: RespondToCall): void {
     try {
       if (call.from === NO_MEMBER) this.#handleNonMemberCall(call, answer);
       else this.#takeOfMember(call, answer);
@@ -61,7 +61,7 @@ export class IncomingCalls {
   }
 
   /** Handles a call from a non-member. */
-  #handleNonMemberCall(request: Question, answer: AnswerCall): void {
+  #handleNonMemberCall(request: IncomingRequest, answer: RespondToCall): void {
     const { kind, payload } = request;
     const { pendingCalls, clients, lostDisks } = this.#parts;
     if (kind === callKinds.join) return this.#join(payload, answer);
@@ -77,7 +77,7 @@ export class IncomingCalls {
     throw new QuorateError('unknown-member', 'only cluster members may make this request');
   }
 
-  #takeOfMember(call: Question, answer: AnswerCall): void {
+  #takeOfMember(call: IncomingRequest, answer: RespondToCall): void {
     const { kind, payload, from } = call;
     const { hashes, snapshots, messages, pendingCalls, lostDisks } = this.#parts;
     switch (kind) {
@@ -110,7 +110,7 @@ export class IncomingCalls {
   }
 
   /** Appends forwarded proposals. The follower then waits until it has applied them. */
-  #append({ from, payload }: Question, answer: AnswerCall): void {
+  #append({ from, payload }: IncomingRequest, answer: RespondToCall): void {
     const { group, requiredTerm, entries } = decodeForward(payload);
     const replica = this.#context.replicas.get(group);
     if (replica === undefined) throw noLeaderError(group, NO_MEMBER);
@@ -128,7 +128,7 @@ export class IncomingCalls {
   }
 
   /** Handles a join request. Any member can propose it to the system group. */
-  #join(payload: Uint8Array, answer: AnswerCall): void {
+  #join(payload: Uint8Array, answer: RespondToCall): void {
     const call = decodeJoin(payload);
     const { system, admits } = this.#parts;
     // An admitted process retries if the response was lost.

@@ -10,10 +10,10 @@ import { directoryError, removedError } from './errors.ts';
 import { Duplicates } from './guards/duplicates.ts';
 import type { GroupId } from './ids.ts';
 import type { IncomingCalls } from './incoming-calls.ts';
-import type { CallResult, Question } from './peers/calls.ts';
+import type { CallResult, IncomingRequest } from './peers/calls.ts';
 import type { LinkId } from './peers/link.ts';
 import { LogThrottle } from './peers/log-throttle.ts';
-import type { PeerHandler, RefusalOrigin } from './peers/peer-handler.ts';
+import type { PeerHandler, RejectionOrigin } from './peers/peer-handler.ts';
 
 /** Rejections that follow from members joining and leaving, and from their addresses being reused. */
 const churnCodes: ReadonlySet<string> = new Set([
@@ -32,7 +32,7 @@ export class PeerEvents implements PeerHandler {
   readonly #failover: Failover;
 
   /** Throttles log messages about rejected links. */
-  readonly #refusals = new LogThrottle();
+  readonly #rejections = new LogThrottle();
 
   constructor(
     context: Context,
@@ -51,12 +51,12 @@ export class PeerEvents implements PeerHandler {
     this.#unknownMembers = parts.unknownMembers;
   }
 
-  call(call: Question, answer: (result: CallResult) => void): void {
+  call(call: IncomingRequest, answer: (result: CallResult) => void): void {
     this.#calls.take(call, answer);
   }
 
   peerUp(peer: MemberId): void {
-    this.#refusals.forget(`member ${peer}`);
+    this.#rejections.forget(`member ${peer}`);
     this.#context.logLine('info', { peer }, 'connected to a member');
   }
 
@@ -83,7 +83,7 @@ export class PeerEvents implements PeerHandler {
     }
   }
 
-  refused(peer: MemberId, error: QuorateError, origin: RefusalOrigin): void {
+  refused(peer: MemberId, error: QuorateError, origin: RejectionOrigin): void {
     const { by, proven, address } = origin;
     this.#splits.rejected(error, origin);
     const { self, nowMs } = this.#context;
@@ -94,7 +94,7 @@ export class PeerEvents implements PeerHandler {
       return;
     }
     const description = peer === NO_MEMBER ? address : `member ${peer}`;
-    const isNew = this.#refusals.isNew(description, code, nowMs);
+    const isNew = this.#rejections.isNew(description, code, nowMs);
     // Transient errors, which occur whenever a member starts, are not warnings.
     const isUsual = error.retryable || (this.#context.expectsChurn && churnCodes.has(code));
     const level = isNew ? (isUsual ? 'info' : 'warn') : 'debug';

@@ -8,12 +8,12 @@ import { noLeaderError } from './errors.ts';
 import type { GroupId } from './ids.ts';
 import type { CallResult } from './peers/calls.ts';
 
-type AnswerCall = (result: CallResult) => void;
+type RespondToCall = (result: CallResult) => void;
 
 export class PendingCalls {
   readonly #context: Context;
   #next = 1;
-  readonly #open = new Map<number, AnswerCall>();
+  readonly #open = new Map<number, RespondToCall>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -23,7 +23,7 @@ export class PendingCalls {
    * Passes a leader call to the application.
    * @throws QuorateError `no-leader`, `replica-diverged`
    */
-  passLeaderCall(group: GroupId, payload: Uint8Array, answer: AnswerCall): void {
+  passLeaderCall(group: GroupId, payload: Uint8Array, answer: RespondToCall): void {
     const replica = this.#context.replicas.get(group);
     if (replica?.role !== 'leader') throw noLeaderError(group, replica?.leader ?? NO_MEMBER);
     if (replica.diverged !== undefined) throw replica.diverged;
@@ -31,17 +31,17 @@ export class PendingCalls {
   }
 
   /** Passes a member call, which belongs to no group, to the application. */
-  passMemberCall(payload: Uint8Array, answer: AnswerCall): void {
+  passMemberCall(payload: Uint8Array, answer: RespondToCall): void {
     this.#context.emit({ type: 'member-called', call: this.#begin(answer), payload });
   }
 
   /** Passes a request for a backup, or for its next chunk, to the application. */
-  passBackupCall(payload: Uint8Array, answer: AnswerCall): void {
+  passBackupCall(payload: Uint8Array, answer: RespondToCall): void {
     this.#context.emit({ type: 'backup-called', call: this.#begin(answer), payload });
   }
 
   /** Passes an operator's query or command to the application. */
-  passOperatorCall(payload: Uint8Array, answer: AnswerCall): void {
+  passOperatorCall(payload: Uint8Array, answer: RespondToCall): void {
     this.#context.emit({ type: 'operator-called', call: this.#begin(answer), payload });
   }
 
@@ -52,7 +52,7 @@ export class PendingCalls {
     answer?.(result);
   }
 
-  #begin(answer: AnswerCall): number {
+  #begin(answer: RespondToCall): number {
     const call = this.#next++;
     this.#open.set(call, answer);
     return call;

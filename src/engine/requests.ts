@@ -39,8 +39,8 @@ export class GroupRequests {
   take(request: GroupRequest): void {
     const replica = this.#context.replicas.get(request.group);
     if (request.type === 'cancel') return replica?.cancel(request.ticket);
-    const refused = this.#refusal(replica, request);
-    if (refused !== undefined) return this.#refuse(request, refused);
+    const refused = this.#rejection(replica, request);
+    if (refused !== undefined) return this.#reject(request, refused);
     switch (request.type) {
       case 'propose':
         return replica!.propose(request);
@@ -61,7 +61,7 @@ export class GroupRequests {
   }
 
   /** The error to reject the request with, or undefined if the replica can handle it. */
-  #refusal(replica: Replica | undefined, request: GroupRequest): QuorateError | undefined {
+  #rejection(replica: Replica | undefined, request: GroupRequest): QuorateError | undefined {
     const { type, group } = request;
     const { log, state } = this.#context;
     if (type === 'propose' && !hasSpaceFor(request, log.space)) {
@@ -82,12 +82,12 @@ export class GroupRequests {
     const settle = (result: CallResult): void => this.#context.answer(ticket, result);
     if (role === 'leader') return this.#pendingCalls.passLeaderCall(group, payload, settle);
     if (leader === NO_MEMBER) {
-      return this.#refuse(request, new QuorateError('no-leader', 'no leader is known'));
+      return this.#reject(request, new QuorateError('no-leader', 'no leader is known'));
     }
     this.#context.call(leader, callKinds.leader, encodeLeaderCall(group, payload), settle);
   }
 
-  #refuse({ ticket }: Ticketed, error: QuorateError): void {
+  #reject({ ticket }: Ticketed, error: QuorateError): void {
     this.#context.answer(ticket, { ok: false, error });
   }
 }

@@ -199,13 +199,13 @@ export class Startup {
           const { id } = state.members.find((member) => member.name === name)!;
           this.#settle({ memberId: id, incarnation }, { founder: true, state });
         } else if (verdict.type === 'other-token') {
-          this.#refuse(otherTokenError());
+          this.#reject(otherTokenError());
         } else if (verdict.type === 'join' || this.#options.replaceLostDisk) {
           const others = founders.filter((founder) => founder.name !== name);
           const addresses = others.map((founder) => founder.address);
           this.#join(incarnation, { type: 'join', addresses: () => addresses, token });
         } else {
-          this.#refuse(lostDiskError(name));
+          this.#reject(lostDiskError(name));
         }
       },
     });
@@ -374,7 +374,7 @@ export class Startup {
   }
 
   /** Fails the startup because it is not allowed as configured, and logs why. */
-  #refuse(error: QuorateError): void {
+  #reject(error: QuorateError): void {
     this.#log('warn', { code: error.code, err: error }, error.message);
     this.#fail(error);
   }

@@ -142,7 +142,7 @@ export class AuthService implements KvAuth {
   async userAdd(request: UserAddRequest, options: CallOptions = {}): Promise<void> {
     const { name, noPassword } = request;
     if (name === '') throw new QuorateError('user-name-empty', 'the user name must not be empty');
-    await this.#refuseEarly(options);
+    await this.#rejectEarly(options);
     const passwordHash = noPassword ? new Uint8Array() : await this.#hash(request);
     await this.#change({ type: 'user-add', name, passwordHash, noPassword }, options);
   }
@@ -172,7 +172,7 @@ export class AuthService implements KvAuth {
     request: Omit<UserAddRequest, 'noPassword'>,
     options: CallOptions = {},
   ): Promise<void> {
-    await this.#refuseEarly(options);
+    await this.#rejectEarly(options);
     const passwordHash = await this.#hash(request);
     const { name } = request;
     await this.#change({ type: 'user-change-password', name, passwordHash }, options);
@@ -239,7 +239,7 @@ export class AuthService implements KvAuth {
   }
 
   /** Checks authorization first, so that unauthorized callers cannot trigger expensive hashing. */
-  async #refuseEarly(options: CallOptions): Promise<void> {
+  async #rejectEarly(options: CallOptions): Promise<void> {
     if (!this.#machine.rules.enabled) return;
     await this.#proposer.readIndex(options);
     this.#machine.rules.checkAdmin(options.caller);

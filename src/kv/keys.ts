@@ -80,7 +80,7 @@ export class Keys implements KvKeys {
       return withRecords(this.#machine, request, model.range(request), () => this.#pause(options));
     const long = model.longRange(request);
     if (long === undefined) return model.range(request);
-    const answer = await this.#longReads.read(long, () => this.#refuseIfOver(options));
+    const answer = await this.#longReads.read(long, () => this.#rejectIfEnded(options));
     return answer ?? this.range(request, options);
   }
 
@@ -89,7 +89,7 @@ export class Keys implements KvKeys {
     if (options.serializable !== true) await this.#proposer.readIndex(options);
     // A snapshot may be being installed. It is at least as new as the state that it replaces.
     while (!this.#machine.isComplete) await this.#proposer.untilComplete(options);
-    if (options.serializable === true) refuseIfGone(options);
+    if (options.serializable === true) rejectIfGone(options);
   }
 
   /**
@@ -109,11 +109,11 @@ export class Keys implements KvKeys {
 
   async #pause(options: ReadOptions): Promise<void> {
     await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
-    this.#refuseIfOver(options);
+    this.#rejectIfEnded(options);
   }
 
-  #refuseIfOver(options: ReadOptions): void {
-    refuseIfGone(options);
+  #rejectIfEnded(options: ReadOptions): void {
+    rejectIfGone(options);
     if (this.#proposer.closed)
       throw new QuorateError('server-stopped', 'the key-value service has stopped');
   }
@@ -190,7 +190,7 @@ export class Keys implements KvKeys {
     const { model } = this.#machine;
     const long = model.longRead(request);
     if (long === undefined) return model.read(request);
-    const answer = await this.#longReads.read(long, () => this.#refuseIfOver(options));
+    const answer = await this.#longReads.read(long, () => this.#rejectIfEnded(options));
     return answer ?? this.txn(request, options);
   }
 
@@ -229,7 +229,7 @@ export class Keys implements KvKeys {
   }
 }
 
-function refuseIfGone({ signal }: ReadOptions): void {
+function rejectIfGone({ signal }: ReadOptions): void {
   if (signal?.aborted === true) {
     throw new QuorateError('request-canceled', 'the request was aborted by the caller');
   }

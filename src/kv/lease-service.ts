@@ -58,7 +58,7 @@ export class LeaseService implements KvLeases {
     this.#random = random;
     this.#logger = logger;
     for (const kind of [leaderRequestKinds.keepAlive, leaderRequestKinds.timeToLive]) {
-      proposer.onLeaderCall(kind, (payload) => this.#answer(payload));
+      proposer.onLeaderCall(kind, (payload) => this.#handleLeaderCall(payload));
     }
     this.#stop.push(
       machine.onApplied(({ command }) => {
@@ -170,7 +170,7 @@ export class LeaseService implements KvLeases {
       try {
         const answer =
           this.#term !== 0 && this.#proposer.leadership.isLeader
-            ? await this.#answer(payload)
+            ? await this.#handleLeaderCall(payload)
             : await this.#proposer.callLeader(payload, options);
         return new ByteReader(answer).number() - 1;
       } catch (error) {
@@ -185,7 +185,7 @@ export class LeaseService implements KvLeases {
   }
 
   /** Runs on the leader. Encodes the seconds plus 1, so that 0 means an unknown lease. */
-  async #answer(payload: Uint8Array): Promise<Uint8Array> {
+  async #handleLeaderCall(payload: Uint8Array): Promise<Uint8Array> {
     const reader = new ByteReader(payload);
     const kind = reader.byte();
     const id = leaseId(reader.raw(8));

@@ -23,7 +23,7 @@ export interface ProposerInit {
 }
 
 /** Handles a member's RPC on the leader. */
-export type LeaderAnswer = (payload: Uint8Array) => Promise<Uint8Array>;
+export type LeaderHandler = (payload: Uint8Array) => Promise<Uint8Array>;
 
 /** The kinds of RPC to the leader, sent as the first byte. */
 export const leaderRequestKinds = {
@@ -74,7 +74,7 @@ export class Proposer {
   #leadership: Leadership = { role: 'follower', term: 0, leader: 0, isLeader: false };
   #closed = false;
   readonly #stopListening: () => void;
-  readonly #answering = new Map<number, LeaderAnswer>();
+  readonly #handlers = new Map<number, LeaderHandler>();
 
   constructor({ group, clock, electionTimeoutMs, requestBytesMax }: ProposerInit) {
     this.group = group;
@@ -82,7 +82,7 @@ export class Proposer {
     this.electionTimeoutMs = electionTimeoutMs;
     this.requestTimeoutMs = 5000 + 2 * electionTimeoutMs;
     this.#requestBytesMax = requestBytesMax;
-    group.onLeaderCall((payload) => this.#answer(payload));
+    group.onLeaderCall((payload) => this.#handleLeaderCall(payload));
     this.#stopListening = group.onLeadership(({ leader }) => {
       if (leader === this.#leader) return;
       this.#leader = leader;
@@ -153,7 +153,7 @@ export class Proposer {
           : { timeoutMs, requiredTerm, makesRoom, signal };
       const proposal = this.group.propose(bytes, isolateShallow(request));
       this.figures.pending++;
-      return proposal.then(this.#answered, (error) => {
+      return proposal.then(this.#onResponse, (error) => {
         this.figures.pending--;
         this.#countFailure(error);
         throw this.#proposalError(error, sinceMs);
@@ -175,7 +175,7 @@ export class Proposer {
   }
 
   /** Shared by all proposals, to avoid a closure for each. */
-  readonly #answered = (value: unknown): unknown => {
+  readonly #onResponse = (value: unknown): unknown => {
     this.figures.pending--;
     return value;
   };
@@ -201,12 +201,12 @@ export class Proposer {
   }
 
   /** Registers the handler for one kind of RPC to the leader; the kind is the first byte. */
-  onLeaderCall(request: number, answer: LeaderAnswer): void {
-    this.#answering.set(request, answer);
+  onLeaderCall(request: number, answer: LeaderHandler): void {
+    this.#handlers.set(request, answer);
   }
 
-  async #answer(payload: Uint8Array): Promise<Uint8Array> {
-    const answer = this.#answering.get(payload[0] ?? 255);
+  async #handleLeaderCall(payload: Uint8Array): Promise<Uint8Array> {
+    const answer = this.#handlers.get(payload[0] ?? 255);
     if (answer !== undefined) return answer(payload);
     // Other members match this text: see `isUnknownRequestKind` in `store/store-router.ts`.
     throw new QuorateError('malformed-message', `unknown leader request kind ${payload[0]}`);

@@ -640,22 +640,22 @@ export class Member implements TypedGroupHost {
         this.backups.stop(deletedError(effect.group), effect.group);
         return this.#groups.deleted(effect.group);
       case 'called':
-        return this.#answerCall(
+        return this.#handleCall(
           effect.call,
           this.#groups.get(effect.group)?.answerLeaderCall(effect.payload),
         );
       case 'member-called':
-        return this.#answerCall(effect.call, this.#answerMember(effect.payload));
+        return this.#handleCall(effect.call, this.#handleMemberCall(effect.payload));
       case 'operator-called':
-        return this.#answerCall(effect.call, this.#operatorCalls.answer(effect.payload));
+        return this.#handleCall(effect.call, this.#operatorCalls.answer(effect.payload));
       case 'backup-called':
-        return this.#answerCall(effect.call, this.#backupCalls.answer(effect.payload));
+        return this.#handleCall(effect.call, this.#backupCalls.answer(effect.payload));
       case 'closed':
         void this.#end(effect.error);
     }
   }
 
-  async #answerMember(payload: Uint8Array): Promise<Uint8Array> {
+  async #handleMemberCall(payload: Uint8Array): Promise<Uint8Array> {
     if (this.#memberHandler !== undefined) return this.#memberHandler(payload);
     throw new QuorateError(
       'unknown-command',
@@ -664,7 +664,7 @@ export class Member implements TypedGroupHost {
   }
 
   /** The response is sent in the next turn. */
-  #answerCall(call: number, answered: Promise<Uint8Array> | undefined): void {
+  #handleCall(call: number, answered: Promise<Uint8Array> | undefined): void {
     resultOf(answered, (result) => {
       this.#startup.engine?.answerCall(call, result);
       this.#driver.wake();

@@ -13,9 +13,9 @@ import { PairWriter } from './pair-bytes.ts';
 import {
   comparePairs,
   encodedAnswer,
-  lookAt,
   planOf,
   type RangePlan,
+  visitKey,
   withoutValue,
 } from './range.ts';
 import type { KeyValue, RangeRequest, RangeResponse } from './request.ts';
@@ -115,7 +115,7 @@ export class LongRange {
     let fitting = 0;
     for (const pair of this.#walk) {
       if (this.#keysLeft-- <= 0) yield;
-      const found = lookAt(this.#state.snapshot, pair, this.#plan, this.#state.revision);
+      const found = visitKey(this.#state.snapshot, pair, this.#plan, this.#state.revision);
       if (found === 'absent') continue;
       met++;
       if (found === 'outside' || countOnly) continue;

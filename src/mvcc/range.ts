@@ -74,7 +74,7 @@ export function readRange(state: Readable, request: RangeRequest): RangeResponse
   const kvs: KeyValue[] = [];
   let met = 0;
   for (const pair of scanIndex(state.view, { from, to, reverse })) {
-    const found = lookAt(state.view, pair, plan, revision);
+    const found = visitKey(state.view, pair, plan, revision);
     if (found === 'absent') continue;
     met++;
     if (found === 'outside') continue;
@@ -232,7 +232,7 @@ export function planOf(request: RangeRequest): RangePlan {
  * Reads an indexed key at a revision. Returns `absent` if it did not exist then, or `outside` if
  * the revision filters exclude it.
  */
-export function lookAt(
+export function visitKey(
   view: StoreView,
   pair: IndexPair,
   { bounds, valueNeeded }: RangePlan,

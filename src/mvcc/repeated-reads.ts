@@ -10,7 +10,7 @@ import { QuorateError } from '../base/errors.ts';
 import { scanIndex } from './key-index.ts';
 import { type KeyInterval, keyInterval } from './key-intervals.ts';
 import { rangeRequest } from './make-request.ts';
-import { lookAt, planOf, type Readable } from './range.ts';
+import { planOf, type Readable, visitKey } from './range.ts';
 import type { Compare, PutRequest, RangeRequest, TxnOperation, TxnRequest } from './request.ts';
 
 /** This many operations may cover a key, whatever they cost. */
@@ -129,7 +129,7 @@ function costOf(state: Readable, { from, to, needsValues, range }: Read, bytesMa
   const visit = planOf(rangeRequest(from, { keysOnly: !needsValues }));
   let bytes = 0;
   for (const pair of scanIndex(state.view, { from, to, reverse: plan?.reverse ?? false })) {
-    const found = lookAt(state.view, pair, visit, revision);
+    const found = visitKey(state.view, pair, visit, revision);
     if (typeof found === 'string') continue;
     bytes += keyBytes + found.key.length + (needsValues ? found.value.length : 0);
     if (bytes > bytesMax || --keysLeft === 0) break;

@@ -56,7 +56,7 @@ function reject(core: Core, append: Append): void {
 }
 
 /** Replies to a leader of an earlier term, so that it learns the current term and steps down. */
-export function answerDeposedLeader(core: Core, leader: number): void {
+export function replyToDeposedLeader(core: Core, leader: number): void {
   acceptUpTo(core, leader, 0);
 }
 

@@ -122,7 +122,7 @@ function replyToVote(
  * Rejects a vote request from an earlier term. If it were ignored, the candidate would never learn
  * the current term and could not win an election.
  */
-export function refuseLateVote(core: Core, request: Vote): void {
+export function rejectLateVote(core: Core, request: Vote): void {
   replyToVote(core, request, false);
 }
 

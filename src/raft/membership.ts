@@ -8,7 +8,7 @@ import type { ConfigurationChange, ConfigurationState } from './configuration.ts
 import type { Core } from './core.ts';
 import { NO_MEMBER } from './entry.ts';
 import { advanceCommit } from './leader-log.ts';
-import { answerConfirmed, confirmPostponed } from './reads.ts';
+import { confirmPostponed, replyToConfirmed } from './reads.ts';
 import { becomeFollower } from './roles.ts';
 import { broadcastAppends, sendAppend } from './sending.ts';
 
@@ -47,7 +47,7 @@ export function rejoinAs(core: Core, membership: Membership): void {
       if (progress.member !== core.id) sendAppend(core, progress, { evenIfEmpty: false });
     }
   }
-  answerConfirmed(core);
+  replyToConfirmed(core);
   if (core.transferTarget !== NO_MEMBER && !core.isVoter(core.transferTarget)) {
     core.transferTarget = NO_MEMBER;
   }

@@ -61,9 +61,9 @@ export function confirmPostponed(core: Core): void {
 function confirm(core: Core, request: ReadRequest, nowMs: number | undefined): void {
   const { reads, log } = core;
   if (core.isOnlyVoter || (nowMs !== undefined && core.lease.holds(nowMs))) {
-    return answer(core, request, log.committed);
+    return respond(core, request, log.committed);
   }
-  if (readerCompletesQuorum(core, request)) return answer(core, request, log.committed);
+  if (readerCompletesQuorum(core, request)) return respond(core, request, log.committed);
   const last = reads.rounds[reads.rounds.length - 1];
   if (reads.roundOpen && last !== undefined) {
     last.index = log.committed;
@@ -89,11 +89,11 @@ function readerCompletesQuorum(core: Core, { from, suspect }: ReadRequest): bool
 export function confirmRound(core: Core, reply: HeartbeatReply, from: Progress): void {
   if (reply.round <= from.roundConfirmed) return;
   from.roundConfirmed = reply.round;
-  answerConfirmed(core);
+  replyToConfirmed(core);
 }
 
 /** Completes all reads whose round a quorum of the current configuration has confirmed. */
-export function answerConfirmed(core: Core): void {
+export function replyToConfirmed(core: Core): void {
   const { reads, membership, id } = core;
   const { voters, votersOutgoing } = membership.configuration;
   const confirmed = jointCommitted(voters, votersOutgoing, (voter) => {
@@ -104,11 +104,11 @@ export function answerConfirmed(core: Core): void {
   core.lease.confirmed(confirmed);
   while (reads.rounds.length > 0 && reads.rounds[0]!.round <= confirmed) {
     const { index, requests } = reads.rounds.shift()!;
-    for (const request of requests) answer(core, request, index);
+    for (const request of requests) respond(core, request, index);
   }
 }
 
-function answer(core: Core, request: ReadRequest, index: number): void {
+function respond(core: Core, request: ReadRequest, index: number): void {
   const { from, incarnation, readId, context } = request;
   if (from === core.id) core.reads.states.push({ context, index });
   else {

@@ -3,7 +3,7 @@
  * this member's role. The tables are exhaustive, so a missing handler is a compile error.
  */
 import { QuorateError } from '../base/errors.ts';
-import { answerDeposedLeader, handleAppend, handleAppendReply } from './appends.ts';
+import { handleAppend, handleAppendReply, replyToDeposedLeader } from './appends.ts';
 import { handleAppended, handleApplied } from './applying.ts';
 import type { Core } from './core.ts';
 import {
@@ -11,7 +11,7 @@ import {
   handleVoteReply,
   hasRecentLeader,
   keepsLease,
-  refuseLateVote,
+  rejectLateVote,
   startElection,
 } from './election.ts';
 import { NO_MEMBER } from './entry.ts';
@@ -95,7 +95,7 @@ function passesTermRule(core: Core, message: Rpc): boolean {
   // Read index requests are valid in any term.
   if (type === 'read-index') return true;
   if (term < core.term) {
-    answerEarlierTerm(core, message);
+    replyToEarlierTerm(core, message);
     return false;
   }
   const isVote = type === 'vote' || type === 'pre-vote';
@@ -114,7 +114,7 @@ function passesTermRule(core: Core, message: Rpc): boolean {
   return true;
 }
 
-function answerEarlierTerm(core: Core, message: Rpc): void {
+function replyToEarlierTerm(core: Core, message: Rpc): void {
   const { type, from } = message;
   const { checkQuorum, preVote } = core.settings;
   // This member never requests a vote from an unknown sender, so the sender must learn the later
@@ -124,9 +124,9 @@ function answerEarlierTerm(core: Core, message: Rpc): void {
   // promotable never campaigns. In those cases, notify the stale leader directly.
   const unheard = checkQuorum || preVote || !core.promotable || unknown;
   if (speaksAsLeader(type) && type !== 'snapshot' && unheard) {
-    answerDeposedLeader(core, from);
+    replyToDeposedLeader(core, from);
   } else if (type === 'pre-vote' || (type === 'vote' && unknown)) {
-    refuseLateVote(core, message);
+    rejectLateVote(core, message);
   }
 }
 

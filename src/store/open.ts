@@ -17,7 +17,7 @@ import type { Ports } from '../ports/ports.ts';
 import { embeddedRequestBytesMax } from '../primitives/native/protocol.ts';
 import type { Backend } from './backends/backend.ts';
 import { KvBackend } from './backends/kv-backend.ts';
-import { answerStores } from './backends/store-calls.ts';
+import { serveStoreCalls } from './backends/store-calls.ts';
 import { connectSuccessors } from './backends/successors.ts';
 import { checkNumber } from './check-number.ts';
 import { openClusteredBackend } from './clustered.ts';
@@ -228,7 +228,7 @@ async function serveStore(
   });
   await caughtUp(member);
   const { clock, random } = ports;
-  member.onStoreCall(answerStores(kv, clock, member.closed));
+  member.onStoreCall(serveStoreCalls(kv, clock, member.closed));
   return new KvBackend({ clock, random, logger, kv, member, connectSuccessors });
 }
 

@@ -5,10 +5,10 @@
 
 import type { QuorateError } from '../../src/base/errors.ts';
 import { SeededRandom } from '../../src/base/seeded-random.ts';
-import type { CallResult, Question } from '../../src/engine/peers/calls.ts';
+import type { CallResult, IncomingRequest } from '../../src/engine/peers/calls.ts';
 import type { PeerRecord, Self } from '../../src/engine/peers/handshake.ts';
 import type { PeerEffect } from '../../src/engine/peers/peer-event.ts';
-import type { RefusalOrigin } from '../../src/engine/peers/peer-handler.ts';
+import type { RejectionOrigin } from '../../src/engine/peers/peer-handler.ts';
 import {
   type PeerHandler,
   type PeerSettings,
@@ -38,7 +38,7 @@ export interface ProcessOptions {
 export interface Told {
   readonly messages: { from: number; group: number; message: Message }[];
   readonly calls: { from: number; kind: number; payload: Uint8Array }[];
-  readonly refusals: { peer: number; code: string; message: string; origin: RefusalOrigin }[];
+  readonly refusals: { peer: number; code: string; message: string; origin: RejectionOrigin }[];
   /** `up 2`, `down 2` … */
   readonly peers: string[];
   readonly dropped: { peer: number; groups: number[] }[];
@@ -100,7 +100,7 @@ export class WiredProcess implements PeerHandler {
   message(from: number, group: number, message: Message): void {
     this.told.messages.push({ from, group, message });
   }
-  call({ from, kind, payload }: Question, answer: (result: CallResult) => void): void {
+  call({ from, kind, payload }: IncomingRequest, answer: (result: CallResult) => void): void {
     this.told.calls.push({ from, kind, payload: payload.slice() });
     this.onCall(kind, payload, answer);
   }
@@ -113,7 +113,7 @@ export class WiredProcess implements PeerHandler {
   dropped(peer: number, groups: ReadonlySet<number>): void {
     this.told.dropped.push({ peer, groups: [...groups] });
   }
-  refused(peer: number, { code, message }: QuorateError, origin: RefusalOrigin): void {
+  refused(peer: number, { code, message }: QuorateError, origin: RejectionOrigin): void {
     this.told.refusals.push({ peer, code, message, origin });
   }
 

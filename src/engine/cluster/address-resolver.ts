@@ -80,11 +80,11 @@ export class AddressResolver {
       this.#nextRequestMs = this.#context.nowMs + this.#waitMs;
       this.#waitMs = Math.min(2 * this.#waitMs, PROBE_MS_MAX);
       peers.closeLink(link);
-      this.#answered(address, responder, result);
+      this.#onResponse(address, responder, result);
     });
   }
 
-  #answered(address: string, responder: MemberId | undefined, result: CallResult): void {
+  #onResponse(address: string, responder: MemberId | undefined, result: CallResult): void {
     if (!result.ok) {
       const isStrange = result.error.code === 'wrong-member';
       if (isStrange) this.#laterMs.set(address, this.#context.nowMs + STRANGE_MS);

@@ -8,7 +8,7 @@ import type { Random } from '../../ports/random.ts';
 import { callKinds } from '../call-kinds.ts';
 import type { Effect } from '../effect.ts';
 import type { Event } from '../event.ts';
-import type { CallResult, Question } from '../peers/calls.ts';
+import type { CallResult, IncomingRequest } from '../peers/calls.ts';
 import type { Self } from '../peers/handshake.ts';
 import { type PeerHandler, type PeerSettings, Peers } from '../peers/peers.ts';
 import { encodeBootstrapStatus, statusIn } from './bootstrap-status.ts';
@@ -93,10 +93,10 @@ export class Bootstrap implements PeerHandler {
     const { address: _, ...own } = this.#init.own;
     const payload = encodeBootstrapStatus(own);
     const request = { kind: callKinds.standing, payload, deadlineMs: this.#nowMs + ANSWER_MS_MAX };
-    this.#peers.callLink(peer.link, request, (result) => this.#answered(peer, result));
+    this.#peers.callLink(peer.link, request, (result) => this.#onResponse(peer, result));
   }
 
-  #answered(peer: PolledPeer, result: CallResult): void {
+  #onResponse(peer: PolledPeer, result: CallResult): void {
     if (this.#isOver) return;
     peer.nextRequestMs = this.#nowMs + RETRY_MS;
     const status = statusIn(result);
@@ -134,7 +134,7 @@ export class Bootstrap implements PeerHandler {
   }
 
   /** Serves status requests from peers that also have an empty directory. */
-  call({ kind }: Question, answer: (result: CallResult) => void): void {
+  call({ kind }: IncomingRequest, answer: (result: CallResult) => void): void {
     if (kind === callKinds.standing) {
       const { address: _, ...own } = this.#init.own;
       answer({ ok: true, value: encodeBootstrapStatus(own) });

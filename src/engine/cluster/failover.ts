@@ -77,7 +77,7 @@ export class Failover {
     // The sender may have ignored this member's request, because it had not been refused yet.
     if (!election.requests.has(request.from)) replica.step({ type: 'campaign' });
     election.requests.set(request.from, request);
-    this.#answerBest(replica, election);
+    this.#respondToBest(replica, election);
     return true;
   }
 
@@ -92,7 +92,7 @@ export class Failover {
         this.#elections.delete(group);
       } else if (election.ticks % ROUND_TICKS === 0) {
         replica.step({ type: 'campaign' });
-        this.#answerBest(replica, election);
+        this.#respondToBest(replica, election);
       }
     }
   }
@@ -112,7 +112,7 @@ export class Failover {
       : undefined;
   }
 
-  #answerBest(replica: Replica, { requests, ticks }: Election): void {
+  #respondToBest(replica: Replica, { requests, ticks }: Election): void {
     const { peers, self } = this.#context;
     const { voters, votersOutgoing } = replica.configuration;
     const isAwaited = (voter: MemberId): boolean => peers.isUp(voter) && !requests.has(voter);

@@ -6,9 +6,9 @@ import type { Random } from '../../ports/random.ts';
 import { callKinds } from '../call-kinds.ts';
 import type { Effect } from '../effect.ts';
 import type { Event } from '../event.ts';
-import type { CallResult, Question } from '../peers/calls.ts';
+import type { CallResult, IncomingRequest } from '../peers/calls.ts';
 import type { Self } from '../peers/handshake.ts';
-import type { RefusalOrigin } from '../peers/peer-handler.ts';
+import type { RejectionOrigin } from '../peers/peer-handler.ts';
 import { type PeerHandler, type PeerSettings, Peers } from '../peers/peers.ts';
 import { type BootstrapStatus, encodeBootstrapStatus, statusIn } from './bootstrap-status.ts';
 import { hasOtherToken, otherTokenError } from './initial-state.ts';
@@ -126,12 +126,12 @@ export class Joining implements PeerHandler {
       // Older releases do not know this call, but admit any process whose name is not taken.
       const mayJoin = result.ok || result.error.code === 'unknown-member';
       if (mayJoin) this.#requestJoin();
-      else this.#answered(result);
+      else this.#onResponse(result);
     });
   }
 
   #requestJoin(): void {
-    this.#call(callKinds.join, encodeJson(this.#init.call), (result) => this.#answered(result));
+    this.#call(callKinds.join, encodeJson(this.#init.call), (result) => this.#onResponse(result));
   }
 
   #call(kind: number, payload: Uint8Array, done: (result: CallResult) => void): void {
@@ -140,7 +140,7 @@ export class Joining implements PeerHandler {
     this.#peers.callLink(this.#link!, { kind, payload, deadlineMs }, done);
   }
 
-  #answered(result: CallResult): void {
+  #onResponse(result: CallResult): void {
     if (result.ok) {
       this.#peers.close();
       this.#init.joined(decodeJoined(result.value));
@@ -159,7 +159,7 @@ export class Joining implements PeerHandler {
 
   // Until it has joined, a process serves only status requests.
 
-  call({ kind }: Question, answer: (result: CallResult) => void): void {
+  call({ kind }: IncomingRequest, answer: (result: CallResult) => void): void {
     if (kind === callKinds.standing) {
       return answer({ ok: true, value: encodeBootstrapStatus(this.#init.status) });
     }
@@ -175,7 +175,7 @@ export class Joining implements PeerHandler {
 
   dropped(): void {}
 
-  refused(_peer: number, error: QuorateError, { dialed }: RefusalOrigin): void {
+  refused(_peer: number, error: QuorateError, { dialed }: RejectionOrigin): void {
     // Rejections of incoming links are reported to the dialer, and do not affect this join attempt.
     if (!dialed) return;
     this.#tried.set(this.#address, error.message);

@@ -10,7 +10,7 @@ import type { Context } from '../context.ts';
 import { asCoded, noLeaderError } from '../errors.ts';
 import { SYSTEM_GROUP } from '../ids.ts';
 import { certifies, isLoopback, parseAddress } from '../peers/address.ts';
-import type { CallResult, Question } from '../peers/calls.ts';
+import type { CallResult, IncomingRequest } from '../peers/calls.ts';
 import { decodeBootstrapStatus, encodeBootstrapStatus } from './bootstrap-status.ts';
 import type { Presence } from './cluster.ts';
 import { decodeJoin, type JoinCall } from './join-call.ts';
@@ -70,7 +70,7 @@ export class LostDisks {
    * join, and until then fails with an error that gives the reason.
    * @throws QuorateError
    */
-  replace(request: Question, answer: (result: CallResult) => void): void {
+  replace(request: IncomingRequest, answer: (result: CallResult) => void): void {
     if (this.#init.isOperated) {
       const text =
         'this cluster does not replace members automatically: an operator must remove the member and add it again';
@@ -102,7 +102,7 @@ export class LostDisks {
 
   /** Forwards to the leader, which has the latest state and serializes replacements. */
   #passOn(
-    { from, payload }: Question,
+    { from, payload }: IncomingRequest,
     leader: MemberId,
     answer: (result: CallResult) => void,
   ): void {
@@ -186,7 +186,7 @@ export class LostDisks {
   }
 
   /** @throws QuorateError `wrong-secret`, `wrong-member` */
-  #checkProof({ certifiedNames }: Question, old: MemberRecord): void {
+  #checkProof({ certifiedNames }: IncomingRequest, old: MemberRecord): void {
     const { hasSecret, presence } = this.#init;
     if (hasSecret) return;
     if (certifiedNames === undefined) {

@@ -12,7 +12,7 @@ import { emptyBytes } from '../../raft/entry.ts';
 import { callKinds } from '../call-kinds.ts';
 import type { Context } from '../context.ts';
 import { clustersIn, isOwnIdClaimed } from '../peers/handshake.ts';
-import type { RefusalOrigin } from '../peers/peer-handler.ts';
+import type { RejectionOrigin } from '../peers/peer-handler.ts';
 import type { Hints } from './address-resolver.ts';
 import type { Cluster } from './cluster.ts';
 
@@ -76,7 +76,7 @@ export class SplitWatch {
   }
 
   /** Called for every rejected connection. */
-  rejected(error: QuorateError, { dialed, address }: RefusalOrigin): void {
+  rejected(error: QuorateError, { dialed, address }: RejectionOrigin): void {
     const { nowMs, clusterId: own } = this.#context;
     // Single instances that had the same name have the same cluster id.
     const clusterId = isOwnIdClaimed(error) ? own : clustersIn(error).find((id) => id !== own);

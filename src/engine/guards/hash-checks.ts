@@ -29,12 +29,12 @@ import type { Quarantine } from './quarantine.ts';
 /** The number of checks retained per group. Older ones are dropped undecided. */
 const checksMax = 4;
 
-type AnswerCall = (result: CallResult) => void;
+type RespondToCall = (result: CallResult) => void;
 
 /** The reports for one check, collected by the leader. */
 interface Check {
   readonly hashes: Map<MemberId, number>;
-  readonly waiting: Map<MemberId, AnswerCall>;
+  readonly waiting: Map<MemberId, RespondToCall>;
 }
 
 /** A group's checks, by index, and when the last one was proposed. */
@@ -121,7 +121,7 @@ export class HashChecks {
   }
 
   /** Handles another member's hash report. */
-  report(from: MemberId, payload: Uint8Array, answer: AnswerCall): void {
+  report(from: MemberId, payload: Uint8Array, answer: RespondToCall): void {
     const { group: id, index, hash } = decodeReport(payload);
     const group = this.#groups.get(id);
     if (group?.replica.role !== 'leader') return answer(agreed);
@@ -131,7 +131,7 @@ export class HashChecks {
   #take(
     { checks, replica }: Checked,
     report: { readonly index: number; readonly from: MemberId; readonly hash: number },
-    answer: AnswerCall,
+    answer: RespondToCall,
   ): void {
     const { index, from, hash } = report;
     const check = checks.get(index) ?? { hashes: new Map(), waiting: new Map() };

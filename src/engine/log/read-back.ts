@@ -52,7 +52,7 @@ export class ReadBack {
   /** By group and first index. */
   readonly #reading = new Map<string, Stretch>();
   /** Groups whose read was rejected because too many were in flight. */
-  readonly #refused = new Set<GroupLog>();
+  readonly #rejected = new Set<GroupLog>();
   /**
    * Groups whose requested entries have been read. The caller that notifies them clears the set.
    */
@@ -96,7 +96,7 @@ export class ReadBack {
     const key = `${group.id}/${from}`;
     if (this.#reading.has(key)) return;
     if (this.#reading.size >= readsMax) {
-      this.#refused.add(group);
+      this.#rejected.add(group);
       return;
     }
     const stretch = stretchFrom(group, from);
@@ -107,8 +107,8 @@ export class ReadBack {
       this.#reading.delete(key);
       this.#arrived(stretch, result);
       this.fetched.add(group);
-      for (const refused of this.#refused) this.fetched.add(refused);
-      this.#refused.clear();
+      for (const refused of this.#rejected) this.fetched.add(refused);
+      this.#rejected.clear();
     });
   }
 

@@ -134,7 +134,7 @@ class Recovery {
       if (end instanceof QuorateError) {
         if (end.code !== 'log-damaged') return this.#answer(end);
         // Batches with valid checksums are inconsistent, so no later data can be trusted.
-        return this.#refuse(end, undefined);
+        return this.#reject(end, undefined);
       }
       if (this.#end === undefined || end.batches > 0) {
         this.#end = { ...end, file };
@@ -152,33 +152,33 @@ class Recovery {
     const end = this.#end;
     const first = files[0];
     if (first === undefined || end === undefined) {
-      return this.#refuse(corruptLogError(logDirectory, 0, 'no log segment was found'), undefined);
+      return this.#reject(corruptLogError(logDirectory, 0, 'no log segment was found'), undefined);
     }
     if (chain.next === undefined) {
       const before = segmentPath(first.sequence - 1);
       if (this.#found.leftovers.some((path) => path.endsWith('.log'))) {
-        return this.#refuse(corruptLogError(before, 0, 'the segment is missing'), undefined);
+        return this.#reject(corruptLogError(before, 0, 'the segment is missing'), undefined);
       }
       const what = 'its first batch, which holds the log checkpoint, is incomplete';
-      return this.#refuse(corruptLogError(first.path, segmentHeaderBytes, what), undefined);
+      return this.#reject(corruptLogError(first.path, segmentHeaderBytes, what), undefined);
     }
     if (chain.batches > 0 && chain.oldestSegment < first.sequence) {
       const missing = segmentPath(chain.oldestSegment);
-      return this.#refuse(corruptLogError(missing, 0, 'the segment is missing'), undefined);
+      return this.#reject(corruptLogError(missing, 0, 'the segment is missing'), undefined);
     }
     if (chain.syncedThrough >= chain.next) {
       const what = `batch ${chain.next} was synced but is no longer intact`;
       const { file, position } = this.#missingAt(end);
-      return this.#refuse(corruptLogError(file.path, position, what), end);
+      return this.#reject(corruptLogError(file.path, position, what), end);
     }
     const wrong = files.find((file, at) => file.wrong !== undefined && !this.#isUnused(at));
     if (wrong !== undefined) {
-      return this.#refuse(corruptLogError(wrong.path, wrong.wrong!.offset, wrong.wrong!.what), end);
+      return this.#reject(corruptLogError(wrong.path, wrong.wrong!.offset, wrong.wrong!.what), end);
     }
     const lacking = this.#groups.finish();
     if (lacking.length > 0) {
       const what = `earlier entries of group ${lacking[0]!.id} are missing`;
-      return this.#refuse(corruptLogError(first.path, segmentHeaderBytes, what), end);
+      return this.#reject(corruptLogError(first.path, segmentHeaderBytes, what), end);
     }
     this.#repairTail(end);
   }
@@ -289,7 +289,7 @@ class Recovery {
   /**
    * Fails, or repairs the log if `repair` is set. `end` is where it can be truncated, if anywhere.
    */
-  #refuse(error: QuorateError, end: End | undefined): void {
+  #reject(error: QuorateError, end: End | undefined): void {
     if (!this.#settings.repair || error.code !== 'log-damaged') return this.#answer(error);
     this.#damage = error;
     const { votes: table } = this.#found;

@@ -27,7 +27,7 @@ export interface OutgoingCall {
 }
 
 /** An incoming request. `from` is 0 if the caller is not a member. */
-export interface Question {
+export interface IncomingRequest {
   readonly from: MemberId;
   readonly kind: number;
   /** A view of the receive buffer. */
@@ -97,7 +97,7 @@ export class Calls {
   }
 
   /** Completes a call with its response. A response without a pending call is dropped. */
-  answered(link: LinkId, { id, result }: IncomingAnswer): void {
+  answered(link: LinkId, { id, result }: IncomingResponse): void {
     const call = this.#open.get(id);
     if (call === undefined || call.link !== link) return;
     this.#open.delete(id);
@@ -162,7 +162,7 @@ export interface IncomingCall {
 }
 
 /** A decoded response. */
-export interface IncomingAnswer {
+export interface IncomingResponse {
   readonly id: number;
   readonly result: CallResult;
 }
@@ -171,7 +171,7 @@ function encodeCall(id: number, { kind, payload }: OutgoingCall): Parts {
   return withPayload(id, payload, (writer, place) => writer.byte(kind).byte(place));
 }
 
-export function encodeAnswer(id: number, result: CallResult): Parts {
+export function encodeResponse(id: number, result: CallResult): Parts {
   if (result.ok) return withPayload(id, result.value, (writer, place) => writer.byte(place));
   const error = encodeError(result.error);
   const writer = new ByteWriter(error.length + CALL_BYTES).number(id).byte(FAILED).raw(error);
@@ -199,7 +199,7 @@ export function decodeCall({ meta, bulk }: Parts): IncomingCall {
 }
 
 /** @throws QuorateError `malformed-message` */
-export function decodeAnswer({ meta, bulk }: Parts): IncomingAnswer {
+export function decodeResponse({ meta, bulk }: Parts): IncomingResponse {
   const reader = new ByteReader(meta);
   const id = reader.number();
   const place = reader.byte();

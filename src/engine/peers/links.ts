@@ -14,7 +14,7 @@ import { type Hello, magic } from './hello.ts';
 import { IdentityClaims } from './identity-claims.ts';
 import { Link, type LinkId } from './link.ts';
 import type { LinkAccepted, PeerEffect, PeerEvent } from './peer-event.ts';
-import type { RefusalOrigin } from './peer-handler.ts';
+import type { RejectionOrigin } from './peer-handler.ts';
 import { PeerLinks } from './peer-links.ts';
 import type { PeerSettings } from './peer-settings.ts';
 import { Reach } from './reach.ts';
@@ -35,7 +35,7 @@ export interface LinkOwner {
   linkBroke(peer: MemberId, error: QuorateError): void;
   /** A member that joined while this one was offline has connected. */
   unknownMember(link: Link): void;
-  refused(peer: MemberId, error: QuorateError, origin: RefusalOrigin): void;
+  refused(peer: MemberId, error: QuorateError, origin: RejectionOrigin): void;
 }
 
 export interface LinksInit {
@@ -275,7 +275,7 @@ export class Links {
       action();
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      this.#refuse(link, error);
+      this.#reject(link, error);
     }
   }
 
@@ -314,7 +314,7 @@ export class Links {
 
   /** Rejects the link if its peer has still not been confirmed as a member. */
   rejectUnverified(link: Link): void {
-    if (link.isUnverified) this.#refuse(link, unknown(link.peer));
+    if (link.isUnverified) this.#reject(link, unknown(link.peer));
   }
 
   /** A member supports what its established process supports, whatever a copy of it announces. */
@@ -326,7 +326,7 @@ export class Links {
   #decideClaims(): void {
     if (this.claims.size === 0) return;
     for (const { link, isDuplicate } of this.claims.decided()) {
-      if (isDuplicate) this.#refuse(link, duplicate(link.peer, this.#records.get(link.peer)));
+      if (isDuplicate) this.#reject(link, duplicate(link.peer, this.#records.get(link.peer)));
       else this.attempt(link, () => this.#use(link));
       this.#noteFeatures(link.peer);
     }
@@ -386,11 +386,11 @@ export class Links {
     if (link.state === 'closed') return;
     if (link.state !== 'up') {
       if (this.nowMs - link.openedMs < handshakeMsMax) return;
-      this.#refuse(link, new QuorateError('timeout', 'the peer handshake timed out'));
+      this.#reject(link, new QuorateError('timeout', 'the peer handshake timed out'));
       return;
     }
     const silentMs = this.nowMs - link.receivedMs;
-    if (silentMs >= silenceMsMax) this.#refuse(link, lost('the peer stopped responding'));
+    if (silentMs >= silenceMsMax) this.#reject(link, lost('the peer stopped responding'));
     else if (silentMs >= pingAfterMs && link.pingedMs === undefined) this.#ping(link);
     if (link.dialed || !link.callsOnly || link.callsIn > 0) return;
     if (this.nowMs - link.calledMs >= guestIdleMsMax)
@@ -417,19 +417,19 @@ export class Links {
   }
 
   /** Closes a link with an error, which is sent to the peer if it is connected. */
-  #refuse(link: Link, error: QuorateError): void {
+  #reject(link: Link, error: QuorateError): void {
     if (link.state === 'closed') return;
     if (link.state !== 'dialing') {
       link.outbox.frame('refusal', this.handshake.encodeRefusal(link, error));
     }
-    this.#refused(link, error, { by: 'self', proven: true });
+    this.#onRejected(link, error, { by: 'self', proven: true });
   }
 
   /** Handles a rejection from the peer. */
   #onRejection(link: Link, { meta }: Frame): void {
     const { error, proven } = this.handshake.decodeRefusal(link, meta);
     if (this.handshake.hasAnotherSecret(link, error)) this.#restart(link);
-    else this.#refused(link, error, { by: 'peer', proven });
+    else this.#onRejected(link, error, { by: 'peer', proven });
   }
 
   /** The owner sees one attempt, whose calls wait until a secret is accepted or none is left. */
@@ -443,7 +443,7 @@ export class Links {
     this.#effects.push({ type: 'dial', link: link.stream, address, peer, name });
   }
 
-  #refused(link: Link, error: QuorateError, by: Pick<RefusalOrigin, 'by' | 'proven'>): void {
+  #onRejected(link: Link, error: QuorateError, by: Pick<RejectionOrigin, 'by' | 'proven'>): void {
     const { dialed, address } = link;
     const peer = link.peer === 0 ? (link.hello?.member ?? 0) : link.peer;
     this.end(link, error);

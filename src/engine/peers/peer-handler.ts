@@ -3,11 +3,11 @@ import type { QuorateError } from '../../base/errors.ts';
 import type { MemberId } from '../../raft/entry.ts';
 import type { Message } from '../../raft/message.ts';
 import type { GroupId } from '../ids.ts';
-import type { CallResult, Question } from './calls.ts';
+import type { CallResult, IncomingRequest } from './calls.ts';
 import type { LinkId } from './link.ts';
 
 /** Which side rejected a link. */
-export interface RefusalOrigin {
+export interface RejectionOrigin {
   readonly by: 'self' | 'peer';
   /**
    * Whether the peer has proven that it knows the join secret, if there is one. Act on its
@@ -31,7 +31,7 @@ export interface PeerHandler {
    * Handles a request. Call `answer` once, now or later. Throwing a QuorateError closes the link
    * with that error, so throw only for protocol violations, not for ordinary failures.
    */
-  call(call: Question, answer: (result: CallResult) => void): void;
+  call(call: IncomingRequest, answer: (result: CallResult) => void): void;
   peerUp(peer: MemberId): void;
   /** The link is down, and recently sent messages may be lost. */
   peerDown(peer: MemberId): void;
@@ -46,7 +46,7 @@ export interface PeerHandler {
   /** Messages of these groups were dropped, because the queue to this peer is full. */
   dropped(peer: MemberId, groups: ReadonlySet<GroupId>): void;
   /** A link was rejected or found broken. `peer` is 0 if the other side did not identify itself. */
-  refused(peer: MemberId, error: QuorateError, origin: RefusalOrigin): void;
+  refused(peer: MemberId, error: QuorateError, origin: RejectionOrigin): void;
 }
 
 /** A peer's connection status. Times use the clock of the ticks. */

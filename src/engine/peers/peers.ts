@@ -13,9 +13,9 @@ import {
   CALL_BYTES,
   type CallResult,
   Calls,
-  decodeAnswer,
   decodeCall,
-  encodeAnswer,
+  decodeResponse,
+  encodeResponse,
   type OutgoingCall,
 } from './calls.ts';
 import type { Frame } from './frame.ts';
@@ -25,7 +25,7 @@ import { type LinkOwner, Links, type LinksInit } from './links.ts';
 import { MessageBatch, readMessages } from './message-batch.ts';
 import { EntryBlocks } from './message-codec.ts';
 import type { PeerEffect, PeerEvent } from './peer-event.ts';
-import type { MessageHandler, PeerHandler, PeerStatus, RefusalOrigin } from './peer-handler.ts';
+import type { MessageHandler, PeerHandler, PeerStatus, RejectionOrigin } from './peer-handler.ts';
 import { type PeerSettings, peerDefaults } from './peer-settings.ts';
 
 export { type PeerHandler, type PeerSettings, type PeerStatus, peerDefaults };
@@ -271,14 +271,14 @@ export class Peers implements LinkOwner {
     this.#handler.unknownMember?.(link.id, () => this.#links.rejectUnverified(link));
   }
 
-  refused(peer: MemberId, error: QuorateError, origin: RefusalOrigin): void {
+  refused(peer: MemberId, error: QuorateError, origin: RejectionOrigin): void {
     this.#handler.refused(peer, error, origin);
   }
 
   frame(link: Link, frame: Frame): void {
     if (frame.type === 'messages') this.#messages(link, frame);
     else if (frame.type === 'call') this.#called(link, frame);
-    else if (frame.type === 'answer') this.#calls.answered(link.id, decodeAnswer(frame));
+    else if (frame.type === 'answer') this.#calls.answered(link.id, decodeResponse(frame));
     else throw new QuorateError('malformed-message', `unexpected ${frame.type} frame from a peer`);
   }
 
@@ -309,7 +309,7 @@ export class Peers implements LinkOwner {
       if (answered) return;
       answered = true;
       link.callsIn--;
-      if (link.state === 'up') this.#links.attempt(link, () => this.#answer(link, id, result));
+      if (link.state === 'up') this.#links.attempt(link, () => this.#respond(link, id, result));
     };
     if (link.callsIn > (link.callsOnly ? guestCallsInMax : callsInMax)) {
       fail(
@@ -329,15 +329,15 @@ export class Peers implements LinkOwner {
     this.#handler.call({ from, kind, payload, certifiedNames }, answer);
   }
 
-  #answer(link: Link, id: number, result: CallResult): void {
+  #respond(link: Link, id: number, result: CallResult): void {
     const { frameBytesMax, queueBytesMax } = this.#settings;
     if (result.ok && result.value.length + CALL_BYTES > frameBytesMax) {
       // Only the response is too large: the request itself has been carried out.
-      this.#answer(link, id, { ok: false, error: tooLarge(result.value.length, true) });
+      this.#respond(link, id, { ok: false, error: tooLarge(result.value.length, true) });
       return;
     }
     this.#keepOrder(link);
-    const { meta, bulk } = encodeAnswer(id, result);
+    const { meta, bulk } = encodeResponse(id, result);
     link.outbox.frame('answer', meta, [bulk]);
     if (link.outbox.bytes <= queueBytesMax) return;
     throw new QuorateError('send-buffer-full', 'the peer is not reading its responses');

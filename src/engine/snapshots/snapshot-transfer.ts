@@ -25,7 +25,7 @@ interface TransferKey {
 }
 
 type CallSender = (kind: number, payload: Uint8Array, done: (result: CallResult) => void) => void;
-type AnswerCall = (result: CallResult) => void;
+type RespondToCall = (result: CallResult) => void;
 
 /** The leader's side. */
 export class SnapshotSend {
@@ -119,7 +119,7 @@ export class SnapshotReceive {
    */
   readonly #ending = new Map<GroupId, (() => void)[]>();
   /** Accepted frames whose responses are delayed until the disk catches up. */
-  held: { readonly receiver: SnapshotReceiver; readonly answer: AnswerCall }[] = [];
+  held: { readonly receiver: SnapshotReceiver; readonly answer: RespondToCall }[] = [];
 
   constructor(disk: DiskRequests, clusterId: number) {
     this.#disk = disk;
@@ -127,11 +127,11 @@ export class SnapshotReceive {
   }
 
   /** Responds with the number of bytes already received. */
-  begin(payload: Uint8Array, answer: AnswerCall): void {
+  begin(payload: Uint8Array, answer: RespondToCall): void {
     this.#begin(decodeKey(new ByteReader(payload)), answer);
   }
 
-  #begin(key: TransferKey, answer: AnswerCall): void {
+  #begin(key: TransferKey, answer: RespondToCall): void {
     const { group } = key;
     const waiting = this.#ending.get(group);
     if (waiting !== undefined) {
@@ -162,7 +162,7 @@ export class SnapshotReceive {
   }
 
   /** @throws QuorateError `unknown-transfer`, `snapshot-damaged` */
-  serveChunk(payload: Uint8Array, answer: AnswerCall): void {
+  serveChunk(payload: Uint8Array, answer: RespondToCall): void {
     const reader = new ByteReader(payload);
     const receiver = this.#receiver(decodeKey(reader));
     const offset = reader.number();
@@ -187,7 +187,7 @@ export class SnapshotReceive {
   /** Completes a transfer. `received` gets the Raft message once the file is durable. */
   end(
     payload: Uint8Array,
-    answer: AnswerCall,
+    answer: RespondToCall,
     received: (group: GroupId, message: Omit<InstallSnapshot, 'from' | 'to'>) => void,
   ): void {
     const reader = new ByteReader(payload);

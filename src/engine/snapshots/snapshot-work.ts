@@ -14,7 +14,7 @@ import { isBeginning, origin } from '../group/origin.ts';
 import type { Replica } from '../group/replica.ts';
 import type { GroupId } from '../ids.ts';
 import type { GroupLog } from '../log/group-log.ts';
-import type { CallResult, Question } from '../peers/calls.ts';
+import type { CallResult, IncomingRequest } from '../peers/calls.ts';
 import { CatchingUp } from './catching-up.ts';
 import { findSnapshots, removeSnapshots } from './snapshot-files.ts';
 import type { SnapshotMetadata } from './snapshot-format.ts';
@@ -132,7 +132,7 @@ export class SnapshotWork {
 
   /** Handles a transfer request, or returns false. `received` gets each completed snapshot. */
   called(
-    { from, kind, payload }: Question,
+    { from, kind, payload }: IncomingRequest,
     answer: (result: CallResult) => void,
     received: (group: GroupId, message: Message) => void,
   ): boolean {

@@ -63,7 +63,7 @@ export class Stream implements WatchStream {
 
   create(request: WatchCreateRequest): void {
     if (this.#closed) return;
-    const refusal = this.#refusal(request);
+    const refusal = this.#rejection(request);
     if (refusal !== undefined) {
       this.#send({ watchId: -1n, created: true, canceled: true, cancelReason: refusal });
       return;
@@ -91,13 +91,13 @@ export class Stream implements WatchStream {
 
   progress(): void {
     this.#progressRequested = true;
-    this.#answerProgress();
+    this.#sendProgress();
   }
 
   resume(): void {
     if (this.#closed || !this.#paused) return;
     this.#paused = false;
-    this.#answerProgress();
+    this.#sendProgress();
     if (this.#behind > 0) this.#host.resumed(this);
   }
 
@@ -128,7 +128,7 @@ export class Stream implements WatchStream {
     if (!watch.behind) return;
     watch.behind = false;
     this.#behind--;
-    this.#answerProgress();
+    this.#sendProgress();
   }
 
   /** Sends a watch its remaining events up to and including `revision`. */
@@ -176,7 +176,7 @@ export class Stream implements WatchStream {
     }
   }
 
-  #answerProgress(): void {
+  #sendProgress(): void {
     if (!this.#progressRequested || this.#behind > 0 || !this.flowing) return;
     const { revision } = this.#host;
     for (const watch of this.watches.values()) if (watch.nextRevision > revision + 1) return;
@@ -184,7 +184,7 @@ export class Stream implements WatchStream {
     this.#send({ watchId: -1n });
   }
 
-  #refusal(request: WatchCreateRequest): QuorateError | undefined {
+  #rejection(request: WatchCreateRequest): QuorateError | undefined {
     const { startRevision, watchId } = request;
     if (startRevision < 0)
       return new QuorateError('negative-watch-revision', 'the start revision must not be negative');

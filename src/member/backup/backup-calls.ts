@@ -67,7 +67,7 @@ export class BackupCalls {
    */
   async answer(payload: Uint8Array): Promise<Uint8Array> {
     const call = decodeCall(payload);
-    if (call.type === 'begin') return this.#answerBegin(call);
+    if (call.type === 'begin') return this.#handleBegin(call);
     const { name, offset } = call;
     const session = this.#sessions.get(name);
     if (session === undefined) {
@@ -94,7 +94,7 @@ export class BackupCalls {
     });
   }
 
-  #answerBegin({ type: _, ...options }: BackupCall & { readonly type: 'begin' }): Uint8Array {
+  #handleBegin({ type: _, ...options }: BackupCall & { readonly type: 'begin' }): Uint8Array {
     for (const [name, { ended }] of this.#sessions) {
       if (ended && this.#sessions.size >= sessionsMax) this.#sessions.delete(name);
     }

@@ -86,8 +86,8 @@ export class OperatorCalls {
    */
   async answer(payload: Uint8Array): Promise<Uint8Array> {
     const rest = payload.subarray(1);
-    if (payload[0] === operatorRequestKinds.cluster) return this.#answerCluster(decoded(rest));
-    if (payload[0] === operatorRequestKinds.roles) return this.#answerRoles(rest);
+    if (payload[0] === operatorRequestKinds.cluster) return this.#handleCluster(decoded(rest));
+    if (payload[0] === operatorRequestKinds.roles) return this.#handleRoles(rest);
     if (payload[0] !== operatorRequestKinds.application) {
       throw new QuorateError('malformed-message', 'unknown member request kind');
     }
@@ -96,7 +96,7 @@ export class OperatorCalls {
     throw new QuorateError('unknown-command', text);
   }
 
-  #answerRoles(payload: Uint8Array): Promise<Uint8Array> {
+  #handleRoles(payload: Uint8Array): Promise<Uint8Array> {
     const { manager } = this.#member;
     if (manager !== undefined) return manager.answer(payload);
     throw this.isManaged
@@ -104,7 +104,7 @@ export class OperatorCalls {
       : new QuorateError('unknown-command', 'this member was opened without `cluster`');
   }
 
-  async #answerCluster(request: ClusterRequest): Promise<Uint8Array> {
+  async #handleCluster(request: ClusterRequest): Promise<Uint8Array> {
     if (request.type === 'status') {
       // A missing leader is among the problems already.
       const managed =

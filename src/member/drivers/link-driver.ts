@@ -112,7 +112,7 @@ export class LinkDriver {
   readonly #settings: LinkDriverSettings;
   readonly #links = new Map<LinkId, Driven>();
   readonly #open = new Set<Driven>();
-  readonly #refusals = new LogThrottle();
+  readonly #rejections = new LogThrottle();
   #credentials: Credentials | undefined;
   readonly #listeners = new Set<Listener>();
   /** Accepted links get even ids; the engine uses odd ones. */
@@ -147,7 +147,7 @@ export class LinkDriver {
       {
         accepted: (stream) => this.#accepted(stream),
         refused: (error, remote) => {
-          const isNew = this.#refusals.isNew(remote.host, error.code, clock.monotonicMs());
+          const isNew = this.#rejections.isNew(remote.host, error.code, clock.monotonicMs());
           logger[isNew ? 'warn' : 'debug'](
             { code: error.code, err: error, remote },
             'rejected connection on peer endpoint',

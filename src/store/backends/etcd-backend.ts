@@ -21,11 +21,11 @@ import type {
 import { EtcdConnections, type EtcdPorts, type EtcdTarget } from './etcd-connections.ts';
 import { probeMembers } from './etcd-members.ts';
 import {
-  rangeAnswer,
   rangeMessage,
+  rangeResult,
   renewedSeconds,
-  txnAnswer,
   txnMessage,
+  txnResult,
 } from './etcd-messages.ts';
 import { etcdSnapshot } from './etcd-snapshot.ts';
 import { EtcdWatch } from './etcd-watch.ts';
@@ -75,13 +75,13 @@ export class EtcdBackend implements Backend {
 
   async transact(request: TxnRequest, limits: AttemptLimits): Promise<TxnResponse> {
     const answer = await this.#connections.unary(methods.txn, txnMessage(request), callOf(limits));
-    return txnAnswer(answer, revisionOf(answer));
+    return txnResult(answer, revisionOf(answer));
   }
 
   async range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse> {
     const message = rangeMessage(request);
     const answer = await this.#connections.unary(methods.range, message, callOf(limits));
-    return rangeAnswer(answer, revisionOf(answer));
+    return rangeResult(answer, revisionOf(answer));
   }
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {

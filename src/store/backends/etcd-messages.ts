@@ -93,23 +93,23 @@ function operationShape(operation: TxnOperation): Shape<typeof pb.RequestOpSchem
   }
 }
 
-export function rangeAnswer(response: pb.RangeResponse, revision: number): RangeResponse {
+export function rangeResult(response: pb.RangeResponse, revision: number): RangeResponse {
   const { kvs, more, count } = response;
   return { type: 'range', revision, kvs: kvs.map(keyValue), more, count: Number(count) };
 }
 
-export function txnAnswer(response: pb.TxnResponse, revision: number): TxnResponse {
+export function txnResult(response: pb.TxnResponse, revision: number): TxnResponse {
   const { succeeded, responses } = response;
-  const answers = responses.map((each) => operationAnswer(each, revision));
+  const answers = responses.map((each) => operationResult(each, revision));
   return { type: 'txn', revision, succeeded, responses: answers };
 }
 
-function operationAnswer({ response }: pb.ResponseOp, revision: number): TxnOperationResponse {
+function operationResult({ response }: pb.ResponseOp, revision: number): TxnOperationResponse {
   switch (response.case) {
     case 'responseRange':
-      return rangeAnswer(response.value, revision);
+      return rangeResult(response.value, revision);
     case 'responseTxn':
-      return txnAnswer(response.value, revision);
+      return txnResult(response.value, revision);
     case 'responseDeleteRange': {
       const { deleted, prevKvs } = response.value;
       const answer = { deleted: Number(deleted), prevKvs: prevKvs.map(keyValue) };
@@ -122,7 +122,7 @@ function operationAnswer({ response }: pb.ResponseOp, revision: number): TxnOper
   }
 }
 
-export function eventAnswer({ type, kv }: mvccpb.Event): KeyEvent {
+export function eventResult({ type, kv }: mvccpb.Event): KeyEvent {
   return {
     type: type === mvccpb.Event_EventType.DELETE ? 'delete' : 'put',
     kv: keyValue(kv ?? create(mvccpb.KeyValueSchema)),

@@ -5,7 +5,7 @@ import { codeOfText } from '../../etcd/errors.ts';
 import * as pb from '../../etcd/proto/gen/etcdserverpb/rpc_pb.ts';
 import type { BackendWatch, WatchedRange, WatchReceiver } from './backend.ts';
 import { isStaleToken } from './etcd-errors.ts';
-import { eventAnswer } from './etcd-messages.ts';
+import { eventResult } from './etcd-messages.ts';
 import { allWatches, type WatchStream, type WatchStreams } from './etcd-watch-streams.ts';
 import { historyGone } from './kv-backend.ts';
 
@@ -99,7 +99,7 @@ export class EtcdWatch implements BackendWatch {
 
   #deliver(response: pb.WatchResponse): void {
     this.#unconfirmed = undefined;
-    const events = response.events.map(eventAnswer);
+    const events = response.events.map(eventResult);
     // The creation response is ahead of a watch that starts in the past.
     if (!response.created || this.#nextRevision === 0) {
       const revision = events.at(-1)?.kv.modRevision ?? Number(response.header?.revision ?? 0n);

@@ -40,11 +40,11 @@ import type {
   WatchReceiver,
 } from './backend.ts';
 import {
-  rangeAnswer,
   rangeMessage,
+  rangeResult,
   renewedSeconds,
-  txnAnswer,
   txnMessage,
+  txnResult,
 } from './etcd-messages.ts';
 import { RemoteWatches } from './remote-watches.ts';
 import { storeRequestKinds } from './store-calls.ts';
@@ -104,13 +104,13 @@ export class RemoteBackend implements Backend {
       limits,
       schema: pb.TxnResponseSchema,
     });
-    return txnAnswer(answer, Number(answer.header?.revision));
+    return txnResult(answer, Number(answer.header?.revision));
   }
 
   async range(request: RangeRequest, limits: AttemptLimits): Promise<RangeResponse> {
     const encoded = toBinary(pb.RangeRequestSchema, rangeMessage(request));
     const answer = await this.#answer('range', encoded, { limits, schema: pb.RangeResponseSchema });
-    return rangeAnswer(answer, Number(answer.header?.revision));
+    return rangeResult(answer, Number(answer.header?.revision));
   }
 
   watch(range: WatchedRange, receiver: WatchReceiver): BackendWatch {

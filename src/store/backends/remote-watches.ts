@@ -11,7 +11,7 @@ import type { Random } from '../../ports/random.ts';
 import { hasCode } from '../runtime/failures.ts';
 import { WaitMultiplexer } from '../runtime/wait-multiplexer.ts';
 import type { AttemptLimits, BackendWatch, WatchedRange, WatchReceiver } from './backend.ts';
-import { eventAnswer } from './etcd-messages.ts';
+import { eventResult } from './etcd-messages.ts';
 import { quietMsMax, type WatchPosition } from './served-watches.ts';
 
 export interface RemoteWatchesInit {
@@ -150,7 +150,7 @@ function changesOf(
 ): Changes {
   const { header, events, canceled } = fromBinary(pb.WatchResponseSchema, response);
   return {
-    events: events.map(eventAnswer),
+    events: events.map(eventResult),
     revision: Number(header?.revision),
     clusterId: header?.clusterId ?? 0n,
     source: sourceOf(header),

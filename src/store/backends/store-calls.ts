@@ -24,7 +24,7 @@ export const storeRequestKinds = {
 } as const;
 
 /** Creates the handler that serves remote store clients from `kv`. */
-export function answerStores(
+export function serveStoreCalls(
   kv: Kv,
   clock: WatchClock,
   closed?: Promise<unknown>,
@@ -50,11 +50,11 @@ export function answerStores(
       case storeRequestKinds.grantLease: {
         const { TTL } = fromBinary(pb.LeaseGrantRequestSchema, bytes);
         const { id, ttlSeconds } = await kv.leaseGrant({ id: 0n, ttlSeconds: exact(TTL) });
-        return leaseAnswer(kv, id, ttlSeconds);
+        return leaseResult(kv, id, ttlSeconds);
       }
       case storeRequestKinds.keepLease: {
         const { ID } = fromBinary(pb.LeaseKeepAliveRequestSchema, bytes);
-        return leaseAnswer(kv, ID, (await kv.leaseKeepAlive(ID)).ttlSeconds);
+        return leaseResult(kv, ID, (await kv.leaseKeepAlive(ID)).ttlSeconds);
       }
       case storeRequestKinds.revokeLease: {
         await kv.leaseRevoke(fromBinary(pb.LeaseRevokeRequestSchema, bytes).ID);
@@ -71,7 +71,7 @@ export function answerStores(
   };
 }
 
-function leaseAnswer(kv: Kv, id: bigint, ttlSeconds: number): Uint8Array {
+function leaseResult(kv: Kv, id: bigint, ttlSeconds: number): Uint8Array {
   const header = headerOf(kv.header(), kv.header().revision);
   const response = create(pb.LeaseGrantResponseSchema, { header, ID: id, TTL: BigInt(ttlSeconds) });
   return toBinary(pb.LeaseGrantResponseSchema, response);

@@ -84,7 +84,7 @@ export class Channel<Local, Remote> {
   }
 
   #receive(message: Message): void {
-    if (message[0] === 'call') void this.#answer(message);
+    if (message[0] === 'call') void this.#handleCall(message);
     else if (message[0] === 'notify') this.#handlers[message[1]]!(unpack(message[2]));
     else if (message[0] === 'abort') this.#running.get(message[1])?.fire(aborted(undefined));
     else {
@@ -94,7 +94,7 @@ export class Channel<Local, Remote> {
     }
   }
 
-  async #answer([, id, name, input, timeoutMs]: Call): Promise<void> {
+  async #handleCall([, id, name, input, timeoutMs]: Call): Promise<void> {
     const signal = new CancelController();
     this.#running.set(id, signal);
     try {

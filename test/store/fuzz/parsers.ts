@@ -8,7 +8,7 @@ import { decodeBootstrapStatus } from '../../../src/engine/cluster/bootstrap-sta
 import { decodeJoin, decodeJoined } from '../../../src/engine/cluster/join-call.ts';
 import { unwrap } from '../../../src/engine/group/envelope.ts';
 import { decodeOutcome } from '../../../src/engine/group/outcome-codec.ts';
-import { decodeAnswer, decodeCall } from '../../../src/engine/peers/calls.ts';
+import { decodeCall, decodeResponse } from '../../../src/engine/peers/calls.ts';
 import { decodeError } from '../../../src/engine/peers/coded-error.ts';
 import { decodeHello } from '../../../src/engine/peers/hello.ts';
 import * as peerMessages from '../../../src/engine/peers/message-codec.ts';
@@ -33,7 +33,7 @@ const member = { id: 1, name: 'a', address: '127.0.0.1:1', incarnation: 1, tags:
 export const parsers: Readonly<Record<string, Parser>> = {
   hello: [decodeHello],
   call: [(meta) => decodeCall({ meta, bulk })],
-  response: [(meta) => decodeAnswer({ meta, bulk })],
+  response: [(meta) => decodeResponse({ meta, bulk })],
   error: [decodeError],
   forward: [decodeForward],
   leaderCall: [decodeLeaderCall],

@@ -18,7 +18,7 @@ import type { WaitsResponse } from '../../../src/primitives/native/wait-protocol
 import { whenRegularReady } from '../../../src/primitives/queue/work.ts';
 import { MemoryBackend } from '../../../src/store/backends/memory-backend.ts';
 import { RemoteWatches } from '../../../src/store/backends/remote-watches.ts';
-import { answerStores, storeRequestKinds } from '../../../src/store/backends/store-calls.ts';
+import { serveStoreCalls, storeRequestKinds } from '../../../src/store/backends/store-calls.ts';
 import { Core } from '../../../src/store/runtime/core.ts';
 import { queryEveryMs, singlePollsMax } from '../../../src/store/runtime/polls.ts';
 import type { Store } from '../../../src/store.ts';
@@ -215,7 +215,7 @@ describe('the watches of a connected store', () => {
       watch: (...[sink, options = {}]: Parameters<Kv['watch']>) => memory.hub.open(sink, options),
       header: () => ({ clusterId: 7n, memberId: 1n, raftTerm: 1, revision: memory.hub.revision }),
     } as unknown as Kv;
-    const member = { answer: answerStores(kv, clock), requests: 0, isDown: false };
+    const member = { answer: serveStoreCalls(kv, clock), requests: 0, isDown: false };
     const watches = new RemoteWatches({
       clock,
       random: new SeededRandom(1),
@@ -244,7 +244,7 @@ describe('the watches of a connected store', () => {
       return Object.assign(state, handle);
     };
     const restart = (): void => {
-      member.answer = answerStores(kv, clock);
+      member.answer = serveStoreCalls(kv, clock);
     };
     return { clock, memory, member, watch, restart, store: cluster.open() };
   }
