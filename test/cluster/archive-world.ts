@@ -201,5 +201,5 @@ function peersOf(all: readonly Host[]) {
 
 /** Declares a test that runs in a new world. */
 export function test(name: string, body: (world: ArchiveWorld) => Promise<void>): void {
-  it(name, () => ArchiveWorld.run(body), 120_000);
+  it(name, () => ArchiveWorld.run(body));
 }

@@ -217,5 +217,4 @@ it.each(seedsOr([1, 2], [3]))(
       expect(await world.restoredEffects()).toEqual(hosts[0]!.ledger.machine.effects);
       expect(world.lines.filter(({ level }) => level === 'error')).toEqual([]);
     }, seed),
-  120_000,
 );

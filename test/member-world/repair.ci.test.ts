@@ -20,7 +20,6 @@ describe('a member with a corrupt log', () => {
   it.each(seedsOr([502, 1795238274019], [504, 505]))(
     'repairs itself from its peers, seed %i',
     runRepairs,
-    60_000,
   );
 
   it('refuses to start if it has no peers', async () => {
@@ -80,7 +79,7 @@ describe('a member that silently lost acknowledged entries', () => {
   });
 });
 
-it('repairs a command with a single flipped bit', () => runTurnedBit(1), 60_000);
+it('repairs a command with a single flipped bit', () => runTurnedBit(1));
 
 describe('while a member is being repaired', () => {
   it('no member that lacks its acknowledged entries becomes leader', async () => {

@@ -81,7 +81,7 @@ describe('a member whose system calls fail', () => {
       () => [...members.values()].every(({ ready }) => ready),
       limitMs,
     );
-  }, 2 * limitMs);
+  });
 
   afterAll(async () => {
     for (const member of members.values()) await member.kill();

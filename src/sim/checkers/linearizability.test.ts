@@ -227,32 +227,24 @@ describe('ten thousand operations of fifty clients', () => {
     ['all known', { ...usual, unknown: 0 }],
     ['one change in a hundred of unknown outcome', { ...usual, unknown: 0.016 }],
     ['the same on a single key', { ...usual, keys: 1, unknown: 0.016 }],
-  ])(
-    '%s: are judged in seconds',
-    (_, wishes) => {
-      const good = largeHistory(wishes);
-      expect(good.filter((each) => each.return === never).length).toBeGreaterThanOrEqual(
-        wishes.unknown > 0 ? 80 : 0,
-      );
-      expect(checkLinearizable(registerModel, good)).toEqual({ linearizable: true });
-    },
-    60_000,
-  );
+  ])('%s: are judged in seconds', (_, wishes) => {
+    const good = largeHistory(wishes);
+    expect(good.filter((each) => each.return === never).length).toBeGreaterThanOrEqual(
+      wishes.unknown > 0 ? 80 : 0,
+    );
+    expect(checkLinearizable(registerModel, good)).toEqual({ linearizable: true });
+  });
 
   it.each([
     ['a value from nowhere', { version: 9_999, value: 1 }],
     ['a stale value', { version: 1, value: 1 }],
-  ])(
-    '%s among them is found',
-    (_, output) => {
-      const good = largeHistory({ ...usual, unknown: 0.016 });
-      const at = good.findIndex((each, i) => i > 5_000 && each.input.type === 'read');
-      const bad = good.map((each, i) => (i === at ? { ...each, output } : each));
-      const verdict = checkLinearizable(registerModel, bad);
-      expect(verdict.linearizable).toBe(false);
-    },
-    60_000,
-  );
+  ])('%s among them is found', (_, output) => {
+    const good = largeHistory({ ...usual, unknown: 0.016 });
+    const at = good.findIndex((each, i) => i > 5_000 && each.input.type === 'read');
+    const bad = good.map((each, i) => (i === at ? { ...each, output } : each));
+    const verdict = checkLinearizable(registerModel, bad);
+    expect(verdict.linearizable).toBe(false);
+  });
 });
 
 /** A brute-force reference checker that tries every order. */

@@ -86,4 +86,4 @@ it('delivers every broadcast once and in one order through a leader kill', async
   }
   await b.program.end('SIGKILL');
   expect(await a.socket.emitWithAck('health')).toMatchObject({ ok: false, status: 'no-quorum' });
-}, 180_000);
+});
