@@ -11,7 +11,13 @@ import { consoleListener } from '../../src/console.ts';
 import { temporaryDirectory } from '../../src/platform/files/temporary-directory.ts';
 import { silentLogger as logger } from '../../src/ports/logger.ts';
 import { openServer, readServerSettings } from '../../src/server.ts';
-import { connectOperator, type OpenStoreOptions, openStore, type Store } from '../../src/store.ts';
+import {
+  connectOperator,
+  type OpenStoreOptions,
+  openStore,
+  QuorateError,
+  type Store,
+} from '../../src/store.ts';
 import { freePorts } from '../processes/ports.ts';
 import { patienceMs as timeoutMs, until } from '../processes/waiting.ts';
 
@@ -60,20 +66,31 @@ async function consoleOf(store: Store) {
     (await fetch(url, { method: 'POST', headers, body: JSON.stringify(fields) })).text();
 }
 
+/** The member's reason for rejecting a command. A stall can outlast the CLI's wait for it. */
+async function rejectionOf(args: readonly string[]): Promise<unknown> {
+  let rejection: unknown;
+  await until('a response', async () => {
+    rejection = await membersCommand(args).catch((error: unknown) => error);
+    return !(
+      rejection instanceof QuorateError && ['timeout', 'connection-lost'].includes(rejection.code)
+    );
+  });
+  return rejection;
+}
+
 const isClosed = async (store: Store) => (await store.health()).status === 'closed';
 
 it('the CLI needs --force to remove a member that the majority needs', async () => {
   const { b, c, access } = await embedded();
   const output = captureOutput();
   await c.close();
-  await expect(membersCommand(['remove', 'b', ...access])).rejects.toMatchObject({
-    code: 'unsafe-change',
-  });
-  await expect(membersCommand(['remove', '99', ...access])).rejects.toMatchObject({
+  expect(await rejectionOf(['remove', 'b', ...access])).toMatchObject({ code: 'unsafe-change' });
+  expect(await rejectionOf(['remove', '99', ...access])).toMatchObject({
     code: 'member-not-found',
   });
   await b.put('k', 'v');
-  expect(await statusCommand(access), output()).toBe(0);
+  // After a stall, an election may be in progress.
+  await until('a healthy status', async () => (await statusCommand(access)) === 0);
   // Without a quorum, the change cannot be confirmed.
   await membersCommand(['remove', 'b', '--force', ...access]).catch(() => {});
   await until('the quorum is lost', async () => (await statusCommand(access)) === 1);

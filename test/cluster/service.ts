@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
 import { Program } from '../processes/program.ts';
-import { patienceMs, until } from '../processes/waiting.ts';
+import { patienceMs, patientStore, until } from '../processes/waiting.ts';
 
 const script = fileURLToPath(new URL('./replica.mjs', import.meta.url));
 const cli = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
@@ -30,9 +30,7 @@ export class Service {
     const name = `replica${this.all.length + 1}`;
     const dataDir = join(this.folder, name);
     const cluster = { leaveTimeoutMs: patienceMs, ...this.options.cluster };
-    // On a busy machine, a call or a session must not fail only because it is slow.
-    const patience = { timeoutMs: patienceMs, sessionTtlMs: patienceMs };
-    const options = { ...patience, ...this.options, cluster, dataDir, ...more };
+    const options = { ...patientStore, ...this.options, cluster, dataDir, ...more };
     const replica = new Program(name, script, [JSON.stringify(options)], 'ready\n');
     this.all.push(replica);
     this.#directories.set(replica, dataDir);

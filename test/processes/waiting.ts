@@ -3,6 +3,9 @@
 /** Far longer than any successful wait takes, even on a busy machine. */
 export const patienceMs = 60_000;
 
+/** Store options with which no call or session fails only because the machine is slow. */
+export const patientStore = { timeoutMs: patienceMs, sessionTtlMs: patienceMs } as const;
+
 /** A longer gap between polls means that the host was paused. */
 const lookMsMax = 1_000;
 

@@ -1,4 +1,5 @@
 /** The store on its production backends: three embedded members, etcd, and `quorate serve`. */
+
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { temporaryDirectory } from '../../../src/platform/files/temporary-directory.ts';
@@ -8,6 +9,7 @@ import { EtcdProcess } from '../../etcd/etcd-process.ts';
 import { Etcdctl } from '../../etcd/etcdctl.ts';
 import { startServer } from '../../etcd/in-process-server.ts';
 import { freePorts } from '../../processes/ports.ts';
+import { patientStore } from '../../processes/waiting.ts';
 import type { Instances } from '../support/suites/instances.ts';
 import { storeSuite } from '../support/suites/store-suite.ts';
 
@@ -15,7 +17,8 @@ async function instancesOn(
   server: { endpoint: string; stop(): Promise<void> },
   strict: boolean,
 ): Promise<Instances> {
-  const options = { endpoints: [`http://${server.endpoint}`], logger: silentLogger, strict };
+  const endpoints = [`http://${server.endpoint}`];
+  const options = { ...patientStore, endpoints, logger: silentLogger, strict };
   const stores = [connectStore(options), connectStore(options)];
   return {
     stores,
@@ -35,7 +38,7 @@ async function threeMembers({ strict }: { strict: boolean }): Promise<Instances>
   const stores = await Promise.all(
     peers.map(({ name }) => {
       const dataDir = join(directory.path, name);
-      return openStore({ name, dataDir, peers, logger: silentLogger, strict });
+      return openStore({ ...patientStore, name, dataDir, peers, logger: silentLogger, strict });
     }),
   );
   return {

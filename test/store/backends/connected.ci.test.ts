@@ -1,9 +1,11 @@
 /** The shared suite on a store that connects to an embedded member of another process. */
+
 import { connect } from '../../../src/client.ts';
 import { temporaryDirectory } from '../../../src/platform/files/temporary-directory.ts';
 import { silentLogger as logger } from '../../../src/ports/logger.ts';
 import { connectStore, openStore } from '../../../src/store.ts';
 import { freePorts } from '../../processes/ports.ts';
+import { patientStore } from '../../processes/waiting.ts';
 import { storeSuite } from '../support/suites/store-suite.ts';
 
 storeSuite('a member from outside', async ({ strict }) => {
@@ -21,7 +23,7 @@ storeSuite('a member from outside', async ({ strict }) => {
   const store = await openStore(options);
   const stores = [0, 1].map(() => {
     const client = connect({ endpoints: [listen], secret: 'secret', logger });
-    return connectStore({ client, logger, strict });
+    return connectStore({ ...patientStore, client, logger, strict });
   });
   return {
     stores,

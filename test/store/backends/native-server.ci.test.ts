@@ -184,16 +184,22 @@ it("does not count a follower's long polls as requests, which would be logged as
   );
   stores.forEach(closing);
   await stores[0]!.put('ready', '');
-  const [follower, publisher] = stores.filter(({ served }) => !served!.kv.isLeader);
-  const leaderCalls = async () =>
-    /_count\{.*kind="call-leader".*/.exec(await follower!.metrics())![0];
-  const messages = follower!.topic('t').subscribe();
-  await messages.ready;
-  const before = await leaderCalls();
-  const next = messages.next();
-  await publisher!.topic('t').publish(1);
-  expect((await next).value).toEqual({ offset: 1, value: 1 });
-  expect(await leaderCalls()).toBe(before);
+  // A follower also calls the leader to compare clocks, at its start and after each election.
+  await until('a delivery without a counted call', async () => {
+    const [follower, publisher] = stores.filter(({ served }) => !served!.kv.isLeader);
+    if (publisher === undefined) return false;
+    const leaderCalls = async () =>
+      /_count\{.*kind="call-leader".*/.exec(await follower!.metrics())![0];
+    const messages = follower!.topic('t').subscribe();
+    await messages.ready;
+    const before = await leaderCalls();
+    const next = messages.next();
+    const offset = await publisher.topic('t').publish(1);
+    expect((await next).value).toEqual({ offset, value: 1 });
+    const after = await leaderCalls();
+    await messages.return!();
+    return after === before && !follower!.served!.kv.isLeader;
+  });
 });
 
 it('clears an automatic space alarm that an earlier process raised', async () => {

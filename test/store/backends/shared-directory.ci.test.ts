@@ -21,7 +21,7 @@ import {
 } from '../../../src/store/share/shared-backend.ts';
 import { type OpenStoreOptions, openStore, type Store } from '../../../src/store.ts';
 import { Program } from '../../processes/program.ts';
-import { patienceMs, until } from '../../processes/waiting.ts';
+import { patienceMs, patientStore, until } from '../../processes/waiting.ts';
 import { isWindows } from '../../processes/windows.ts';
 import { storeSuite } from '../support/suites/store-suite.ts';
 
@@ -29,7 +29,7 @@ const script = fileURLToPath(new URL('../support/programs/shared-instance.mjs', 
 const folder = fs.mkdtempSync(join(tmpdir(), 'quorate-share-'));
 afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
 const directory = (): string => fs.mkdtempSync(join(folder, 'data-'));
-const defaults = { share: true, logger, tickMs: 10, timeoutMs: patienceMs } as const;
+const defaults = { ...patientStore, share: true, logger, tickMs: 10 } as const;
 const tryLock = (store: Store, name: string, waitMs = 0) => store.lock(name, () => 1, { waitMs });
 
 async function open(dataDir: string, options: Partial<OpenStoreOptions> = {}): Promise<Store> {

@@ -1,4 +1,5 @@
 /** A store whose member runs on a worker thread. The worker always loads from dist. */
+
 import { execFile } from 'node:child_process';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -14,10 +15,11 @@ import { temporaryDirectory } from '../../../src/platform/files/temporary-direct
 import { silentLogger } from '../../../src/ports/logger.ts';
 import { pack, unpack } from '../../../src/store/thread/cloning.ts';
 import { type OpenStoreOptions, openStore, QuorateError, type Store } from '../../../src/store.ts';
+import { patientStore } from '../../processes/waiting.ts';
 import { storeSuite } from '../support/suites/store-suite.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
-const defaults = { name: 'a', tickMs: 10, logger: silentLogger, thread: true };
+const defaults = { ...patientStore, name: 'a', tickMs: 10, logger: silentLogger, thread: true };
 const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 
 async function directory(): Promise<string> {

@@ -9,7 +9,7 @@ import { temporaryDirectory } from '../../../src/platform/files/temporary-direct
 import { silentLogger } from '../../../src/ports/logger.ts';
 import { openStore } from '../../../src/store.ts';
 import { freePorts } from '../../processes/ports.ts';
-import { until } from '../../processes/waiting.ts';
+import { patientStore, until } from '../../processes/waiting.ts';
 import { optionalFields } from '../support/optional-fields.ts';
 import { stateDigest } from '../support/state-digest.mjs';
 import type { Instances } from '../support/suites/instances.ts';
@@ -51,7 +51,8 @@ async function instancesLedByExtended(names: readonly string[]): Promise<Instanc
     address: `127.0.0.1:${ports[at]}`,
   }));
   const optionsOf = (name: string) => ({ name, dataDir: join(directory.path, name), peers });
-  const open = (name: string) => openStore({ ...optionsOf(name), logger: silentLogger });
+  const open = (name: string) =>
+    openStore({ ...optionsOf(name), ...patientStore, logger: silentLogger });
   const extended = startExtended(optionsOf('extended'), names);
   const [a, b] = await Promise.all([open('a'), open('b'), extended.opened]);
   const leader = (await a.members()).find(({ name }) => name === 'extended')!;

@@ -5,6 +5,7 @@ import { connect } from '../../../src/client.ts';
 import { temporaryDirectory } from '../../../src/platform/files/temporary-directory.ts';
 import { silentLogger as logger } from '../../../src/ports/logger.ts';
 import { connectStore, openStore, type Store } from '../../../src/store.ts';
+import { freePort } from '../../processes/ports.ts';
 import { patienceMs } from '../../processes/waiting.ts';
 
 it('rotates a secret in two deploys, while every write needs both members', async () => {
@@ -20,7 +21,7 @@ it('rotates a secret in two deploys, while every write needs both members', asyn
   };
   const deploy = async (name: string, secret: string | string[]): Promise<void> => {
     const other = addressOf(name === 'a' ? 'b' : 'a');
-    const listen = addressOf(name) ?? '127.0.0.1:0';
+    const listen = addressOf(name) ?? `127.0.0.1:${await freePort()}`;
     await stores.get(name)?.close();
     const options = { name, secret, listen, logger, tickMs: 20, timeoutMs: patienceMs };
     const dataDir = join(folder.path, name);

@@ -2,7 +2,6 @@
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Server } from 'socket.io';
@@ -12,21 +11,17 @@ import { backupFile, restoreMember } from '../../../src/index.ts';
 import { silentLogger as logger } from '../../../src/ports/logger.ts';
 import { createAdapter } from '../../../src/socket.io.ts';
 import { connectStore, openStore, text } from '../../../src/store.ts';
+import { freePort } from '../../processes/ports.ts';
+import { patienceMs } from '../../processes/waiting.ts';
 
-async function freeAddress(): Promise<string> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return `127.0.0.1:${port}`;
-}
+const freeAddress = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
 
 it.for([
   ['restored', {}],
   ['restored with a bump', { bumpRevision: 1e9 }],
   ['restored and marked as compacted', { bumpRevision: 1e9, markCompacted: true }],
   ['recreated', undefined],
-] as const)('notices a cluster that was %s', { timeout: 60_000 }, async ([, flags]) => {
+] as const)('notices a cluster that was %s', async ([, flags]) => {
   const dir = mkdtempSync(join(tmpdir(), 'quorate-restored-'));
   const options = { name: 'a', listen: await freeAddress(), logger };
   let member = await openStore({ ...options, dataDir: join(dir, 'first') });
@@ -59,7 +54,7 @@ it.for([
   ]);
   await Promise.all(writes.flat());
   expect(await codes).toEqual(['compacted', 'out-of-range', 'item-not-found']);
-  await expect.poll(() => setting.value, { timeout: 20_000 }).toBe('initial');
+  await expect.poll(() => setting.value, { timeout: patienceMs }).toBe('initial');
 });
 
 /** A connected store, and a member that `restore()` rewinds to the time of `backUp()`. */
@@ -87,7 +82,7 @@ async function restorable() {
   return t;
 }
 
-it('ends a session whose locks a restore has rewound', { timeout: 60_000 }, async () => {
+it('ends a session whose locks a restore has rewound', async () => {
   const t = await restorable();
   await t.store.lock('released', t.backUp);
   const seen = new Set<string>();
@@ -96,22 +91,22 @@ it('ends a session whose locks a restore has rewound', { timeout: 60_000 }, asyn
     return once(signal, 'abort');
   });
   holder.catch(({ code }) => seen.add(code));
-  await expect.poll(() => [...seen], { timeout: 10_000 }).toEqual(['held']);
+  await expect.poll(() => [...seen], { timeout: patienceMs }).toEqual(['held']);
   t.store.lock('held', () => seen.add('waiter ran')).catch(() => {});
   const contenders = async (): Promise<number> => {
     let count = 0;
     for await (const _ of t.member.entries({ prefix: 'quorate/lock/held/' })) count++;
     return count;
   };
-  await expect.poll(contenders, { timeout: 10_000 }).toBe(2);
+  await expect.poll(contenders, { timeout: patienceMs }).toBe(2);
   await t.restore();
   t.member.lock('released', () => seen.add('freed')).catch(() => {});
   await expect
-    .poll(() => [...seen].sort(), { timeout: 20_000 })
+    .poll(() => [...seen].sort(), { timeout: patienceMs })
     .toEqual(['freed', 'held', 'lock-lost', 'waiter ran']);
 });
 
-it('delivers Socket.IO events after a restore', { timeout: 60_000 }, async () => {
+it('delivers Socket.IO events after a restore', async () => {
   const t = await restorable();
   const [receiver, sender] = [0, 1].map(() => new Server({ adapter: createAdapter(t.store) }));
   const seen: string[] = [];
@@ -124,7 +119,7 @@ it('delivers Socket.IO events after a restore', { timeout: 60_000 }, async () =>
     expect
       .poll(() => sender!.serverSideEmit('event', value) && seen, {
         interval: 200,
-        timeout: 20_000,
+        timeout: patienceMs,
       })
       .toContain(value);
   await deliver('kept');
@@ -135,7 +130,7 @@ it('delivers Socket.IO events after a restore', { timeout: 60_000 }, async () =>
   seen.length = 0;
   sender!.serverSideEmit('event', 'last');
   await expect
-    .poll(() => seen.filter((value) => value !== 'new'), { timeout: 10_000 })
+    .poll(() => seen.filter((value) => value !== 'new'), { timeout: patienceMs })
     .toEqual(['last']);
 });
 

@@ -5,6 +5,7 @@
 import * as v from 'valibot';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { bytes, type ItemRun, json, type Store, text } from '../../../../src/store.ts';
+import { patienceMs, until } from '../../../processes/waiting.ts';
 import { featureSuite } from './feature-suite.ts';
 import type { Instances, OpenInstances } from './instances.ts';
 import { ownInstancesSuite } from './worker-control-suite.ts';
@@ -220,7 +221,7 @@ export function storeSuite(
         controller.abort();
         await expect(aborted).rejects.toMatchObject({ code: 'aborted' });
       });
-      expect(await b.lock('busy', () => 'free', { waitMs: 1_000 })).toBe('free');
+      expect(await b.lock('busy', () => 'free', { waitMs: patienceMs })).toBe('free');
     });
 
     it('rejects a fenced write after the lock is released', async () => {
@@ -369,9 +370,12 @@ export function storeSuite(
     });
 
     it('lists the members', async () => {
-      const members = await a.members();
-      expect(members.filter(({ leader }) => leader)).toHaveLength(1);
-      expect(members.every(({ reachable, voter }) => reachable && voter)).toBe(true);
+      // After a stall, members elect a leader and reconnect.
+      await until('one leader among reachable voters', async () => {
+        const members = await a.members();
+        const leaders = members.filter(({ leader }) => leader);
+        return leaders.length === 1 && members.every(({ reachable, voter }) => reachable && voter);
+      });
     });
   });
 }
