@@ -172,7 +172,8 @@ export class Manager implements MemberManager {
     this.#urgentAtMs = deadlineMs - settings.leaveTimeoutMs / 2;
     if (this.#isUntouched) return this.#reseal(deadlineMs);
     const id = this.#requestId();
-    let ledMs = member.nowMs();
+    let checkedMs = member.nowMs();
+    let unansweredMs = 0;
     let obstacle = 'no other member is ready to take it';
     // Only its removal lets a member go: an assignment in flight may still make it a voter.
     let isReleased = false;
@@ -184,16 +185,19 @@ export class Manager implements MemberManager {
         const { status, mayStop, released } = await this.#consult({ type: 'ask', id });
         isReleased = released?.includes(member.id) === true;
         if (mayStop || (status === undefined && !this.#isAlone)) return;
-        ledMs = member.nowMs();
+        unansweredMs = 0;
       } catch (error) {
         if (this.#stop.aborted) return;
         obstacle = messageOf(error);
+        // A longer round means that this process was paused, which says nothing about the others.
+        unansweredMs += Math.min(member.nowMs() - checkedMs, busyMs + forwardMsMax);
         // The news of the removal never comes if the last member seals right after it.
-        if (isReleased && member.nowMs() - ledMs > calmMs && !this.#reachesVoter) break;
+        if (isReleased && unansweredMs > calmMs && !this.#reachesVoter) break;
         // With volumes and no quorum, the vote is best left where it is.
         if (this.#keeper === undefined && !this.#reachesQuorum) return;
-        if (member.nowMs() - ledMs > 2 * settings.failAfterMs) break;
+        if (unansweredMs > 2 * settings.failAfterMs) break;
       }
+      checkedMs = member.nowMs();
       await sleep(ports.clock, busyMs, [this.#stop]);
     }
     if (this.#stop.aborted) return;

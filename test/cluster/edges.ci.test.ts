@@ -240,3 +240,17 @@ test('a replica is told only the real addresses of members that respond', async 
   spy.mockRestore();
   expect(decodeMessage<Verdict>(await response).endpoints).toEqual([{ name, address: advertise }]);
 });
+
+test('voters still leave if their host pauses meanwhile', async () => {
+  const cluster = new ClusterWorld();
+  const [last, ...leaving] = await cluster.scaleUp(3);
+  await cluster.pass(1_000);
+  const stops = Promise.all(leaving.map((each) => cluster.stop(each)));
+  await cluster.until(() => leaving.every(({ member }) => member!.manager!.isLeaving));
+  for (const { node } of [last!, ...leaving]) node.pause();
+  await cluster.pass(7_000);
+  for (const { node } of [last!, ...leaving]) node.resume();
+  await cluster.run(stops);
+  expect(cluster.lines.filter((line) => line.includes('without having left'))).toEqual([]);
+  expect(await add(cluster, last!)).toBe(1);
+});
