@@ -59,6 +59,8 @@ export interface Claim {
   readonly key?: ByteString;
   readonly token: number;
   readonly policy: RetryPolicy;
+  /** When the visibility timeout was last restarted while the item was untimed. */
+  renewedMs?: number;
 }
 
 export interface RecordItem extends Item {

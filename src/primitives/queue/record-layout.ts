@@ -237,7 +237,10 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   /** Restarts the visibility timeout of a running item. */
   renew(item: RecordItem): void {
     this.touch(item);
-    this.#setTimer(item, item.claim!.policy.visibilityMs);
+    // The queue's timer still covers an untimed item, so quick steps move no timer.
+    if (item.timerMs === undefined && this.view.has('workflows'))
+      item.claim!.renewedMs = this.view.nowMs;
+    else this.#setTimer(item, item.claim!.policy.visibilityMs);
   }
 
   /** Restarts a visibility timeout that spans the cluster's downtime. Returns whether time is left. */
@@ -486,5 +489,5 @@ export class RecordLayout implements QueueLayout<RecordItem> {
 
 /** When the visibility timeout of a running item ends. */
 export function timeoutOf({ timerMs, sinceMs, claim }: RecordItem): number {
-  return timerMs ?? sinceMs + claim!.policy.visibilityMs;
+  return timerMs ?? (claim!.renewedMs ?? sinceMs) + claim!.policy.visibilityMs;
 }

@@ -90,6 +90,21 @@ describe("a step's attempts", () => {
     },
   );
 
+  it('move no timer while the run is young, and still restart the timeout later on', () => {
+    const t = new StepRig();
+    const timers = () => JSON.stringify(t.machine.store.records.get('#timers'));
+    const before = timers();
+    t.pass(20_000);
+    t.step('first');
+    expect(timers()).toBe(before);
+    t.pass(20_000);
+    t.step('second');
+    t.pass(29_999);
+    expect(t.a().state).toBe('running');
+    t.pass(1);
+    expect(t.run(claimStatus, t.held)).toBe('lost');
+  });
+
   it('do not exist for sleeps and waits', () => {
     const t = new StepRig();
     throws(() => t.start('s', { step: ref('s', 'sleep') }), 'malformed-message');
