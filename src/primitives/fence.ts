@@ -28,7 +28,10 @@ export function checkFence(view: View, fence: FenceArgs | undefined): void {
   );
 }
 
-/** A claim's fence is the key of its item or, if it was made before finalizing, a worker key. */
+/**
+ * Whether a queue claim is still held. `key` is the item's key or, for a claim made before the
+ * store was finalized, the worker key.
+ */
 function isClaimed(view: NativeView, key: string, token: number): boolean {
   if (!key.startsWith(queuePrefix)) return false;
   const [queue, folder, name] = key.slice(queuePrefix.length).split('/');

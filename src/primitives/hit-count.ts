@@ -42,7 +42,7 @@ export const countHits = rule({
       return before;
     const [used, leftMs] = action === 'delete' ? [0, 0] : countAfter(before, hit);
     if (action !== 'delete') view.requireSpace();
-    // A native record has a timer, which removes it once its window has ended.
+    // A native store saves even an ended window, because the record's timer removes it later.
     saveWindows(view, key, leftMs > 0 || view.native ? [{ used, endsMs: nowMs + leftMs }] : []);
     return action === 'delete' ? before : [used, leftMs];
   },
@@ -60,7 +60,7 @@ function countAfter(before: HitCount | null, { action, hits, windowMs, penalty }
   return [total, Math.min(blockMs * 2 ** doublings, is.durationMsMax)];
 }
 
-/** JSON has no Infinity. */
+/** Clamps a count to a finite number, because JSON has no Infinity. */
 function bounded(count: number): number {
   return Math.min(Math.max(count, -Number.MAX_VALUE), Number.MAX_VALUE);
 }

@@ -6,14 +6,22 @@ import type { NativeView } from './view.ts';
 
 interface Expiry {
   endsMs: number;
-  /** The write that set the TTL. A later write without one makes the key permanent. */
+  /**
+   * The revision of the write that set the TTL. A later write without a TTL makes the key
+   * permanent.
+   */
   revision: number;
   timerMs?: number | undefined;
-  /** The number of the record that holds a long key, which its timer names instead. */
+  /**
+   * For a long key: the number of a record that stores the key. The timer holds this number
+   * instead.
+   */
   readonly alias?: number | undefined;
 }
 
-/** Dozens of timers share a page, which is rewritten whenever one of them changes. */
+/**
+ * Longer keys get an alias, because dozens of timers share a page that is rewritten at each change.
+ */
 const timerKeyBytesMax = 1_024;
 
 /** Call it in the command that puts the key. */

@@ -20,7 +20,10 @@ export const getKey = rule({
   },
 });
 
-/** A {@link write} of one key without conditions, in a form that is cheaper to parse. A TTL of 0 is none. */
+/**
+ * A {@link write} of one key without conditions, in a form that is cheaper to parse. A TTL of 0
+ * means no expiry.
+ */
 export const putKey = rule({
   name: 'put',
   args: is.tuple(is.key, is.duration),
@@ -52,7 +55,7 @@ export const write = rule({
     /** Counters have no revisions, so their values are compared. */
     counters: is.optional(is.list(is.object({ key: is.key, value: is.integer }))),
     exists: is.optional(is.key),
-    /** Records the outcome of work done under `holding`. */
+    /** The write records the outcome of work done under `holding`, so it may exceed the quota. */
     completion: is.optional(is.flag),
   }),
   needs: ({ changes }) => featureOfChanges(changes),

@@ -1,24 +1,28 @@
 /**
- * Decides which windows of a rate-limit key count a call. A fixed limit always gives the same length.
- * A countdown, such as the time until midnight, gives a shorter one on each call, rounded and delayed.
- * A call continues a window that ends with it, unless earlier calls have shown two separate limits.
+ * Decides which windows of a rate-limit key count a call. A fixed limit always gives the same
+ * length. A countdown, such as the time until midnight, gives a shorter one on each call, rounded
+ * and delayed. A call is counted in a window that ends when the call's own would, unless earlier
+ * calls have shown that the two are separate limits.
  */
 
 export interface Window extends Traits {
   readonly used: number;
   readonly endsMs: number;
-  /** The length that opened it. Absent in windows written by release 0.2. */
+  /** The `perMs` of the call that opened the window. Absent in windows written by release 0.2. */
   readonly perMs?: number | undefined;
 }
 
 /** What a window remembers of its calls. Absent in windows written by releases 0.2 and 0.3. */
 export interface Traits {
   readonly points?: number | undefined;
-  /** How long after its start a call still gave the same length. A countdown's unit is at least that. */
+  /**
+   * The window's age at the latest call that still passed the same `perMs`. If the limit is a
+   * countdown, it must be rounded to a unit at least this long.
+   */
   readonly steadyMs?: number | undefined;
-  /** The lengths of the shorter limits that were used together with it. */
+  /** The lengths of shorter limits that were used on the key while this window was open. */
   readonly besideMs?: readonly number[] | undefined;
-  /** It has counted a call with another length. */
+  /** The window has counted a call whose `perMs` differed from its own. */
   readonly isCountdown?: true | undefined;
 }
 
@@ -31,7 +35,7 @@ interface Call {
 export const windowsMax = 8;
 const minuteMs = 60_000;
 const unitsMs = [86_400_000, 3_600_000, minuteMs];
-/** One request checks all its limits within this time. */
+/** One request is assumed to check all its limits within this time. */
 const togetherMs = 250;
 
 /** The indexes of the windows that count a call; `windows.length` stands for a new one. */
@@ -41,7 +45,7 @@ export function windowsFor(windows: readonly Window[], call: Call): number[] {
   const countdowns: number[] = [];
   for (let at = 0; at < windows.length; at++)
     if (at !== same && continuesCountdown(windows[at]!, call)) countdowns.push(at);
-  // A countdown passes through the lengths of the key's other limits.
+  // As it shrinks, a countdown can equal the length of another limit, and then both windows count.
   if (countdowns.length > 0)
     return windows[same]?.points === points ? [same, ...countdowns] : countdowns;
   if (same >= 0) return [same];
@@ -58,7 +62,8 @@ function continuesCountdown(window: Window, { points, perMs, nowMs }: Call): boo
   const isSudden = ageOf(window, nowMs) < Math.min(togetherMs, dropMs / 2);
   if (-dropMs > Math.min(1_000, firstMs / 10) || (isSudden && dropMs > firstMs / 10)) return false;
   const delayMs = Math.max(100, Math.min(firstMs / 100, perMs / 2));
-  // Any common divisor can be the unit, but fixed limits usually divide each other too.
+  // The countdown may be rounded to any common divisor of the two lengths. If one length divides
+  // the other, that is weak evidence, because fixed limits (a minute, an hour) usually do too.
   const divisorMs = greatestDivisor(firstMs, perMs);
   const otherUnitMs = window.isCountdown || divisorMs < perMs ? divisorMs : 0;
   const errorMs = Math.max(unitOf(firstMs, perMs), otherUnitMs) + delayMs;
@@ -79,8 +84,8 @@ function ageOf({ perMs = 0, endsMs }: Window, nowMs: number): number {
 }
 
 /**
- * Different points usually mean a different limit, so the ends must be close, and burst limits
- * never match.
+ * Whether a call continues a window although its `points` differ. That usually means a separate
+ * limit, so the two must end at nearly the same time, and short (burst) limits never match.
  */
 function continuesWithOtherPoints(window: Window, { points, perMs, nowMs }: Call): boolean {
   if (perMs <= (points < (window.points ?? 0) ? minuteMs : 1_000)) return false;
@@ -92,7 +97,7 @@ function continuesWithOtherPoints(window: Window, { points, perMs, nowMs }: Call
   return !isMuchLonger && (window.steadyMs ?? 0) <= errorMs && gapMs < errorMs;
 }
 
-/** The rule of release 0.3, which its log entries depend on. */
+/** Picks a window as release 0.3 did. Log entries from that release must replay the same way. */
 export function windowByLength(windows: readonly Window[], perMs: number, nowMs: number): number {
   const same = windows.findIndex((window) => window.perMs === perMs);
   if (same >= 0) return same;
@@ -132,7 +137,7 @@ export function newWindow(others: readonly Window[], { points, perMs, nowMs }: C
   return { used: 0, endsMs: nowMs + perMs, perMs, points, steadyMs: 0, besideMs };
 }
 
-/** A window after a call that it did not count. */
+/** Updates a window that did not count a call: it notes the call's length, if that is shorter. */
 export function windowBeside(window: Window, { perMs }: Call): Window {
   const { besideMs = [] } = window;
   if (perMs >= (window.perMs ?? 0) || besideMs.includes(perMs)) return window;

@@ -96,7 +96,7 @@ export function openWindows(record: unknown, nowMs: number): Window[] {
   if (typeof record !== 'object' || record === null) return [];
   const { used, endsMs, perMs, points, steadyMs, besideMs, isCountdown, others } = record as Stored;
   const first = { used, endsMs, perMs, points, steadyMs, besideMs, isCountdown };
-  // A key can hold any JSON, and comparing an object can throw.
+  // Check the types: the key can hold any JSON, and comparing an object with a number can throw.
   const isOpen = (window: Window): boolean =>
     typeof window?.endsMs !== 'object' && window?.endsMs > nowMs && Number.isFinite(window.used);
   if (Array.isArray(others)) return [first, ...others].filter(isOpen);
@@ -115,7 +115,8 @@ export function saveWindows(view: View, key: ByteString, windows: readonly Windo
       { used, endsMs, perMs, points, steadyMs, besideMs, isCountdown, others },
       lastMs - view.nowMs,
     );
-  // A new object for each call would stay in the cache long enough to burden the garbage collector.
+  // Update in place: a new object per call would survive in the cache and burden the garbage
+  // collector.
   const stored =
     view.records.edit<Stored | undefined>(key) ??
     view.records.set<Stored>(key, {
@@ -137,7 +138,7 @@ export function saveWindows(view: View, key: ByteString, windows: readonly Windo
   stored.besideMs = besideMs;
   stored.isCountdown = isCountdown;
   stored.others = others;
-  // Whole seconds let one log entry remove many records.
+  // Round up to whole seconds, so that one log entry removes many expired records.
   view.timers.arm(stored, Math.ceil(lastMs / 1000) * 1000, timerKinds.limit, key);
 }
 

@@ -1,8 +1,9 @@
 /**
- * The rules of locks and semaphores. Each contender puts a key under the lock's prefix, attached to its
- * session lease. The oldest keys hold the permits, and a key's create revision is its fencing token.
- * etcd's own locks and release 0.2 use the same layout, so all of them exclude each other.
- * Natively, an uncontended holder gets its key only when it is needed: see `native/fast-locks.ts`.
+ * The rules of locks and semaphores. Each contender puts a key under the lock's prefix, attached to
+ * its session lease. The oldest keys hold the permits, and a key's create revision is its fencing
+ * token. etcd's own locks and release 0.2 use the same layout, so all of them exclude each other.
+ * In a native store, the key of an uncontended holder is written only when it is needed: see
+ * `native/fast-locks.ts`.
  */
 import { endOf, toBytes } from './byte-string.ts';
 import { rejectRecordKey } from './record-keys.ts';
@@ -23,7 +24,7 @@ export const acquireLock = rule({
     return false;
   },
   respond(view, [key, , , permits], granted): boolean {
-    // A caller that already watches the lock passes 0 to skip the scan.
+    // A caller that already watches the lock passes 0 permits, to skip the scan of contenders.
     if (granted || permits === 0) return granted;
     return view.hasAtMost(prefixOf(key), permits) && view.exists(key);
   },
@@ -42,7 +43,10 @@ export const releaseLock = rule({
   },
 });
 
-/** Grants a session lease in a full store, where etcd's call fails: workers need one to drain it. */
+/**
+ * Grants a session lease even if the store is full, when etcd's LeaseGrant would fail. Workers need
+ * a session to drain their queues and so free space.
+ */
 export const openSession = rule({
   name: 'session',
   args: is.object({ lease: is.lease, ttlSeconds: is.between(2, is.durationMsMax / 1000) }),
@@ -52,7 +56,7 @@ export const openSession = rule({
   },
 });
 
-/** A contender sees the others, so it needs to read the whole lock. */
+/** A contender lists the other contenders, so it needs read access to the lock's whole prefix. */
 export function authorizeLock(view: View, key: string): void {
   if (view.checksAccess) view.authorize('read', prefixOf(key), endOf(prefixOf(key)));
   view.authorize('write', key);

@@ -5,7 +5,7 @@ import { type ByteString, toText } from './byte-string.ts';
 export const counterPrefix = 'quorate/counter/';
 export const limitPrefix = 'quorate/limit/';
 export const queuePrefix = 'quorate/queue/';
-/** Locks are keys, except on the fast path. */
+/** Unlike the prefixes above, locks stay ordinary keys, except in `native/fast-locks.ts`. */
 export const lockPrefix = 'quorate/lock/';
 
 /** In key order. */
@@ -21,7 +21,10 @@ export function lockOf(key: ByteString): ByteString | undefined {
   return end < 0 ? undefined : key.slice(0, end + 1);
 }
 
-/** An ordinary write to such a key would be lost. @throws QuorateError `reserved-key` */
+/**
+ * Rejects an ordinary write to a key that is kept as a record, because no read would see the write.
+ * @throws QuorateError `reserved-key`
+ */
 export function rejectRecordKey(key: ByteString): void {
   if (!isRecordKey(key)) return;
   throw new QuorateError(

@@ -40,7 +40,10 @@ export const byteString: Shape<string> = matching(/^[^\u0100-\uffff]*$/);
 export const key: Shape<string> = matching(/^[^\u0100-\uffff]+$/);
 /** An escaped name: one segment of a key. */
 export const name: Shape<string> = matching(/^[^/\u0100-\uffff]{1,3072}$/);
-/** The key of a name under a prefix. A whole key is looked up faster than one that must be joined. */
+/**
+ * A key that consists of `prefix` and one escaped name. Commands carry the whole key, because a
+ * string joined from two parts is slower to look up.
+ */
 export function keyUnder(prefix: string): Shape<string> {
   return matching(new RegExp(`^${prefix}[^/\\u0100-\\uffff]{1,3072}$`));
 }

@@ -1,8 +1,8 @@
 /**
  * The rules of topics: an append-only log of messages with consecutive offsets and bounded retention.
  *
- * A removed topic leaves only a trace in one of a fixed number of buckets. A new removable topic starts
- * above its bucket's offsets, so a name never reuses an offset.
+ * A removed topic leaves only its last offset and time, in one of a fixed number of hash buckets. A
+ * new removable topic starts above its bucket's offset, so a name never reuses an offset.
  */
 import { crc32c } from '../base/crc32c.ts';
 import { QuorateError } from '../base/errors.ts';
@@ -20,9 +20,12 @@ interface TopicState {
   bytes: number;
   retention: is.Infer<typeof retentionShape>;
   timerMs?: number | undefined;
-  /** The mark of the message at `trimmed`. */
+  /** The fingerprint of the message at offset `trimmed`: see {@link markAt}. */
   trimmedMark?: string | undefined;
-  /** The bucket when the topic was created. Its first message follows `origin.last`. */
+  /**
+   * The state of the topic's hash bucket of removed topics at creation. Offsets start after its
+   * `last`.
+   */
   origin?: Removed | undefined;
   removal?: { readonly afterMs: number; readonly publishedMs: number; atMs?: number } | undefined;
 }
@@ -33,7 +36,10 @@ interface Removed {
   readonly publishedMs: number;
 }
 
-/** The attached messages follow the offset `from`. `mark` belongs to the last of them, or else to `from`. */
+/**
+ * The attached messages follow the offset `from`. `mark` is the fingerprint of the last of them or,
+ * if there are none, of the message at `from`.
+ */
 export interface TopicPage {
   readonly from: number;
   readonly mark: string | undefined;
@@ -113,7 +119,10 @@ export const readTopic = rule({
   },
 });
 
-/** The arguments of long polls that were up to date. Every publish wakes those, so they miss nothing. */
+/**
+ * The long polls, by their arguments object, that were up to date when they began to wait. Every
+ * publish wakes them, so they cannot have missed a message of a removed topic.
+ */
 const waiting = new WeakSet<object>();
 
 /**
@@ -204,7 +213,8 @@ function otherHistory(topic: ByteString, after: number, state?: TopicState): Quo
 }
 
 /**
- * Distinguishes a message from one that got the same offset after a restore. Undefined if unknown.
+ * A message's fingerprint, which distinguishes it from one that got the same offset after a
+ * restore. Undefined if unknown.
  */
 function markAt(
   view: NativeView,
@@ -256,7 +266,7 @@ function trim(view: NativeView, topic: ByteString, state: TopicState): void {
 function removeIfIdle(view: NativeView, topic: ByteString, state: TopicState): void {
   const { removal } = state;
   if (removal === undefined) return;
-  // Always a later entry, so that waiting subscribers are woken in between.
+  // Remove the topic in a later log entry, so that waiting subscribers are woken before it goes.
   removal.atMs ??= Math.max(removal.publishedMs + removal.afterMs, view.nowMs + 1);
   if (removal.atMs > view.nowMs)
     return view.timers.arm(state, removal.atMs, timerKinds.topic, topic);

@@ -27,7 +27,10 @@ interface CommonView {
   readonly nowMs: number;
   /** If false, `authorize` accepts everything, and a rule need not build its arguments. */
   readonly checksAccess: boolean;
-  /** Whether the command follows a feature's rules. Always true outside the log: in queries, and on plain etcd. */
+  /**
+   * Whether a cluster feature is active for this command. Always true outside the log: in queries,
+   * and on plain etcd.
+   */
   has(feature: Feature): boolean;
   /** @throws QuorateError `access-denied` */
   authorize(access: 'read' | 'write', key: ByteString, end?: ByteString): void;
@@ -74,7 +77,10 @@ export interface NativeView extends CommonView {
    * `native/entry-budget.ts`.
    */
   readonly isOverBudget: boolean;
-  /** Counts data that a call reads or rewrites, beyond its own arguments and its record changes. */
+  /**
+   * Charges the log entry's work budget for data that a call reads or rewrites, beyond its own
+   * arguments and its record changes.
+   */
   charge(bytes: number): void;
   /** The first keys of a range. */
   keys(from: ByteString, to: ByteString, limit: number): ByteString[];
@@ -94,7 +100,9 @@ export interface ScanOptions {
   readonly keysOnly?: boolean;
 }
 
-/** The view of the optimistic executor. */
+/**
+ * The view on plain etcd, where the client runs the rule and commits if what it read is unchanged.
+ */
 export interface OptimisticView extends CommonView {
   readonly native: false;
   /** Unlike other reads, a scan is not validated at commit. */
@@ -122,7 +130,9 @@ export interface Rule<Args, Result, Response = Result> {
   needs?(args: Args): Feature | undefined;
   /** A query changes nothing and is not logged. */
   readonly query?: boolean;
-  /** The result is kept for retries, so it is small JSON that shares no object with a record. */
+  /**
+   * The result is kept for retries, so it must be small JSON that shares no object with a record.
+   */
   run(view: View, args: Args, blobs: readonly Uint8Array[]): Result;
   /** Completes a native result from current state, only on the member that responds. */
   respond?(view: NativeView, args: Args, result: Result): Response;
@@ -143,7 +153,7 @@ export function rule<Args, Result, Response = Result>(
   return Object.assign({}, absent, definition);
 }
 
-/** The error for a feature that the optimistic executor lacks. */
+/** The error for a feature that only a native store has. */
 export function nativeRequired(feature: string): QuorateError {
   return new QuorateError(
     'native-store-required',

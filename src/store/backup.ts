@@ -26,7 +26,7 @@ export async function* backupOf(
       yield next.value;
     }
   } finally {
-    // Not awaited: it queues behind a read that may have timed out.
+    // Not awaited, because `return()` waits for a pending `next()`, which may have timed out.
     chunks.return?.().catch((err: unknown) => logger.debug({ err }, 'could not end a backup'));
   }
 }

@@ -44,7 +44,9 @@ export const wireDuration = (ms: number): number => Math.min(Math.ceil(ms), dura
 export const wireCount = (count: number): number =>
   Math.min(Math.ceil(count), Number.MAX_SAFE_INTEGER);
 
-/** etcd's leases count seconds, and a TTL means the same on every backend. */
+/**
+ * Rounds a TTL up to whole seconds, as etcd's leases need, so that it is the same on every backend.
+ */
 export function wholeSeconds(ms: number | undefined): number | undefined {
   return ms === undefined ? undefined : Math.max(1, Math.ceil(ms / 1000)) * 1000;
 }

@@ -26,7 +26,10 @@ export async function closeStore(core: Core, drainMs: number, graceMs: number): 
   await disconnect(core, farewellMs);
 }
 
-/** The application didn't ask for this, so nothing is released early under a running handler. */
+/**
+ * Closes a store whose member was removed. The application did not ask for this, so locks and
+ * claims are never released while their handlers still run.
+ */
 export async function closeRemoved(core: Core): Promise<void> {
   const { tasks, sessions, logger } = core;
   if (!(await tasks.stop(graceMsDefault))) {

@@ -107,7 +107,7 @@ class Clustered {
 
   #useConnection(connection: ClusterConnection | undefined, isReady: boolean): void {
     if (connection !== this.#remote?.connection) {
-      // This backend holds only a client, which the replica closes itself.
+      // The replica closes the connection itself, so there is no need to wait for this.
       void this.#remote?.backend.close();
       const { clock, random, logger } = this.backend;
       const backend =

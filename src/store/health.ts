@@ -46,12 +46,13 @@ export async function readBarrier(backend: Backend, limits: AttemptLimits): Prom
   try {
     await backend.range(rangeRequest(`${ownPrefix}health`), limits);
   } catch (error) {
-    // A restricted user is not unhealthy. Reading the alarms takes a quorum too.
+    // Denied access is not a health problem. The probe's read of the alarms still checks the
+    // quorum.
     if (!hasCode(error, 'access-denied')) throw error;
   }
 }
 
-/** Bypasses the batchers, so that a backlog of calls does not delay it. */
+/** Calls the backend directly, so that a backlog of batched calls does not delay the probe. */
 function probe({ client, executor }: Core, { signal, timeoutMs = timeoutMsDefault }: CallOptions) {
   const { backend } = client;
   backend.checkConnected?.();

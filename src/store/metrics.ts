@@ -26,7 +26,7 @@ export function storeRegistry(core: Core): Registry {
 
   const ofJobs = source(core, registry, (options) => jobsOf(core, options));
   addSchedules(ofJobs, 'schedule', 'runner');
-  // The released names. Prometheus overwrites both of their labels.
+  // The same metrics under their released names, although Prometheus overwrites these two labels.
   addSchedules(ofJobs, 'job', 'instance');
 
   const ofQueues = source(core, registry, (options) => allQueues(core, options));

@@ -79,7 +79,7 @@ export function withClusterDefaults(
   // A client that owned a shared directory would keep the other processes from being a member.
   if (options.cluster.role === 'client')
     return { ...options, dataDir: options.dataDir ?? '', strict, share: false };
-  // Functions cannot be passed to a worker thread.
+  // Default to the main thread if an option holds functions, which cannot be passed to a worker.
   const { share = true, thread = admits === undefined && service === undefined } = options;
   return { ...options, strict, share, thread };
 }
@@ -196,7 +196,8 @@ function openClustered(
       ports,
       options,
       tuning: { ...tuning, hidesAdditions: true },
-      // The signal would close the member, which may still need this group to seal the backup.
+      // Omit the signal: an abort would close the member while it may still need the store's group
+      // to write its final backup.
       serve: (member) => serveStore(ports, member, unabortable),
     }),
   );

@@ -31,17 +31,21 @@ import { ruleFor } from './rule-table.ts';
 export interface AppliedBatch {
   readonly calls: readonly WireCall[];
   /**
-   * Shorter than `calls` if the entry's budget ran out, and empty if a pipelined batch is out of
-   * turn. The remaining calls were not applied.
+   * Shorter than `calls` if the entry's budget ran out, and empty if a pipelined batch arrived
+   * before its predecessor had run completely. The remaining calls were not applied.
    */
   readonly results: readonly WireResult[];
 }
 
 /**
- * Before `store-guards`, receipts stored messages unclipped. Much longer ones could not be stored.
+ * Before the feature `store-guards`, error messages were saved in full. Beyond this total length
+ * per batch they are clipped anyway, because the receipt would be too large to store.
  */
 const unclippedMessagesMax = 2 ** 20;
-/** Results were unbounded too. Beyond this size, a receipt or response may fail to encode. */
+/**
+ * Before the feature `store-guards`, a batch's results had no size limit. Beyond this total, large
+ * ones are dropped, because the receipt or response might fail to encode.
+ */
 const unbudgetedResultsMax = 32 * 2 ** 20;
 const smallResultSize = 2_000;
 const resultNotKept: WireError = {
@@ -68,7 +72,8 @@ export class BatchRunner {
   }
 
   /**
-   * @returns undefined if the batch's time is too far off to check it for duplicates
+   * @returns undefined if the batch cannot be checked for duplicates, for example because it is too
+   * old
    * @throws QuorateError `malformed-message`
    */
   apply(batch: Uint8Array): AppliedBatch | undefined {
@@ -96,17 +101,19 @@ export class BatchRunner {
       if (first === undefined || !matches(first, batch, calls)) return undefined;
       return { calls, results: this.#authorized(calls, first.results) };
     }
-    // A receipt with a lower sequence proves that this batch is new, however old it is.
+    // A receipt (the client's saved results) with a lower sequence number proves that this batch
+    // has not run, however old the batch is.
     const isNew = isGuarded && receipt !== undefined;
     if (!isNew && isBeyondRetention(view, sinceMs)) return undefined;
     if (isGuarded && sinceMs - view.nowMs > receiptAheadMsMax) return undefined;
-    // This keeps a client's calls in order when its batches are lost, reordered or cut short.
+    // A pipelined batch runs only after all of its predecessor has. That keeps a client's calls in
+    // order when batches are lost, reordered or only partly applied.
     const isNext = receipt?.sequence === sequence - 1 && receipt.user === user;
     if (unacknowledged !== undefined && !(isNext && receipt.isComplete))
       return { calls, results: [] };
     checkOverdraft(view);
     const results = this.#run(calls, blobs);
-    // A restart can set cluster time back, and the receipt must outlast the retries.
+    // A restart can set cluster time back. Use the later time, so the receipt outlasts the retries.
     const atMs = isGuarded ? Math.max(view.nowMs, sinceMs) : view.nowMs;
     const sum = isGuarded ? xxhash32Of(batch) : undefined;
     const isComplete = results.length === calls.length;
@@ -131,7 +138,8 @@ export class BatchRunner {
     let repeatedSize: number | undefined;
     view.budget.renew();
     for (const call of calls) {
-      // A repetition takes two bytes of the entry, and as much work as the call itself.
+      // A repeated call takes only two bytes of the log entry but all of the work, so charge its
+      // full size.
       repeatedSize = call === previous ? (repeatedSize ?? sizeOf(call)) : undefined;
       previous = call;
       view.charge(repeatedSize ?? 0);
@@ -166,7 +174,10 @@ export class BatchRunner {
     return this.#keeps(sizeOf(value)) ? [value, view.revision, 0] : resultNotKept;
   }
 
-  /** Counts a result, and returns whether it fits. With a budget, it always does. */
+  /**
+   * Charges for a result, and returns whether it can be kept. It always can if the entry budget is
+   * enforced, because the batch then stops long before this limit.
+   */
   #keeps(size: number): boolean {
     this.#view.charge(size);
     if (size > smallResultSize && this.#resultsSize > unbudgetedResultsMax) return false;

@@ -42,7 +42,7 @@ export class EntryBudget {
 export function sizeOf(value: unknown): number {
   if (typeof value !== 'object' || value === null) return sizeOfScalar(value);
   let size = 0;
-  // Most results are flat, and need no list.
+  // Objects still to visit. Allocated lazily, because most results are flat.
   let open: object[] | undefined;
   for (let next: object | undefined = value; next !== undefined; next = open?.pop()) {
     for (const inner of Array.isArray(next) ? next : Object.values(next)) {
@@ -56,6 +56,6 @@ export function sizeOf(value: unknown): number {
 }
 
 function sizeOfScalar(value: unknown): number {
-  // A record that was read back from JSON has lost its undefined fields.
+  // Undefined counts as 0, because a replica that read the record back from JSON lacks such fields.
   return value === undefined ? 0 : 8 + (typeof value === 'string' ? value.length : 0);
 }

@@ -23,9 +23,9 @@ export interface Holder {
   readonly sinceMs: number;
 }
 
-/** Watchers see a lock once it has been held this long. */
+/** A holder gets a key, which watchers can see, once it has held the lock this long. */
 export const promoteAfterMs = 100;
-/** Further holders, and larger ones, get a key at once. */
+/** Holders beyond this count, or larger than `holderBytesMax`, skip the fast path and get a key. */
 export const holdersMax = 1_000;
 const holderBytesMax = 512;
 const recordKey = '#locks';
@@ -86,7 +86,7 @@ export class FastLocks {
     return this.#holders()?.toJSON() ?? [];
   }
 
-  /** The holders of the locks that any of these ranges reaches. */
+  /** The fast-path holders of the locks that overlap any of these key ranges. */
   within(ranges: readonly LockRange[]): Holder[] {
     if (ranges.length === 0) return [];
     return this.all().filter(({ key }) => ranges.some((range) => reaches(range, lockOf(key)!)));

@@ -1,6 +1,6 @@
 /**
  * Recently read keys, which saves two disk lookups per read. The cache is valid for one revision. A
- * store command carries it forward by naming the keys it wrote; any other write empties it.
+ * store command keeps it valid by reporting the keys that it wrote; any other write empties it.
  */
 import { ByteSlab } from '../../base/byte-slab.ts';
 import type { KeyValue } from '../../mvcc/request.ts';
@@ -19,7 +19,9 @@ export class KeyCache {
   /** Null stands for a key that does not exist. */
   readonly #entries = new Map<ByteString, KeyValue | null>();
   readonly #slab = new ByteSlab();
-  /** Includes dropped entries, whose slab may still be in use. */
+  /**
+   * Includes deleted entries, because the shared buffer (slab) that held them may still be in use.
+   */
   #bytes = 0;
   #revision = 0;
 
@@ -41,7 +43,10 @@ export class KeyCache {
     return found;
   }
 
-  /** Exactly these keys changed between the previous revision and this one. */
+  /**
+   * Moves the cache to `revision`. `keys` must be all keys that changed since the previous
+   * revision.
+   */
   advance(revision: number, keys: readonly ByteString[]): void {
     if (this.#entries.size === 0 || revision !== this.#revision + 1) return;
     for (const key of keys) this.#entries.delete(key);

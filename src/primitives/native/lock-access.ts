@@ -14,7 +14,7 @@ const afterLast = toBytes(endOf(lockPrefix));
 const oneKey = new Uint8Array(0);
 const none: readonly LockRange[] = [];
 
-/** The request's keys and ranges that reach into the locks. Most requests have none. */
+/** The request's keys and ranges that overlap the prefix of all locks. Most requests have none. */
 export function lockRangesOf(operation: TxnOperation): readonly LockRange[] {
   if (operation.type === 'put') return lockRange(operation.key, oneKey);
   if (operation.type !== 'txn') return lockRange(operation.key, operation.rangeEnd);

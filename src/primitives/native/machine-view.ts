@@ -48,15 +48,22 @@ export class MachineView implements NativeView {
   /** The current call's attachments. */
   attached: Uint8Array[] = [];
   notified = new Set<string>();
-  /** The leases that the current entry has found and authorized. None can end within an entry. */
+  /**
+   * The leases already validated and authorized in this log entry. No lease can end within an
+   * entry.
+   */
   readonly liveLeases = new Set<string>();
-  /** The current response's scans by prefix, so that the contenders of one lock share one. */
+  /**
+   * The scans made for the current response, by prefix, so that a lock's contenders share one scan.
+   */
   readonly scans = new Map<ByteString, { readonly found: number; readonly limit: number }>();
   readonly #state: KeyState;
   #changes: KeyChange[] = [];
   /** The keys of `#changes`; undefined if one of them is a range. */
   #written: ByteString[] | undefined = [];
-  /** Holders to promote at the commit; undefined if the changes cannot concern a lock. */
+  /**
+   * Fast-path lock holders that get a key at the commit; undefined if the changes touch no lock.
+   */
   #promoted: Set<Holder> | undefined;
 
   constructor(state: KeyState, records: Records) {
@@ -215,7 +222,9 @@ export class MachineView implements NativeView {
     return this.locks.release(key, token);
   }
 
-  /** Turns these holders into keys, ahead of the other changes of the next commit. */
+  /**
+   * Makes the next commit write keys for these fast-path lock holders, before its other changes.
+   */
   promote(holders: readonly Holder[]): void {
     this.#promoted ??= new Set();
     for (const holder of holders) {

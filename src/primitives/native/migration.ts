@@ -16,8 +16,8 @@ const keysAtOnce = 1_000;
 const keysPerShortStep = 200;
 const bytesAtOnce = 2 * 2 ** 20;
 /**
- * Workers of release 0.2 store no policy and can no longer finish. The next claim checks the
- * attempts.
+ * The retry policy for items claimed by release 0.2, which stored none. Its workers cannot finish
+ * them after the migration, and the next claim applies the real limit on attempts.
  */
 const legacyPolicy = { attempts: Number.MAX_SAFE_INTEGER, retryMs: 0, visibilityMs: 30_000 };
 
@@ -72,7 +72,7 @@ function migrateQueueKey(
   const worker = claims.get(queue)!.get(claimTag(place, stored));
   const old = parseItem(stored);
   const layout = RecordLayout.of(view, queue);
-  // Anyone who could write the key could also choose an id that no call can name.
+  // Anyone who could write the key could also store an invalid id, which no call could refer to.
   let id = isName(old.id) || !view.has('store-guards') ? old.id : place;
   // A key that an operator copied by hand becomes a separate item.
   while (layout.find(id) !== undefined) id += '+';

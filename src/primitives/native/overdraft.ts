@@ -1,6 +1,7 @@
 /**
- * Bounds what one user adds to a full store. Receipts and sessions need no permission, and are written
- * even then, because workers need them to drain it. Changing a number here needs a new cluster feature.
+ * Bounds what one user adds to a full store. Receipts (saved batch results) and sessions need no
+ * permission, and are written even when the store is full, because workers need them to drain their
+ * queues. Changing a number here needs a new cluster feature.
  */
 import { QuorateError } from '../../base/errors.ts';
 import { type ByteString, fromText } from '../byte-string.ts';

@@ -37,7 +37,9 @@ export const batchCallsMax = 1_000;
 /** Stands for a call that equals the one before it, so the calls on a hot key are parsed once. */
 export const sameCall = 0;
 
-/** Also replaces each {@link sameCall} with the call that it stands for. */
+/**
+ * Validates a list of calls, and replaces each {@link sameCall} with the call that it stands for.
+ */
 function callsShape(value: unknown): value is readonly WireCall[] {
   if (!Array.isArray(value) || value.length > batchCallsMax) return false;
   for (let at = 0; at < value.length; at++) {
@@ -47,7 +49,10 @@ function callsShape(value: unknown): value is readonly WireCall[] {
   return true;
 }
 
-/** The most batches that a client has in flight. Its receipt keeps the results of as many. */
+/**
+ * The most batches that a client has in flight. The store keeps the results of that many for
+ * retries.
+ */
 export const batchesInFlightMax = 8;
 
 const commandsFields = {
@@ -62,13 +67,13 @@ const commandsFields = {
 export const commandsShape = is.object({
   ...commandsFields,
   /**
-   * How many of the preceding batches are still in flight. If present, the batch applies only directly
-   * after all calls of the batch with the previous number. Otherwise it has no results.
+   * How many of the preceding batches are still in flight. If present, this batch runs only if the
+   * previous one ran last and ran completely. Otherwise it returns no results.
    */
   unacknowledged: is.optional(is.between(1, batchesInFlightMax - 1)),
 });
 
-/** Before `store-pipelining`. */
+/** The shape of a batch before the feature `store-pipelining`. */
 export const unpipelinedShape = is.object(commandsFields);
 
 export const queriesShape = is.object({ calls: callsShape, waitMs: is.optional(is.duration) });
@@ -83,7 +88,9 @@ export interface WireError {
 
 export type WireResult = readonly [value: unknown, revision: number, blobs: number] | WireError;
 
-/** Cheaper than looking for `code` along an array's prototypes. */
+/**
+ * Tests for an array, which is cheaper than looking for `code` along an array's prototype chain.
+ */
 export const isWireError = (result: WireResult): result is WireError => !Array.isArray(result);
 
 /** The error that the caller gets for a rejected call. */
@@ -95,7 +102,10 @@ export function errorOf({ code, message, details = {}, maybeApplied }: WireError
 }
 
 export interface Response {
-  /** False if the cluster was restored or recreated since the client checked. Nothing was applied. */
+  /**
+   * False if the store is no longer finalized, because the cluster was restored or recreated since
+   * the client checked. Nothing was applied.
+   */
   readonly finalized?: false;
   readonly nowMs: number;
   /**
@@ -150,14 +160,14 @@ export function decodeMessage<Header>(
   bytes: Uint8Array,
   shape?: is.Shape<Header>,
 ): { readonly header: Header; readonly blobs: readonly Uint8Array[] } {
-  // A Buffer's slice() would not copy.
+  // Read through a plain Uint8Array, because slice() on a Buffer would not copy.
   const reader = new ByteReader(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
   reader.byte();
   let header: unknown;
   try {
     header = parseJson(reader.text());
   } catch (cause) {
-    // Anything else, such as a failed allocation, says nothing about the message.
+    // Other errors, such as a failed allocation, do not mean that the message is malformed.
     if (!(cause instanceof SyntaxError || cause instanceof QuorateError)) throw cause;
     throw new QuorateError('malformed-message', 'a store message has no JSON header', { cause });
   }

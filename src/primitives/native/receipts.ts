@@ -1,6 +1,6 @@
 /**
- * Deduplicates retried batches. One record per client holds the results of every batch that the client
- * may still retry, and is removed some time after the client's last write.
+ * Deduplicates retried batches. One record per client, its receipt, holds the results of every
+ * batch that the client may still retry, and is removed some time after the client's last write.
  */
 import type { ByteString } from '../byte-string.ts';
 import { afterDowntime } from '../downtime.ts';
@@ -27,7 +27,7 @@ export interface Receipt extends BatchReceipt {
 /** A batch first sent longer ago than this is rejected, because its receipt may be gone. */
 export const receiptRetentionMs = 600_000;
 /**
- * A batch with a time this far ahead is rejected too, because its receipt would have to stay until
+ * A batch dated further ahead than this is rejected, because its receipt would have to stay until
  * then.
  */
 export const receiptAheadMsMax = 86_400_000;
@@ -59,7 +59,10 @@ export function saveReceipt(view: NativeView, client: ByteString, receipt: Recei
   view.records.set(`#client/${client}`, receipt);
 }
 
-/** Ids are random, so each new client checks a random sample of others. An idle cluster needs no timer. */
+/**
+ * Adds a client, and removes the expired receipts among the ids that follow its own. Ids are
+ * random, so that is a random sample, and an idle cluster needs no cleanup timer.
+ */
 function register(view: NativeView, client: ByteString): void {
   const clients = new SortedSet(view.records, '#clients');
   const sample = new Set([...clients.slice(client, sampledPerClient), ...clients.slice('', 1)]);

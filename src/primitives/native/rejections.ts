@@ -1,7 +1,7 @@
 /**
  * Distinguishes a command's rejection, which every replica computes identically, from a failure of
- * this member. Recording the latter as an outcome would skip a write that the other members
- * applied.
+ * this member. Recording a local failure as the command's outcome would skip a write that the other
+ * members applied.
  */
 import { AssertionError } from '../../base/assert.ts';
 import { clipText } from '../../base/clip-text.ts';
@@ -26,7 +26,9 @@ const localCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'version-mismatch',
 ]);
 
-/** Messages quote keys, which can have megabytes. */
+/**
+ * Error messages are clipped to this length, because they quote keys, which can be megabytes long.
+ */
 export const messageLengthMax = 1_000;
 
 export function isRejection(error: unknown): error is QuorateError {
@@ -34,8 +36,9 @@ export function isRejection(error: unknown): error is QuorateError {
 }
 
 /**
- * Release 0.3 turned every exception into an outcome, so its logs may hold entries that hit a bug in a
- * rule. A lack of memory or stack is a `RangeError`, and was never the same on every replica.
+ * Whether an exception indicates a bug in a rule, which every replica hits alike. Release 0.3
+ * turned every exception into an outcome, so its logs may hold such entries. A `RangeError` (out of
+ * memory or stack) does not count, because it can differ between replicas.
  */
 export function isRuleBug(error: unknown): boolean {
   return error instanceof TypeError || error instanceof AssertionError;

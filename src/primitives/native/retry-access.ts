@@ -1,6 +1,7 @@
 /**
- * Authorizes a call whose result comes from a receipt. Its rule does not run again, but the caller may
- * have lost its permissions since, and a response can include current state.
+ * Authorizes a retried call, whose result was saved in a receipt. The call's rule does not run
+ * again, but the caller may have lost its permissions since, and a response can include current
+ * state.
  */
 import { authorizeChanges, type Changes } from '../changes.ts';
 import { addToCounter, setCounter } from '../counter.ts';
@@ -68,7 +69,9 @@ interface QueueArgs {
   readonly holding?: FenceArgs;
 }
 
-/** @throws QuorateError `access-denied`, also to all but root for a rule that has no check here */
+/**
+ * @throws QuorateError `access-denied`. A rule with no check here needs write access to all keys.
+ */
 export function authorizeRetry(view: View, rule: AnyRule, args: unknown): void {
   const own = checks.get(rule.name);
   if (own !== undefined) return own(view, args);

@@ -109,7 +109,10 @@ export class StoreMachine {
     return promotionMs === undefined ? timerMs : Math.min(promotionMs, timerMs ?? promotionMs);
   }
 
-  /** Whether no store client ever wrote here: each left a key or, until compaction, a tombstone. */
+  /**
+   * Whether no store client ever wrote here. Any write leaves a key or, until compaction, a
+   * tombstone.
+   */
   get isUnused(): boolean {
     const { model } = this.#state;
     return model.compactRevision <= 1 && !model.hasTraceOf(ownPrefix);
@@ -178,12 +181,14 @@ export class StoreMachine {
     });
   }
 
-  /** The keys that stand for a session's queue work when access to its lease is checked. */
+  /** The keys that a user needs access to in order to use the lease of a queue worker's session. */
   sessionKeys(id: bigint, user: string | undefined): ByteString[] {
     return this.format === undefined ? [] : sessionKeys(this.#view, id.toString(16), user);
   }
 
-  /** Gives the fast-path holders in these ranges their keys, for a command that knows only keys. */
+  /**
+   * Writes keys for the fast-path lock holders in these ranges, so that an etcd command sees them.
+   */
   promoteLocks(ranges: readonly LockRange[]): void {
     const holders = this.locks.within(ranges);
     if (holders.length === 0) return;
@@ -275,7 +280,8 @@ export class StoreMachine {
           blobs.push(blob);
           bytes += blob.length;
         }
-        // Results and steps are part of the header. The hot `get` returns only two numbers there.
+        // Count the result too, since it can be large. Skip that for the hot `get`: it is two
+        // numbers.
         if (call[0] !== 'get') bytes += sizeOf(value);
       } catch (error) {
         if (!(error instanceof QuorateError)) this.#report(error);
@@ -299,7 +305,7 @@ export class StoreMachine {
       return change(format);
     } finally {
       format.changes += this.records.changes - changesBefore;
-      // Freed space counts only once it reaches the store.
+      // Deleted records free quota only once they are written back, so do that early when full.
       if (view.isFull) this.records.saveSome();
       this.records.trim();
       const { notified } = view;
@@ -354,7 +360,10 @@ export class StoreMachine {
     }
   }
 
-  /** Rethrows, which stops the member, unless the entry may come from release 0.3 and hit a bug there. */
+  /**
+   * Rethrows, which stops the member. The exception is only reported if it is a bug in a rule and
+   * the entry may come from release 0.3, which continued after such bugs.
+   */
   #tolerate(error: unknown): void {
     if (this.#view.has('store-guards') || !isRuleBug(error)) throw error;
     this.#report(error);

@@ -31,7 +31,10 @@ export interface WaitsResponse<Position> {
   /** Each of these waits has one blob: its result, or an empty one if it must be added again. */
   readonly ended: readonly number[];
   readonly failed: readonly (readonly [id: number, error: WireError])[];
-  /** Up to here, the other waits of this and all earlier requests had no result. */
+  /**
+   * The waits that this and earlier requests added, and that are still open, had no result up to
+   * here.
+   */
   readonly position?: Position | undefined;
   /** The member does not have the session any more. */
   readonly isLost?: true | undefined;

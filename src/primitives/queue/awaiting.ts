@@ -13,8 +13,8 @@ const bounded = <Value>(shape: is.Shape<Value>): is.Shape<readonly Value[]> => {
 };
 
 /**
- * Returns a ticket for the latest push of each id, or 0 if there is no such item. The list is shorter
- * than `ids` if the entry's budget ran out.
+ * Returns a ticket (a number under which the outcome is kept) for the latest push of each id, or 0
+ * if there is no such item. The list is shorter than `ids` if the entry's budget ran out.
  */
 export const awaitItems = rule({
   name: 'await',

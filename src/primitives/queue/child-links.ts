@@ -30,12 +30,18 @@ export function onItemFinished(items: Items, item: RecordItem): void {
     cancelChildren(items, item, journalOf(items, item)?.steps ?? [], true);
 }
 
-/** Call it before an item is deleted. Its own parents have its outcome, or now wait for its replacement. */
+/**
+ * Call it before an item is deleted, to cancel its children. Its parents need no notification: they
+ * already have its outcome, or now wait for its replacement.
+ */
 export function onItemRemoved(items: Items, item: RecordItem): void {
   if (item.hasChildren) cancelChildren(items, item, journalOf(items, item)?.steps ?? [], false);
 }
 
-/** Cancels the children that these steps pushed and still wait for. Past the budget, timers continue. */
+/**
+ * Cancels the children that these steps pushed and still wait for. Once the log entry's work budget
+ * is spent, timers cancel the rest.
+ */
 export function cancelChildren(
   items: Items,
   parent: RecordItem,
@@ -71,7 +77,7 @@ export function cancelOrphan(children: Items, subject: ByteString): void {
     children.move(child, 'cancelled');
 }
 
-/** The parent and its step, if that still waits for this child. */
+/** The linked parent and its step, if the step still waits for this child. */
 export function waiterOf(
   children: Items,
   child: RecordItem,

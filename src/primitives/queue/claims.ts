@@ -1,7 +1,7 @@
 /**
  * Ends claims that their worker does not end: by the visibility timeout, or when the session ends.
- * Most claims last milliseconds, so both are tracked per queue, and items are looked up only when
- * needed.
+ * Most claims last milliseconds, so timeouts and sessions are tracked per queue, and items are
+ * looked up only when needed.
  */
 import { type ByteString, sortable } from '../byte-string.ts';
 import { queuePrefix } from '../record-keys.ts';
@@ -46,7 +46,10 @@ export function removeClaim(
   queue.untimed = undefined;
 }
 
-/** Call it when the queue's claims timer fires. Returns where the untimed items start in their index. */
+/**
+ * Call it when the queue's claims timer fires. Returns the position in the index of running items
+ * from which they have no timeout timer of their own yet.
+ */
 export function takeUntimed(queue: QueueState): string {
   const { sinceMs } = queue.untimed!;
   queue.untimed = undefined;
@@ -61,7 +64,10 @@ export function* queuesOf(view: NativeView, lease: string): Generator<ByteString
     yield entry.slice(prefix.length);
 }
 
-/** The first claim of a session, which protects it from other users while its workers are idle. */
+/**
+ * The user and queue of a session's first claim. Access checks use it, so that other users cannot
+ * use the session's lease while it has no running items.
+ */
 interface WorkerSession {
   readonly user: string;
   readonly queue: ByteString;

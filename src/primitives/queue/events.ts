@@ -24,7 +24,9 @@ export const eventFields = {
 export const eventShape = is.object(eventFields);
 export type ItemEvent = is.Infer<typeof eventShape>;
 
-/** The event's item, and whether that has received its idempotency key before. */
+/**
+ * The item that an event is for, and whether the item has already received this idempotency key.
+ */
 export function targetOf(view: View, { queue, id, name, idempotencyKey: key }: ItemEvent) {
   const layout = openNativeQueue(view, 'write', queue, 'send()');
   const item = layout.get('waiting', id) ?? layout.failed(id);

@@ -16,14 +16,22 @@ import { openNativeQueue } from './open-queue.ts';
 import { entryOf, idOfEntry } from './queue-state.ts';
 import { RecordLayout } from './record-layout.ts';
 
-/** The first worker with a hook may start after items have finished. Older items get no notice. */
+/**
+ * The first worker with a hook may start after items have finished. Hooks still run for the items
+ * that finished within this time before.
+ */
 const lookBackMs = 86_400_000;
-/** No worker could take a notice while the cluster was down. */
+/**
+ * Notices (pending hook calls) are kept this long after a downtime, when no worker could take them.
+ */
 const afterDowntimeMs = 3_600_000;
 const itemsAtOnce = 200;
 const nothing = { count: 0, ageMs: 0, bytes: 0 };
 
-/** Starts to record notices. Returns false if it must be called again for the rest of the backlog. */
+/**
+ * Starts to record notices (pending hook calls), including for recently finished items. Returns
+ * false if it must be called again for the rest of the backlog.
+ */
 export const subscribeHook = rule({
   name: 'queue-hook',
   since: 'queue-controls',

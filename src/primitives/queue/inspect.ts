@@ -125,7 +125,7 @@ export const itemOutcomes = rule({
   args: is.object({
     queue: is.name,
     ids: is.list(is.name),
-    /** For each id, its ticket or 0. */
+    /** For each id, the ticket that `awaitItems` returned for it, or 0. */
     tickets: is.optional(is.list(is.count)),
   }),
   needs: ({ tickets }) => (tickets === undefined ? undefined : 'queue-controls'),

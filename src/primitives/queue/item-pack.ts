@@ -10,7 +10,10 @@ export const packItems = 16;
 /** `apart`: the item has its own record. */
 export type Slot = RecordItem | 'apart' | null;
 
-/** An item with only the usual fields. Times count from the pack's base: small integers encode faster. */
+/**
+ * The compact form of an item with only the usual fields. Times are relative to the pack's
+ * `baseMs`, because small integers encode faster.
+ */
 type Brief = readonly [
   state: number,
   attempts: number,
@@ -70,7 +73,8 @@ function abbreviate(item: RecordItem, baseMs: number): RecordItem | Brief {
   const state = itemStates.indexOf(item.state);
   const pushed = item.pushedMs - baseMs;
   const since = item.sinceMs - baseMs;
-  // Seven fields are required. Counting keeps a field that is added later from being dropped.
+  // Every item has seven fields. Any other count means extra fields, which the compact form would
+  // drop.
   if (fields === 7) return [state, attempts, sequence, bytes, pushed, since];
   if (fields !== 9 || startedMs === undefined || by === undefined) return item;
   return [state, attempts, sequence, bytes, pushed, since, startedMs - baseMs, by];

@@ -12,7 +12,7 @@ import type { Records } from '../records/records.ts';
 import { isItem, Pack, type Slot, type StoredPack } from './item-pack.ts';
 import type { RecordItem } from './queue-state.ts';
 
-/** Starts the key of a pack; the key of its items follows, without the final digit. */
+/** A pack's key is this mark, followed by its items' key without the final digit. */
 const packMark = '#';
 
 const packedId = /^\d{15}-[0-9a-z]+\.[0-9a-f]$/;
@@ -30,7 +30,7 @@ export class ItemTable {
   /** The pack used last. Reusing its key saves building and hashing a string per access. */
   #stem: ByteString | undefined;
   #packKey = '';
-  /** The same cache for the last used id that is not packed. */
+  /** The id used last among those that are not packed, and its key, cached for the same reason. */
   #ownId: ByteString | undefined;
   #ownKey = '';
 

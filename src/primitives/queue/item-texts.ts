@@ -12,14 +12,17 @@ export const progressLengthMax = 16 * 1024;
 export const diagnosticLengthMax = 16 * 1024;
 const instanceLengthMax = 1_024;
 
-/** JSON cannot be shortened. @throws QuorateError `request-too-large` */
+/**
+ * Rejects long JSON, since clipping would make it invalid. @throws QuorateError `request-too-large`
+ */
 export function checkLength(view: View, json: string | undefined, lengthMax: number): void {
   if (json === undefined || json.length <= lengthMax || !view.has('store-guards')) return;
   const text = `the value has ${json.length} characters of JSON, and the limit is ${lengthMax}: store large data under a key`;
   throw new QuorateError('request-too-large', text);
 }
 
-// These three need no feature: no rule depends on the texts, and a log with longer ones must still open.
+// This function and the next two need no cluster feature: no rule depends on these texts, and a log
+// that has longer ones must still replay.
 
 export function storedError(text: string | undefined): string | undefined {
   return text && clipText(text, diagnosticLengthMax);

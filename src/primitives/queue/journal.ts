@@ -1,8 +1,8 @@
 /**
  * An item's journal: its steps, sleeps and waits, and events that arrived early. This is a data format.
  *
- * The head holds what is pending or recent. Ended steps move to pages, so that recording a step costs
- * the same however many came before it.
+ * The main record (the head) holds what is pending or recent. Ended steps move to pages, so that
+ * recording a step costs the same however many came before it.
  */
 import { clipText } from '../../base/clip-text.ts';
 import { QuorateError } from '../../base/errors.ts';
@@ -21,7 +21,9 @@ export const journalSizeMax = 2 * 2 ** 20;
 export const failureSizeMax = 16 * 1024;
 const pageSteps = 32;
 const pageSize = 32 * 1024;
-/** What searching one step of the head costs, in bytes of the entry's budget. */
+/**
+ * The cost of searching one step in the journal's main record, in bytes of the log entry's budget.
+ */
 const scannedStepBytes = 200;
 
 export const stepRefShape = is.object({
@@ -46,20 +48,25 @@ export interface Step extends StepRef {
   failure?: string | undefined;
   /** Attempts that failed or crashed. */
   failures?: number | undefined;
-  /** The order of the latest failure that the handler had caught when it made this call. */
+  /** The `order` of the latest failed step that the handler had caught when it called this step. */
   caught?: number | undefined;
   /** When the backoff ends. */
   retryAtMs?: number | undefined;
-  /** The claim under which an attempt was announced and has not ended. */
+  /**
+   * The token of the claim under which an attempt was started (`startStep`) and has not yet ended.
+   */
   token?: number | undefined;
   /**
-   * The item whose outcome ends this step. `isDetached`: it failed, and `retry()` requested a
-   * rerun.
+   * The child item whose outcome ends this step. `isDetached`: the step failed, and `retry()` asked
+   * to run the child again.
    */
   child?: { readonly queue: ByteString; readonly id: ByteString; isDetached?: boolean } | undefined;
   /** A later wait has taken this one's place, so it never returns. */
   superseded?: boolean | undefined;
-  /** Its place in the listing. The latest steps have none yet. */
+  /**
+   * The step's index in the order of recording. Assigned when steps move to pages, so the latest
+   * lack it.
+   */
   position?: number | undefined;
 }
 
@@ -74,15 +81,17 @@ export interface Journal {
   pages?: { readonly hashes: number[]; readonly order: number; readonly size: number }[];
   /** The event names and idempotency keys of `send()`. */
   sent?: [name: string, key: string][];
-  /** The handler continued after the failures up to this order. */
+  /** The handler caught the failures of steps up to this `order`, and continued. */
   caught?: number;
-  /** The latest run that ended with its session, and whether the item has advanced since. */
+  /**
+   * The latest run that crashed (lost its session). `isSettled`: the item has made progress since.
+   */
   lost?: { readonly token: number; isSettled: boolean };
   /** The item's timer while it is suspended for a step's backoff. */
   backoffMs?: number | undefined;
 }
 
-/** The part of `RecordLayout` that journals need. It depends on them, so they cannot import it. */
+/** The part of `RecordLayout` that this module needs. Importing the class would create a cycle. */
 export interface Items {
   readonly view: NativeView;
   readonly name: ByteString;
@@ -104,7 +113,10 @@ export function journalOf({ view, name }: Items, item: RecordItem): Journal | un
   return item.hasSteps ? view.records.get(journalKey(name, item.id)) : undefined;
 }
 
-/** The steps in the order in which they were recorded. With `after`, some that ended by then are left out. */
+/**
+ * The steps in the order in which they were recorded. Pages in which no step has an `order` above
+ * `after` are skipped.
+ */
 export function stepsOf(items: Items, item: RecordItem, after = -1): readonly Step[] {
   const { steps = [], pages = [] } = journalOf(items, item) ?? {};
   if (pages.length === 0) return steps;
@@ -167,17 +179,18 @@ export function checkRoom(
 export function editJournal(items: Items, item: RecordItem, addedSize = 0): Journal {
   const { records, nowMs } = items.view;
   const key = journalKey(items.name, item.id);
-  // Release 0.3 could store two items with one id, and deleted their journal with the first.
+  // The journal can be missing: release 0.3 could store two items with one id, and deleted their
+  // shared journal along with the first.
   const isLost = item.hasSteps && records.get(key) === undefined && items.view.has('store-guards');
   if (!item.hasSteps || isLost)
     records.set<Journal>(key, { steps: [], events: [], ended: 0, size: 0 });
   item.hasSteps = true;
-  // A failed item's size is part of the retained total, and must stay what was added to it.
+  // A failed item's size was added to `retainedBytes`, and the same size must be subtracted later.
   if (item.state !== 'failed') item.bytes = Math.max(0, item.bytes + addedSize);
   items.touch(item);
   const journal = records.edit<Journal>(key, addedSize);
   journal.size += addedSize;
-  // Pending calls stay in the head, which a wide `Promise.all` makes long.
+  // Charge for the scan: pending steps never move to pages, and a wide `Promise.all` makes many.
   if (journal.steps.length > pageSteps && items.view.has('workflows'))
     items.view.charge(journal.steps.length * scannedStepBytes);
   const due = journal.steps.filter(
@@ -207,7 +220,10 @@ export function wakeHandler(items: Items, item: RecordItem, { backoffMs }: Journ
   else if (item.state === 'running') items.view.notify(stepsChannel(items.name, item.id));
 }
 
-/** Moves ended steps from the head to pages, once they fill one. The journal must be open for a change. */
+/**
+ * Moves ended steps from the journal's main record to pages, once they fill one. The journal must
+ * be open for a change.
+ */
 export function pageOut(items: Items, item: RecordItem, journal: Journal): void {
   const { view } = items;
   if (!view.has('workflows')) return;

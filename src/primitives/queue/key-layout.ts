@@ -27,7 +27,10 @@ export interface KeyItem extends Item {
   /** The last segment of `key`: the due time and a unique suffix. */
   readonly place: ByteString;
   readonly body: Uint8Array;
-  /** Stored while the item is claimed. Without a worker key, it indicates a crash. */
+  /**
+   * The retry policy, stored while the item is claimed. If no worker key exists, the worker
+   * crashed.
+   */
   readonly running: RetryPolicy | undefined;
   workerKey?: ByteString;
 }
@@ -42,7 +45,9 @@ const errorLengthMax = 1_000;
 const headerBytesMax = 7 * errorLengthMax;
 const largeBodyBytes = 32 * 1024;
 
-/** The id, and first place, of an item that is due at `dueMs`. */
+/**
+ * The key suffix (`place`) of an item that is due at `dueMs`. An item's first place is also its id.
+ */
 export function placeAt(dueMs: number, unique: string): string {
   return `${String(Math.ceil(dueMs)).padStart(dueDigits, '0')}-${unique}`;
 }
@@ -72,7 +77,10 @@ export function parseItem(stored: KeyValue): KeyItem {
   };
 }
 
-/** A worker key claims the item whose place it holds, if both have the same revision. */
+/**
+ * A tag that matches a worker key to the item it claims: the item's place, and their shared
+ * revision.
+ */
 export function claimTag(place: ByteString, { modRevision }: KeyValue): string {
   return `${modRevision}/${place}`;
 }
@@ -93,7 +101,8 @@ export class KeyLayout implements QueueLayout<KeyItem> {
 
   insert(id: ByteString, body: Uint8Array): void {
     const key = `${this.#prefix}waiting/${id}`;
-    // An item that only just fits could never be claimed.
+    // A claim rewrites the item with a larger header, so an item that only just fits could never
+    // run.
     if (body.length > largeBodyBytes) this.#view.reserve(key, headerBytesMax + 8 * key.length);
     this.#view.put(key, encodeRecord({ attempts: 0 }, body));
   }
@@ -126,7 +135,7 @@ export class KeyLayout implements QueueLayout<KeyItem> {
   }
 
   claimed({ key: workerKey, token, place }: ClaimRef): KeyItem | undefined {
-    // A native claim can outlive its cluster.
+    // A claim from a native store has no worker key. One arrives here if the cluster was replaced.
     if (workerKey === undefined) return undefined;
     const stored = this.#view.get(`${this.#prefix}waiting/${place}`);
     if (!this.#view.matches(workerKey, 'create', token)) return undefined;

@@ -47,7 +47,10 @@ export interface Grant {
   readonly id: ByteString;
   /** The fencing token; 0 stands for the revision of the claim. */
   readonly token: number;
-  /** The key layout's worker key, which is the fence, and its name of the item. */
+  /**
+   * Only in the key layout: the worker key, which is the fence, and the last segment of the item's
+   * key.
+   */
   readonly key?: ByteString;
   readonly place?: ByteString;
   /** Absent if the claim ended before the response was built. */
@@ -73,7 +76,10 @@ export const claimShape = is.object({
   policy: policyShape,
   /** The highest {@link isolationOf} that the worker can provide now. */
   isolation: is.between(0, 2),
-  /** The worker shares its time between suspects and regular items. Otherwise suspects go first. */
+  /**
+   * The worker alternates between regular items and suspects (items that were running during a
+   * crash). Otherwise suspects go first.
+   */
   takesTurns: is.optional(is.flag),
   /** The key layout skips items that were due before this time. */
   fromMs: is.optional(is.count),
@@ -117,12 +123,15 @@ export interface Failure {
 export const crashMessage = 'the worker process died or lost its session while running this item';
 const backoffMsMax = 3_600_000;
 
-/** How far an item is kept from others. The numbers are part of the claim command, and are ordered. */
+/**
+ * How far an item that may crash its worker is isolated from other items. The numbers are part of
+ * the claim command, and higher means stricter.
+ */
 export const isolations = {
   none: 0,
   /** It runs alone in its worker. */
   worker: 1,
-  /** It also runs apart from such items of the process's other queues. */
+  /** It also never overlaps with isolated items of other queues in the same process. */
   process: 2,
 } as const;
 
@@ -139,7 +148,7 @@ export function hasAttemptsLeft(item: Item, policy: RetryPolicy): boolean {
 export function setFailure(item: Item, failure?: Failure): void {
   item.error = storedError(failure?.error);
   item.stack = storedError(failure?.stack);
-  // Most items never get the field.
+  // Assign only on a change, so that most items never get the field.
   if (item.errorDetails !== failure?.errorDetails) item.errorDetails = failure?.errorDetails;
 }
 

@@ -76,13 +76,14 @@ const purgedPerCall = 250;
 
 export interface Purged {
   readonly count: number;
-  /** Continues the purge; absent at its end. */
+  /** Pass this to the next call to continue the purge; absent when the purge is complete. */
   readonly until?: string | undefined;
 }
 
 /**
- * Deletes the oldest items in a state, up to the index entry `until`. By default that is the newest, so a
- * purge ends even while items keep arriving. Unfinished items are cancelled first.
+ * Deletes the oldest items in a state, up to the index entry `until`. By default, `until` is the
+ * newest entry at the first call, so a purge ends even while items keep arriving. Unfinished items
+ * are cancelled first.
  */
 export const purgeItems = rule({
   name: 'purge',

@@ -12,9 +12,12 @@ import type { NewItem, RecordItem } from './queue-state.ts';
 export const hookStates = ['failed', 'cancelled'] as const;
 export type HookState = (typeof hookStates)[number];
 
-/** Exists once a worker has had the hook. */
+/** Exists once any worker has registered the hook for the queue. */
 export interface Subscription {
-  /** The entries of the items that had finished by then and have no notice yet. */
+  /**
+   * The range of index entries of items that finished before the subscription and still need a
+   * notice.
+   */
   backlog?: { after: string; readonly until: string } | undefined;
   timerMs?: number | undefined;
 }
@@ -22,7 +25,9 @@ export interface Subscription {
 /** A hook may have been removed from the program, so a notice that no worker takes expires. */
 export const noticeKeptMs = 7 * 86_400_000;
 
-/** No escaped name ends like this. */
+/**
+ * The suffixes of the hidden queues. No escaped queue name ends like this, so they cannot collide.
+ */
 const suffixes: Readonly<Record<HookState, string>> = { failed: '%!f', cancelled: '%!c' };
 
 export const noticeQueueOf = (queue: ByteString, state: HookState): ByteString =>
@@ -61,14 +66,17 @@ export function addNotice(
   };
   const notice = encodeRecord(sorted(copy), body);
   view.charge(notice.length);
-  // The id appears in logs.
+  // Include the item's id, unless it is very long, because the notice's id appears in logs.
   const id = `${records.increment('#tokens')}:${item.id.length > 1_000 ? '' : item.id}`;
   notices.insert({ id, trace: item.trace }, notice, 0);
   const subscription = records.edit<Subscription>(subscriptionKey(name));
   timers.arm(subscription, nowMs + noticeKeptMs, timerKinds.notices, name);
 }
 
-/** The order of a record's fields depends on whether this replica has read it back from disk. */
+/**
+ * Sorts fields by name, so that all replicas encode the same bytes. A record's own field order
+ * depends on whether the replica has read it back from disk.
+ */
 function sorted(fields: object): object {
   return Object.fromEntries(Object.entries(fields).sort(([a], [b]) => (a < b ? -1 : 1)));
 }

@@ -42,7 +42,10 @@ export function checkPush(view: View, item: Push): void {
   if (group !== undefined) native(view, 'the push option `group`');
 }
 
-/** Also finds an id that an earlier one of the same pushes uses. @throws QuorateError `item-exists` */
+/**
+ * Rejects a push with `ifExists: 'throw'` whose id exists, in the queue or earlier in `pushes`.
+ * @throws QuorateError `item-exists`
+ */
 export function rejectDuplicates(view: View, pushes: readonly Push[]): void {
   if (!view.native || !pushes.some(({ ifExists }) => ifExists === 'throw')) return;
   const pushed = new Set<string>();
@@ -62,7 +65,8 @@ export function push(view: View, item: Push, body: Uint8Array): void {
   // A generated id starts with the due time, which is all that the key layout needs.
   if (!view.native) return new KeyLayout(view, item.queue).insert(item.id, body);
   const layout = RecordLayout.of(view, item.queue);
-  // Two items with one id would corrupt the indexes, and any client can claim that its id is generated.
+  // Check generated ids too: a client can send a duplicate as generated, which would corrupt the
+  // indexes.
   const checksAll = item.chosen || view.has('store-guards');
   const known = checksAll ? layout.find(item.id) : layout.get('waiting', item.id);
   if (
@@ -77,8 +81,9 @@ export function push(view: View, item: Push, body: Uint8Array): void {
 }
 
 /**
- * Call it when an attempt has ended. A push would replace an item that waits for its retry, so one that
- * came during the attempt does too. It could otherwise wait forever behind a payload that always fails.
+ * Call it when an attempt has ended. If the item now waits for a retry, replaces it with its
+ * successor (a push of the same id during the attempt), as a push arriving now would. Otherwise the
+ * successor could wait forever behind a payload that always fails.
  */
 export function yieldToSuccessor(layout: QueueLayout, item: RecordItem): void {
   if (!(layout instanceof RecordLayout) || item.state !== 'delayed' || isInProgress(item)) return;
@@ -113,7 +118,9 @@ function replace(
   if (parents !== undefined) replacement.parents = parents;
 }
 
-/** Dropping a run between two of its steps would leave its work half done. */
+/**
+ * Includes an item between two of its steps, because replacing it would leave its work half done.
+ */
 function isInProgress({ state, hasSteps, startedMs }: RecordItem): boolean {
   if (state === 'running' || state === 'sleeping') return true;
   return !isFinished(state) && hasSteps === true && startedMs !== undefined;

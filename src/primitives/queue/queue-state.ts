@@ -34,7 +34,7 @@ export function isFinished(state: ItemState): state is FinishedState {
 
 export interface QueueState {
   settings: QueueSettings;
-  /** Orders pushes and the turns of groups. */
+  /** A counter that orders pushed items, and groups in their round-robin rotation. */
   sequence: number;
   readonly counts: Record<ItemState, number>;
   /** Items that ever reached each final state. */
@@ -46,10 +46,16 @@ export interface QueueState {
   groups: number;
   /** The sessions that have running items. */
   readonly workers: { readonly lease: string; running: number }[];
-  /** Items that started from `sinceMs` on get their own timers when the first of them could time out. */
+  /**
+   * Items that started from `sinceMs` on have no timeout timer of their own. They get one at
+   * `timerMs`, when the first of them could time out.
+   */
   untimed?: { readonly sinceMs: number; timerMs: number | undefined } | undefined;
   timerMs?: number | undefined;
-  /** The latest claims that ended with a cancellation. Their ids may be in use again. */
+  /**
+   * The tokens of the latest claims that ended by cancellation. Item ids would not do: they can be
+   * reused.
+   */
   cancelledTokens?: number[];
 }
 
@@ -79,7 +85,10 @@ export interface RecordItem extends Item {
   startedMs?: number | undefined;
   by?: string | undefined;
   claim?: Claim | undefined;
-  /** The end of its delay, sleep or, unless it is untimed, visibility timeout. */
+  /**
+   * When its delay, sleep or visibility timeout ends. A running item may lack it: see
+   * `QueueState.untimed`.
+   */
   timerMs?: number | undefined;
   /** JSON texts. */
   progress?: string | undefined;
@@ -88,13 +97,15 @@ export interface RecordItem extends Item {
   hasSuccessor?: boolean | undefined;
   /** It waits apart from the regular items, because it was running during a crash. */
   isSuspect?: boolean | undefined;
-  /** The tickets of the callers that wait for its result. */
+  /**
+   * The numbers of the records that keep its outcome for callers of `result()`. See `tickets.ts`.
+   */
   tickets?: number[] | undefined;
   /** The part of `bytes` that is in the pages of its journal, which most commands do not read. */
   pagedBytes?: number | undefined;
-  /** The step whose error failed it. */
+  /** The name of the step whose error made the item fail. */
   failedStep?: string | undefined;
-  /** JSON, for its parents. It is set only while the item fails. */
+  /** The error that its parents get, as JSON. Set only during the command that fails the item. */
   failure?: string | undefined;
   hasChildren?: boolean | undefined;
   parents?: ParentLink[] | undefined;
@@ -147,7 +158,10 @@ export function weightOf({ bytes, trace, error }: RecordItem): number {
   return bytes + (storedTrace(trace)?.length ?? 0) + (storedError(error)?.length ?? 0);
 }
 
-/** Only such a queue can remove an item as it finishes. A setting is never unset. */
+/**
+ * Whether retention is configured. Only then can an item be removed as soon as it finishes. Once
+ * true, it stays true, because settings are never unset.
+ */
 export function hasOwnRetention({ settings }: Readonly<QueueState>): boolean {
   return settings.keepCompleted !== undefined || settings.keepFailed !== undefined;
 }

@@ -51,7 +51,10 @@ const cancelledTokensMax = 32;
 /** The names of all queues. */
 export const queueNames = (view: NativeView): SortedSet => new SortedSet(view.records, '#queues');
 
-/** Building a layout's keys costs as much as a push, so consecutive commands share them. */
+/**
+ * The layout used last. Building its keys costs as much as a push, so consecutive commands share
+ * it.
+ */
 const lastUsed = new WeakMap<NativeView, RecordLayout>();
 
 export class RecordLayout implements QueueLayout<RecordItem> {
@@ -101,7 +104,9 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return (reverse ? all.reverse() : all).slice(0, limit);
   }
 
-  /** The items in a state, except fresh ones. */
+  /**
+   * The index of the items in a state. Plain waiting items (see `isFresh`) have a separate index.
+   */
   #index(state: ItemState): SortedSet {
     let index = this.#indexes.get(state);
     if (index === undefined) {
@@ -120,7 +125,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     );
   }
 
-  /** Searches only where items in that state are stored. All unfinished states share one place. */
+  /** Looks only in the table for that state. All unfinished states share one table. */
   get(state: ItemState, id: ByteString): RecordItem | undefined {
     const item = this.#table(state).get(id);
     if (item !== undefined)
@@ -144,7 +149,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
       .slice(after, Number.POSITIVE_INFINITY)
       .flatMap((entry) => {
         const item = this.at('running', entry);
-        // Without the feature, a stale entry fails the call as it did in release 0.3.
+        // With `store-guards`, skip an entry whose item is gone. Without, fail as release 0.3 did.
         return (
           item ?? (this.view.has('store-guards') ? [] : this.get('running', idOfEntry(entry))!)
         );
@@ -183,7 +188,9 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return suspect !== undefined && this.mayStart(suspect) ? suspect : this.nextRegular();
   }
 
-  /** The item that should start next, leaving out the suspects. */
+  /**
+   * The item that should start next, leaving out suspects (items that were running during a crash).
+   */
   nextRegular(): RecordItem | undefined {
     const id = this.#hasRoom() ? this.#order.nextId() : undefined;
     return id === undefined ? undefined : this.get('waiting', id);
@@ -210,7 +217,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   }
 
   start(item: RecordItem, { lease, by, policy }: ClaimRequest): Grant {
-    // Tokens of the key layout were revisions, and a restore can bump the revision. Both keep growing.
+    // Add the revision, so the token exceeds those from before finalizing (which were revisions)
+    // and from before a restore that bumped the revision. Both terms only grow.
     const token = this.view.revision + this.view.records.increment('#tokens');
     item.by = storedInstance(by);
     this.assign(item, { lease, token, policy });
@@ -253,7 +261,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     return true;
   }
 
-  /** Gives each untimed item its own timer, which may be due already. */
+  /** Gives each running item that lacks a timeout timer its own, which may be due already. */
   onClaimsTimer(): void {
     for (const item of this.running(takeUntimed(this.#edit()))) {
       this.touch(item);
@@ -300,7 +308,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
       return this.remove(item!);
     // Release 0.3 let a push reuse a finished item's id, which left this entry behind.
     this.#index(state).delete(entry);
-    // Retention edited the state already, and an extra change would alter the budget of released entries.
+    // Before `queue-controls`, the caller has already marked the state as edited. A second edit
+    // would count against the work budget, and old log entries would replay differently.
     (this.view.has('queue-controls') ? this.#edit() : this.state).counts[state]--;
   }
 
@@ -313,7 +322,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     this.#order.refresh(queue);
   }
 
-  /** Deletes an item. If it is unfinished, the caller has taken over its successor and tickets. */
+  /** Deletes an item. If it is unfinished, first move its successor and `result()` waiters. */
   remove(item: RecordItem): void {
     const queue = this.#edit();
     this.#leave(queue, item);
@@ -337,7 +346,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     }
     const body = isFinished(item.state) || isFinished(state) ? from.body(item.id) : undefined;
     this.#leave(queue, item);
-    // The timer's entry includes the sequence.
+    // Delete the timer before the sequence number changes, because the timer's key includes it.
     if (takesNewTurn) this.#setTimer(item);
     if (takesNewTurn || isFinished(item.state)) item.sequence = ++queue.sequence;
     if (isFinished(item.state) || isFinished(state)) {
@@ -364,7 +373,8 @@ export class RecordLayout implements QueueLayout<RecordItem> {
         addNotice(RecordLayout.of(view, notices), item, body);
     }
     const next = takeSuccessor(view, name, item);
-    // Before the children are cancelled, because retention may then remove this item.
+    // A successor is cancelled with the item, so its `result()` waiters move to the item. Do that
+    // before cancelling the children, because retention may then remove the item.
     if (next !== undefined && state === 'cancelled')
       item.tickets = mergeTickets(view, name, item, next);
     onItemFinished(this, item);
@@ -394,7 +404,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     if (!isUnused) return;
     this.view.records.delete(this.#stateKey);
     queueNames(this.view).delete(this.name);
-    // The totals restart at 0, and a poll that knows the old ones could miss a change.
+    // The totals restart at 0, so wake the long polls: an old total could hide a change.
     this.view.notify(this.#channels.finished);
   }
 
@@ -432,7 +442,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
   #setTimer(item: RecordItem, timeoutMs = Number.POSITIVE_INFINITY): void {
     const { timers, nowMs } = this.view;
     const subject = `${this.name}/${item.id}`;
-    // Items that are due in the same millisecond then wake in push order, whatever their ids.
+    // With this feature, items due in the same millisecond wake in push order, not id order.
     const isOrdered = this.view.has('queue-due-order');
     if (item.timerMs !== undefined) {
       timers.delete(item.timerMs, timerKinds.item, subject);
@@ -445,7 +455,7 @@ export class RecordLayout implements QueueLayout<RecordItem> {
     else timers.add(item.timerMs, timerKinds.dueItem, sortable(item.sequence) + subject);
   }
 
-  /** Removes finished items beyond the retention. Failed items have none unless it is configured. */
+  /** Removes finished items beyond the retention. By default, failed items are kept forever. */
   #purge(queue: QueueState, state: FinishedState): void {
     const { keepFailed, keepCompleted = defaultRetention } = queue.settings;
     const keep = state === 'failed' ? keepFailed : keepCompleted;

@@ -27,7 +27,8 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
   if (journal === undefined) return;
   const steps = stepsOf(items, item);
   const { caught = 0 } = journal;
-  // On a plain queue the failed step is not recorded, and is the latest of its name.
+  // A queue that is not a workflow records no failed steps. If `from` names the step that failed,
+  // nothing was recorded after it, so nothing is cut.
   const isUnrecorded = from === failedStep && !steps.some(({ failure }) => failure !== undefined);
   const cut = isUnrecorded ? -1 : steps.findLastIndex(({ name }) => name === from);
   const kept: Step[] = [];
@@ -36,8 +37,8 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
   for (const [at, step] of steps.entries()) {
     const { kind, name, occurrence, startedMs, failure, child, order } = step;
     const isCut = cut >= 0 && at >= cut;
-    // It ran concurrently with a step whose failure was caught, as in `Promise.all`, so the handler
-    // has moved past it too.
+    // This step was called before the handler's latest catch, as when another step of a
+    // `Promise.all` failed first. The handler no longer waits for it, so its failure is kept.
     const isLeft = (step.caught ?? 0) < caught && name !== failedStep;
     const isUncaught = order === undefined || (order > caught && !isLeft);
     const isRerun = failure !== undefined && (isCut || isUncaught);
@@ -48,7 +49,7 @@ export function rewind(items: Items, item: RecordItem, from: string | undefined)
     isChanged = true;
     freed += sizeOfStep(step);
     if (!isRerun || child === undefined) continue;
-    // The same child is retried, so that its own steps do not repeat.
+    // Keep the link, so that the same child is retried and its completed steps do not run again.
     kept.push({ kind, name, occurrence, startedMs, child: { ...child, isDetached: true } });
     freed -= name.length;
   }

@@ -4,7 +4,8 @@
  * an item takes a new place when its delay, backoff or sleep ends.
  *
  * Only groups that may start an item are in the rotation, so a claim never skips over blocked ones.
- * Crash suspects wait in a line of their own: see `suspect-turns.ts`.
+ * Suspects (items that were running during a crash) wait in a separate index: see
+ * `suspect-turns.ts`.
  */
 import { type ByteString, sortable, sortableLength } from '../byte-string.ts';
 import type { Records } from '../records/records.ts';
@@ -15,9 +16,14 @@ import { turnsKey } from './suspect-turns.ts';
 
 interface Group {
   running: number;
-  /** Items that have started and wait for a retry. They keep an ordered group's only slot. */
+  /**
+   * Items that have started and wait for a retry. With a `groupConcurrency` of 1 they block the
+   * group, which keeps it in order.
+   */
   retrying: number;
-  /** Its suspects, which keep one slot between them. */
+  /**
+   * The group's items that wait to run again after a crash. Together they reserve one of its slots.
+   */
   suspects?: number;
   turn: number;
   /** Its entry in the rotation. */
@@ -26,7 +32,10 @@ interface Group {
 
 export const priorityMax = 2 ** 31 - 1;
 
-/** Groups change their entries all over the index, and each change rewrites a page. */
+/**
+ * Index pages are kept small for grouped items: their changes are scattered, and each rewrites a
+ * page.
+ */
 const groupedLeafKeysMax = 16;
 
 const noPriority = sortable(priorityMax);
@@ -47,7 +56,9 @@ export function isFresh(item: RecordItem): boolean {
 }
 
 export class StartOrder {
-  /** The fresh items, with the entries of a state's index. */
+  /**
+   * The items for which {@link isFresh} holds. Entries are as in a state's index: see `entryOf`.
+   */
   readonly fresh: SortedSet;
   readonly #records: Records;
   readonly #groupPrefix: ByteString;
@@ -55,7 +66,7 @@ export class StartOrder {
   readonly #ready: SortedSet;
   /** Entries: priority of the group's first item, turn, group. */
   readonly #rotation: SortedSet;
-  /** The groups that have retrying items or suspects. */
+  /** The groups that have items waiting to run again, after a failure or a crash. */
   readonly #retrying: SortedSet;
   /** Entries: priority, sequence, id. */
   readonly #suspects: SortedSet;
@@ -81,7 +92,10 @@ export class StartOrder {
     return this.#suspects.first()?.slice(2 * sortableLength);
   }
 
-  /** Whether the group has capacity for one of its suspects. */
+  /**
+   * Whether the group's concurrency limit lets one of its suspects (items retried after a crash)
+   * start.
+   */
   admitsSuspect({ settings }: Readonly<QueueState>, name: ByteString | undefined): boolean {
     if (name === undefined || settings.groupConcurrency === undefined) return true;
     return this.#records.get<Group>(this.#groupPrefix + name)!.running < settings.groupConcurrency;
@@ -120,7 +134,7 @@ export class StartOrder {
     } else if (state === 'running') {
       const group = this.#edit(queue, name);
       group.running += change;
-      // A group that is alone keeps its place in the rotation.
+      // Starting an item sends its group to the back of the rotation, unless it is the only group.
       if (change === 1 && queue.groups > 1) group.turn = ++queue.sequence;
     } else if (state === 'delayed' && item.startedMs !== undefined) {
       const group = this.#edit(queue, name);

@@ -34,9 +34,12 @@ import { requireClaim } from './work.ts';
 export interface Recorded {
   readonly steps: readonly Step[];
   readonly lingerMs?: number | undefined;
-  /** The order of the step that ended last. */
+  /** The `order` of the step that ended last. */
   readonly ended?: number | undefined;
-  /** The previous run crashed, and no step has been charged for it. */
+  /**
+   * The previous run crashed, and the crash has not yet been counted as a failed attempt of any
+   * step.
+   */
   readonly hasCrashed?: boolean | undefined;
 }
 
@@ -55,7 +58,7 @@ export const recordStep = rule({
     durationMs: is.optional(is.duration),
     result: is.optional(is.text),
     changes: is.optional(changesShape),
-    /** The order of the latest failure that the handler had seen when it made this call. */
+    /** The `order` of the latest failed step that the handler had caught when it made this call. */
     caught: is.optional(is.count),
     /** The occurrences of the waits whose place this one takes, oldest first. */
     supersedes: is.optional(is.list(is.count)),
@@ -126,7 +129,7 @@ export const suspendItem = rule({
     refundAttempt(item);
     item.crashes = undefined;
     noteProgress(journal, undefined);
-    // Like any item that waits for a retry, a delayed one keeps its place in an ordered group.
+    // An item in backoff is `delayed`, not `sleeping`, so it keeps its place in an ordered group.
     if (wakeMs > view.nowMs)
       layout.move(item, backsOff ? 'delayed' : 'sleeping', wakeMs - view.nowMs);
     else layout.wake(item);
@@ -176,7 +179,7 @@ export const readSteps = rule({
   args: is.object({
     queue: is.name,
     claim: claimRefShape,
-    /** Leaves out the steps that ended up to this order. */
+    /** Leaves out the ended steps whose `order` is at most this. */
     after: is.optional(is.count),
   }),
   needs: ({ after }) => ifGiven(after),
@@ -185,7 +188,8 @@ export const readSteps = rule({
     const item = requireClaim(layout, claim);
     const { lingerMs, ended, lost } = journalOf(layout, item) ?? {};
     const steps = stepsOf(layout, item, after || undefined).filter(({ order, failure }) =>
-      // A worker of release 0.3 would take a failure for a step that returned nothing.
+      // Only a worker of release 0.3 omits `after`. It would read a failed step as one that
+      // returned nothing.
       after === undefined ? failure === undefined : order === undefined || order > after,
     );
     return { steps, lingerMs, ended, hasCrashed: lost?.isSettled === false };
@@ -206,7 +210,7 @@ export const whenStepEnds = rule({
   },
 });
 
-/** A result shares no object with a record. */
+/** Copies a step for a result, which is kept for retries and must not change with the record. */
 export function copyOf(step: Step): Step {
   const { by, child } = step;
   return { ...step, by: by && storedInstance(by), child: child && { ...child } };
@@ -218,7 +222,10 @@ export function noteProgress(journal: Journal, caught: number | undefined): void
     journal.caught = Math.max(journal.caught ?? 0, Math.min(caught, journal.ended));
 }
 
-/** Retires the superseded waits, takes back their events, and gives the wait the oldest stored one. */
+/**
+ * Ends the waits that `wait` supersedes, and puts the events they had received back into the
+ * journal. Then gives `wait` the oldest stored event with its name, if any.
+ */
 function startWait(
   layout: RecordLayout,
   item: RecordItem,

@@ -10,7 +10,10 @@ export interface Successor extends NewItem, Pick<RecordItem, 'tickets'> {
 
 const keyOf = (queue: ByteString, id: ByteString): ByteString => `#successor/${queue}/${id}`;
 
-/** Replaces an earlier successor, and inherits its waiters. The caller marks the item as modified. */
+/**
+ * Queues a push behind the running `item`. It replaces an earlier successor, and inherits the
+ * callers that wait for that one's result. The caller must mark `item` as modified.
+ */
 export function setSuccessor(
   view: NativeView,
   queue: ByteString,

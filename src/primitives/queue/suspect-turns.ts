@@ -1,7 +1,8 @@
 /**
- * Shares a queue's workers between regular items and suspects: items that were running during a crash,
- * and retry alone. At most half of the workers, and at least one, serve suspects or drain to do so. After
- * a turn, a worker prefers regular items for as long as the turn took.
+ * Shares a queue's workers between regular items and suspects: items that were running during a
+ * crash, and retry alone. At most half of the workers, and at least one, serve suspects or drain
+ * (finish their other items) to do so. After running a suspect, a worker prefers regular items for
+ * as long as the suspect took.
  */
 import type { ByteString } from '../byte-string.ts';
 import type { NativeView } from '../view.ts';
@@ -11,7 +12,9 @@ interface Participant {
   readonly lease: string;
   seenMs: number;
   drainingSinceMs?: number | undefined;
-  /** It has drained, and waits only for the queue's concurrency or rate limit. */
+  /**
+   * The worker has no running items left, and waits only for the queue's concurrency or rate limit.
+   */
   isReady?: boolean | undefined;
   isolatedSinceMs?: number | undefined;
   restsUntilMs?: number | undefined;
@@ -21,8 +24,8 @@ interface Participant {
 interface Turns {
   participants: Participant[];
   /**
-   * How long a worker drains before it stops trying. It doubles each time, so a drain eventually
-   * succeeds.
+   * How long a worker waits for its running items to end before it takes regular items again. The
+   * time doubles after each such timeout, so that a wait eventually succeeds.
    */
   drainMs: number;
 }
@@ -38,7 +41,10 @@ export interface TurnRequest {
 
 const firstDrainMs = 30_000;
 const drainMsMax = 86_400_000;
-/** A draining worker claims several times a second, and an idle one every two seconds. */
+/**
+ * How long after its last claim a worker still counts as draining, and as present. A draining
+ * worker claims several times a second, and an idle one every two seconds.
+ */
 const reservationMs = 3_000;
 const presenceMs = 10_000;
 
@@ -76,7 +82,8 @@ export function takeTurn(
     return 'wait';
   }
   self.drainingSinceMs = undefined;
-  // Busy workers claim as they complete, and would take every start that the limits allow.
+  // Hold back for a worker that is ready to run a suspect. Busy workers claim as they complete
+  // items, and would otherwise take every start that the queue's limits allow.
   return mayStart && free > 0 && draining.some((each) => each.isReady) ? 'wait' : 'regular';
 }
 
@@ -92,7 +99,10 @@ function editTurns(view: NativeView, name: ByteString, busy: ReadonlySet<string>
   return turns;
 }
 
-/** A worker does not claim while it runs a suspect, so a claim ends its turn. */
+/**
+ * Records a worker's claim. A worker does not claim while it runs a suspect, so a claim shows that
+ * the suspect has ended, and starts the worker's rest period.
+ */
 function checkIn(turns: Turns, lease: string, nowMs: number): Participant {
   let self = turns.participants.find((each) => each.lease === lease);
   if (self === undefined) {

@@ -1,6 +1,7 @@
 /**
- * Keeps an item's outcome for the callers that wait in `result()`. They share a ticket, which receives
- * the outcome if the item is removed before they have read it. This is a data format.
+ * Keeps an item's outcome for the callers that wait in `result()`. They share a ticket: a numbered
+ * record that receives the outcome if the item is removed before they have read it. This is a data
+ * format.
  */
 import type { ByteString } from '../byte-string.ts';
 import { timerKinds } from '../records/timers.ts';
@@ -18,24 +19,30 @@ interface Ticket {
   timerMs?: number | undefined;
 }
 
-/** An item or its successor. */
+/** What tickets are attached to: an item, or the replacement that is queued behind it. */
 type Holder = Pick<RecordItem, 'tickets'>;
 
 /**
- * Retention for callers that are cut off from the cluster. Crashed ones never return their ticket.
+ * How long a saved outcome waits for callers that are disconnected, or crashed and never release
+ * it.
  */
 const outcomeKeptMs = 600_000;
 /** Covers a `result()` call right after the push, in case a fast worker finishes the item first. */
 const unclaimedKeptMs = 1_000;
 const quickItemMs = 30_000;
-/** An item has several tickets only after it has inherited them. */
+/**
+ * The most tickets per item. An item has several only if it replaced other items and took theirs.
+ */
 const ticketsMax = 8;
 
 const keyOf = (queue: ByteString, ticket: number): ByteString => `#ticket/${queue}/${ticket}`;
 
 const unclaimedKey = (queue: ByteString, id: ByteString): ByteString => `#outcome/${queue}/${id}`;
 
-/** Adds a waiter. The caller marks the holder as modified. */
+/**
+ * Adds a `result()` waiter and returns its ticket number. The caller must mark `holder` as
+ * modified.
+ */
 export function issueTicket({ records }: NativeView, queue: ByteString, holder: Holder): number {
   const open = holder.tickets?.filter((each) => records.get(keyOf(queue, each)) !== undefined);
   holder.tickets = open?.length ? open : [records.increment('#tokens')];
@@ -54,7 +61,10 @@ export function returnTicket(view: NativeView, queue: ByteString, ticket: number
   view.records.delete(key);
 }
 
-/** The tickets of an item that replaces others. Waiters beyond the limit fall back to its id. */
+/**
+ * Combines the tickets (saved-outcome records for `result()`) of items that one item replaces. The
+ * oldest beyond the limit are deleted; their waiters then look the item up by its id.
+ */
 export function mergeTickets(
   view: NativeView,
   queue: ByteString,
@@ -82,7 +92,10 @@ export function saveOutcome(
   }
 }
 
-/** Call it when retention removed an item as it finished, and no caller waits for it yet. */
+/**
+ * Keeps an outcome briefly for a `result()` call that is still on its way. Call it when retention
+ * removed an item as it finished, and no caller waits for it yet.
+ */
 export function keepUnclaimed(view: NativeView, queue: ByteString, item: RecordItem): void {
   const { id, state, result, error, stack, errorDetails, sinceMs, pushedMs } = item;
   const endsMs = sinceMs + unclaimedKeptMs;
@@ -99,7 +112,9 @@ export function keepUnclaimed(view: NativeView, queue: ByteString, item: RecordI
   );
 }
 
-/** Call it when the id is used again. */
+/**
+ * Deletes the outcome that {@link keepUnclaimed} kept. Call it when the item's id is used again.
+ */
 export function dropUnclaimed(view: NativeView, queue: ByteString, id: ByteString): void {
   const key = unclaimedKey(queue, id);
   const timerMs = view.records.get<Ticket>(key)?.timerMs;
@@ -108,7 +123,10 @@ export function dropUnclaimed(view: NativeView, queue: ByteString, id: ByteStrin
   view.records.delete(key);
 }
 
-/** Returns a ticket for the outcome of an item that has just been removed, or 0. */
+/**
+ * Returns a ticket for the outcome that {@link keepUnclaimed} kept under this id, or 0 if there is
+ * none.
+ */
 export function claimOutcome(view: NativeView, queue: ByteString, id: ByteString): number {
   const outcome = view.records.get<Ticket>(unclaimedKey(queue, id))?.outcome;
   if (outcome === undefined) return 0;
@@ -127,7 +145,10 @@ export function savedOutcome(
   return records.get<Ticket>(keyOf(queue, ticket))?.outcome;
 }
 
-/** Callers could not read an outcome while the cluster was down, so their time starts again. */
+/**
+ * Deletes an expired outcome. Callers could not read it while the cluster was down, so its
+ * retention restarts after a downtime.
+ */
 export function onTicketTimer(view: NativeView, key: ByteString): void {
   const { records, downtime, nowMs } = view;
   const endsMs = downtime === undefined ? 0 : downtime[1] + outcomeKeptMs;

@@ -43,9 +43,12 @@ export interface Claimed {
   isolation: number;
   /** Nothing else may start now. */
   drained: boolean;
-  /** Set if suspects are waiting and the worker takes turns: the isolation that the first one needs. */
+  /**
+   * The isolation that the first suspect (an item retried after a crash) needs. Set only if one is
+   * waiting and the request has `takesTurns`.
+   */
   suspects?: number | undefined;
-  /** The worker gets no regular items for now, so that a suspect can start. */
+  /** The worker gets no regular items for now, so that an item that must run alone can start. */
   heldBack?: boolean;
   /** Key layout: when the first item, and the next unclaimed item, are due. */
   firstDueMs?: number | undefined;
@@ -114,7 +117,10 @@ export const claimItems = rule({
   },
 });
 
-/** Also notes in `claimed` what the worker should wait for. */
+/**
+ * Picks the next item for a worker that alternates between regular items and suspects (items
+ * retried after a crash). Also notes in `claimed` what the worker should wait for.
+ */
 function nextInTurn(
   layout: RecordLayout,
   { lease, policy, isolation }: ClaimRequest,
@@ -240,11 +246,15 @@ export const whenReady = rule({
     openNativeQueue(view, 'read', queue, 'long polls').next() === undefined ? null : true,
 });
 
-/** Like {@link whenReady}, for a worker whose turn it is not to run a suspect. */
+/**
+ * Like {@link whenReady}, but ignores suspects (items retried after a crash), for a worker that may
+ * not run one now.
+ */
 export const whenRegularReady = rule({
   ...whenReady,
   name: 'queue-regular-ready',
-  // Otherwise it would hide a suspect from the idle workers that wait behind it.
+  // Wake all waiters: if only this one woke, it would ignore a suspect that another worker could
+  // run.
   wakesOne: false,
   since: 'queue-controls',
   run: (view, queue): true | null =>
@@ -268,7 +278,7 @@ export function onItemTimer(view: NativeView, subject: ByteString): void {
   const layout = RecordLayout.of(view, queue!);
   // Release 0.3 could migrate an item whose id has a slash.
   const item = layout.get('waiting', view.has('store-guards') ? id.join('/') : id[0]!)!;
-  // It could also overwrite an item with another of the same id, which left the timer behind.
+  // Release 0.3 could overwrite an item with another of the same id, which left its timer behind.
   if (item === undefined && view.has('store-guards')) return;
   if (item.claim === undefined) return layout.wake(item);
   if (layout.renewAfterDowntime(item)) return;

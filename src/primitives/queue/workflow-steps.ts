@@ -51,8 +51,9 @@ export const checkWorkflows = rule({
 });
 
 /**
- * Announces an attempt, so that a crash can be counted against it. Most first attempts skip this, which
- * keeps a step at one write. The attempt may run if the step comes back with the claim's token.
+ * Records that an attempt of a step starts, so that a crash can be counted against it. Most first
+ * attempts skip this, which keeps a step at one write. The attempt may run if the step comes back
+ * with the claim's token.
  */
 export const startStep = rule({
   name: 'step-start',
@@ -60,7 +61,10 @@ export const startStep = rule({
   args: is.object({
     ...stepFields,
     attempts: is.count,
-    /** It is among the first steps after a crash, so an unannounced attempt was probably running. */
+    /**
+     * The step is among the first after a crash, so an attempt that was not recorded was probably
+     * running.
+     */
     isSuspect: is.optional(is.flag),
   }),
   run(view, { queue, claim, step: ref, caught, attempts, isSuspect }): Step {
@@ -72,7 +76,8 @@ export const startStep = rule({
     if (known === undefined) checkRoom(layout, item, 'steps', ref.name.length);
     view.requireSpace(true);
     const journal = open(layout, item, step, known, caught);
-    // A last attempt is always announced, so a guess never fails a step that has not run.
+    // Without a record, the crash is only a guess, so it may not use up the step's last attempt. A
+    // real last attempt is always recorded before it runs.
     const hasCrashed =
       known === undefined
         ? isSuspect === true && attempts > 1

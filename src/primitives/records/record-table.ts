@@ -15,7 +15,10 @@ import type { StoreEditor } from '../../storage/staged-layer.ts';
 import { type ByteString, sortable, toBytes } from '../byte-string.ts';
 
 const shortKeyBytesMax = 1_800;
-/** The layer holds thousands of row keys, and one with its own buffer is three objects to collect. */
+/**
+ * Row keys share buffers: the store holds thousands in memory, and a key with its own buffer is
+ * three objects for the garbage collector.
+ */
 const slab = new ByteSlab();
 
 export function readRow(store: StoreView, key: ByteString): Uint8Array | undefined {

@@ -35,19 +35,30 @@ export interface RecordLimits {
 
 const defaultLimits: RecordLimits = { dirtyBytes: 3 * 2 ** 20, generationBytes: 8 * 2 ** 20 };
 const overheadBytes = 160;
-/** The smallest slice is this fraction of `dirtyBytes`: by default 8 KiB, or about 40 records. */
+/**
+ * Write-back runs in slices of at least `dirtyBytes` divided by this: by default 8 KiB, or 40
+ * records.
+ */
 const slicesMax = 384;
-/** A slice also writes this multiple of the growth since the last one, so write-back always ends. */
+/**
+ * Each slice writes at least this multiple of the bytes dirtied since the last, so write-back ends.
+ */
 const paceFactor = 3;
 
 /** A value that keeps its body in parts, so that it can change one without copying the others. */
 export abstract class Composite {
   readonly parts: (Uint8Array | undefined)[] = [];
-  /** Applies `isolate` to the objects that it holds. */
+  /**
+   * Calls `isolate` on the objects that it holds, to hide additions to `Object.prototype` from
+   * them.
+   */
   abstract isolate(): void;
 }
 
-/** On every access, because a cached record may be older than an addition to `Object.prototype`. */
+/**
+ * Hides additions to `Object.prototype` from a value. It runs on every access, because the addition
+ * may have come after the record was cached.
+ */
 function isolated<Value>(value: Value): Value {
   if (!arePrototypesExtended()) return value;
   if (value instanceof Composite) value.isolate();
@@ -138,17 +149,19 @@ export class Records {
 
   /**
    * Keeps memory bounded. Call it between commands.
-   * @param isRead any number of reads can share a turn, so they write back only what they must
+   * @param isRead called for a read; many can run in one event loop turn, so each writes back only
+   * what it must
    */
   trim(isRead = false): void {
     const isFull = this.#youngBytes > this.#limits.generationBytes;
     this.#isTrimming ||= isFull || this.#dirtyBytes > this.#limits.dirtyBytes;
     if (!this.#isTrimming) {
-      // A write-back that `saveSome` began must still outpace this growth.
+      // If `saveSome` has begun a write-back, keep counting the growth: its next slice must outpace
+      // it.
       if (this.#written === 0) this.#grownBytes = 0;
       return;
     }
-    // Reads can fill the cache faster than small slices end the write-back.
+    // Reads can fill the cache faster than small slices finish, so slices grow with the overflow.
     const excess = Math.max(0, this.#youngBytes / this.#limits.generationBytes - 1.25);
     this.#writeBack(
       this.#limits.dirtyBytes * ((isRead && excess === 0 ? 0 : 1 / slicesMax) + excess / 8),
@@ -170,7 +183,8 @@ export class Records {
 
   #writeBack(sliceBytes: number): void {
     const dirty = this.#dirty;
-    // A record's size is only an estimate until it is encoded, so the two are counted separately.
+    // Track the slice (encoded bytes) and the pace (estimated bytes) separately, since the two
+    // differ.
     const dirtyBytesMax = this.#dirtyBytes - paceFactor * this.#grownBytes;
     let bytes = 0;
     while (this.#written < dirty.length && (bytes < sliceBytes || this.#dirtyBytes > dirtyBytesMax))

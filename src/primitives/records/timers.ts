@@ -3,7 +3,7 @@ import { type ByteString, leadingNumber, sortable, sortableLength } from '../byt
 import type { Records } from './records.ts';
 import { SortedSet } from './sorted-set.ts';
 
-/** The letters are stored. */
+/** The letters are part of the stored format. */
 export const timerKinds = {
   key: 'k',
   longKey: 'K',

@@ -44,7 +44,8 @@ export class HitCounts {
       throw new QuorateError('out-of-range', text);
     }
     const args = {
-      // Keys come from requests. A rejected one would fail the request, or escape its limit.
+      // Keys come from requests, so an invalid one is hashed. Rejecting it would fail the request,
+      // or let the request escape its limit.
       key: limitPrefix + wireName(fittedName(this.#prefix + key, this.#crypto)),
       action,
       hits,

@@ -60,7 +60,8 @@ export class TtlMap<Value> {
       if (!shortens && leftMs > ttlMs * enoughLeft) return;
       const update = { revision: entry.revision, value: this.#ending(change(before.value), ttlMs) };
       const written = await this.#kept.compareAndSet(key, update, { ...this.#call, keepMs: ttlMs });
-      // A concurrent write replaces an extension, but must not undo an earlier expiry.
+      // If a concurrent write won, give up on extending the TTL. Shortening it is retried, because
+      // the value must not outlive the earlier expiry.
       if (written || !shortens) return;
     }
   }

@@ -48,7 +48,7 @@ export interface WatchReceiver {
    */
   quiet?(revision: number): void;
   /**
-   * Called before `told` by backends that can outlive their cluster.
+   * Called before `received` by backends whose cluster can be restored or recreated.
    * @param mayHaveRestarted the member's history may have changed since the previous response
    */
   servedBy?(clusterId: bigint, mayHaveRestarted: boolean): void;
@@ -67,7 +67,7 @@ export interface BackendWatch {
 export interface Lease {
   readonly id: bigint;
   readonly ttlSeconds: number;
-  /** The cluster that granted it, from backends that can outlive their cluster. */
+  /** The cluster that granted it. Set by backends whose cluster can be restored or recreated. */
   readonly clusterId?: bigint | undefined;
 }
 
@@ -120,7 +120,7 @@ export interface ConsoleHost {
 export interface BackendCloseOptions {
   /**
    * Another process takes over the data directory, so the member neither leaves the cluster nor
-   * seals its backup.
+   * marks its backup as final.
    */
   readonly keepsPlace?: boolean;
 }

@@ -153,7 +153,7 @@ export class EtcdChannel {
   #tick(): void {
     this.#cancelTick = this.#ports.clock.after(keepAlive.tickMs, () => this.#tick());
     const { open } = this.#connection;
-    // After a GOAWAY the member waits for its streams, and a watch never ends by itself.
+    // Cancel the streams after a GOAWAY: the member waits for them to end, and a watch never does.
     if (!open) for (const stream of this.#streams) stream.cancel();
     if (this.#calls + this.#streams.size === 0) {
       this.#silentTicks = 0;

@@ -40,7 +40,10 @@ export class WatchStreams {
     this.#init = init;
   }
 
-  /** @param stale a stream whose token was rejected. Its watches share one with a new token. */
+  /**
+   * @param stale a stream whose auth token was rejected; its watches move to one stream with a new
+   * token
+   */
   shared(stale?: WatchStream): WatchStream {
     const current = this.#current;
     const hasToken = stale === undefined || (current !== stale && current?.hasNewToken);
@@ -62,7 +65,10 @@ export class WatchStream {
   /** The id of each watch, once the server has created it. */
   readonly #ids = new Map<StreamWatch, bigint | undefined>();
   readonly #byId = new Map<bigint, StreamWatch>();
-  /** The server responds to creations in order, and a rejection has no id. */
+  /**
+   * Watches that await their creation response. Responses are matched by order, because a rejection
+   * has no watch id.
+   */
   readonly #creating: StreamWatch[] = [];
   #call: ClientStream<pb.WatchRequest> | undefined;
   #isClosed = false;
@@ -105,7 +111,7 @@ export class WatchStream {
     this.#call?.send(watch.request);
   }
 
-  /** The stream closes with its last watch. */
+  /** Removes a watch, and closes the stream if it was the last. */
   remove(watch: StreamWatch): void {
     const id = this.#ids.get(watch);
     if (!this.#ids.delete(watch)) return;

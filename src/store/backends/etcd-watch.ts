@@ -19,7 +19,10 @@ export class EtcdWatch implements BackendWatch {
   readonly #range: WatchedRange;
   readonly #receiver: WatchReceiver;
   #nextRevision: number;
-  /** Undefined while it is paused: a shared stream cannot wait for one receiver. */
+  /**
+   * Removes the watch from its stream. Undefined while the watch is paused: it leaves the stream
+   * then, because a shared stream cannot wait for one receiver.
+   */
   #leave: (() => void) | undefined;
   #previous: WatchStream | undefined;
   #isClosed = false;
@@ -72,7 +75,8 @@ export class EtcdWatch implements BackendWatch {
       this.#previous = stream;
       if (watchId === allWatches && !isQuorate()) return this.#progressed(response, tick);
       this.#deliver(response);
-      // A stream reports no progress while one of its watches starts in the future.
+      // A stream reports no progress while one of its watches starts at a future revision, so such
+      // a watch moves to a stream of its own.
       const isAhead = created && this.#nextRevision > Number(header?.revision ?? 0n) + 1;
       if (!isAhead || isSeparate || this.#leave !== leave) return;
       this.#pause();
@@ -100,7 +104,8 @@ export class EtcdWatch implements BackendWatch {
   #deliver(response: pb.WatchResponse): void {
     this.#unconfirmed = undefined;
     const events = response.events.map(eventResult);
-    // The creation response is ahead of a watch that starts in the past.
+    // A creation response carries the current revision, which a watch on history has not reached
+    // yet.
     if (!response.created || this.#nextRevision === 0) {
       const revision = events.at(-1)?.kv.modRevision ?? Number(response.header?.revision ?? 0n);
       this.#nextRevision = Math.max(this.#nextRevision, revision + 1);

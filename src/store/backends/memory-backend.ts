@@ -45,7 +45,9 @@ export class MemoryBackend implements Backend {
     this.random = new SeededRandom(seed);
   }
 
-  /** The virtual clock does not advance by itself, so a disconnected store would wait forever. */
+  /**
+   * How long `close()` waits. 0 when disconnected, because the virtual clock would never time out.
+   */
   get farewellMs(): number {
     return this.#connected ? 1_000 : 0;
   }

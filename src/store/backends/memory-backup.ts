@@ -7,7 +7,7 @@ import type { MemoryCluster } from './memory-cluster.ts';
 
 export function memoryBackup({ machine, clock }: MemoryCluster, sum: Sha256): Uint8Array[] {
   const writer = new BackupWriter(sum);
-  // A restore treats a group at the origin as empty.
+  // Start above the initial log index, because a restore treats a group at that index as empty.
   const index = origin.index + 1 + machine.appliedIndex;
   const chunks = [
     writer.begin({

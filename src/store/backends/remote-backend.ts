@@ -61,7 +61,7 @@ export class RemoteBackend implements Backend {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** The client ends an attempt after two seconds. */
+  /** Short, because the client ends an attempt after two seconds. */
   readonly pollMs = 1_000;
   readonly #client: Client;
   readonly #closed = new CancelController();
@@ -154,7 +154,10 @@ export class RemoteBackend implements Backend {
     return (await this.cluster({ type: 'status', roles: true }, limits).catch(rethrowLost)).managed;
   }
 
-  /** A quarantined member is no fault here: it rejects requests, and the client uses another. */
+  /**
+   * Reports only a split cluster. A quarantined member rejects requests, so the client uses
+   * another.
+   */
   async fault(limits: AttemptLimits): Promise<MemberFault | undefined> {
     const { split } = await this.cluster({ type: 'status' }, limits).catch(rethrowLost);
     return split === undefined ? undefined : { status: 'error', message: split };
@@ -226,8 +229,9 @@ const memberLost = new Set<ErrorCode>([
 ]);
 
 /**
- * The client tries other members itself unless the request may have been applied. The store can
- * retry those too. If the client itself has closed, that retry fails with `closing`.
+ * Turns the loss of a member during a request into `connection-lost`. The client does not retry a
+ * request that may have been applied, but the store can, because it deduplicates writes. If the
+ * client itself has closed, that retry fails with `closing`.
  */
 function rethrowLost(error: unknown): never {
   if (!(error instanceof QuorateError) || !error.maybeApplied || !memberLost.has(error.code))

@@ -29,7 +29,10 @@ interface Changes {
   readonly events: readonly KeyEvent[];
   readonly revision: number;
   readonly clusterId: bigint;
-  /** Changes whenever the member's history may have changed. Undefined if it may have already. */
+  /**
+   * Identifies the member's history: a new value means that it may have been restored. Undefined if
+   * that cannot be ruled out.
+   */
   readonly source: string | undefined;
   readonly isBehind: boolean;
 }
@@ -44,7 +47,10 @@ interface Polled {
 /** The timeout of a poll for changes. Members normally respond within about a second. */
 const changesMsMax = 10_000;
 const changesLateMs = 1_250;
-/** How long each watch has its own poll after a member of release 0.3 or earlier was found. */
+/**
+ * After meeting a member of release 0.3 or earlier, which cannot share a poll between watches, each
+ * watch polls separately for this long.
+ */
 const singlePollsForMs = 60_000;
 
 export class RemoteWatches {

@@ -79,7 +79,10 @@ export class WatchSource implements WaitSource {
 }
 
 class ChangesWait {
-  /** Tells the client to check for a restore. Earlier releases ignore it. */
+  /**
+   * The watch starts beyond the store's revision, so the client should check for a restore. Clients
+   * of earlier releases ignore this.
+   */
   readonly isAhead: boolean;
   readonly #kv: Kv;
   readonly #sink: WaitSink;
@@ -106,8 +109,8 @@ class ChangesWait {
   }
 
   /**
-   * Returns the revision reached. Without it, an idle watch would stay at its start revision until
-   * that is compacted.
+   * Advances the watch to the current revision if it is idle, and returns the revision reached. An
+   * idle watch would otherwise stay at its start revision until that is compacted.
    */
   progress(): number {
     this.#watch.progress();
@@ -123,7 +126,7 @@ class ChangesWait {
 
   close(): void {
     this.#cancelTimer();
-    // The hub may be in the middle of delivering to this watch.
+    // Close later, because the watch hub may be in the middle of delivering to this watch.
     void Promise.resolve().then(() => this.#watch.close());
   }
 

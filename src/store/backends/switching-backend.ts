@@ -223,7 +223,9 @@ export class SwitchingBackend implements Backend {
     return { ageMs, stop };
   }
 
-  /** A switch after the first chunk fails the backup, because another member's would differ. */
+  /**
+   * Switching backends after the first chunk fails the backup: another member's bytes would differ.
+   */
   async *backup(): AsyncGenerator<Uint8Array, void> {
     const limits = { signal: new CancelController(), timeoutMs: Number.POSITIVE_INFINITY };
     for (let hasBegun = false; ; ) {
@@ -243,7 +245,7 @@ export class SwitchingBackend implements Backend {
 
   onEnd(listener: (error: QuorateError) => void): () => void {
     let isWanted = true;
-    // Never synchronously: a store subscribes in its constructor.
+    // Never call the listener synchronously, because a store subscribes in its constructor.
     const report = (error: unknown): void =>
       void Promise.resolve().then(() => isWanted && listener(error as QuorateError));
     const unlisten = whenFired([this.#ended], report);

@@ -40,7 +40,7 @@ export const bytes: Format<Uint8Array> = {
     const given = typeof value;
     throw new QuorateError('unsupported-value', `expected a Uint8Array, got ${given}`);
   },
-  // A response shares one buffer with its neighbours.
+  // Copy, because the value is a view of a buffer that holds other values of the response.
   decode: (value) => new Uint8Array(value),
 };
 
@@ -114,7 +114,9 @@ function readableJson(
   }
 }
 
-/** Waits only for an asynchronous format, so that a write stays ahead of the caller's next one. */
+/**
+ * Sends synchronously unless the format is asynchronous, so that the caller's writes stay in order.
+ */
 export function whenEncoded<Result>(
   encoded: Uint8Array | Promise<Uint8Array>,
   send: (bytes: Uint8Array) => Promise<Result>,

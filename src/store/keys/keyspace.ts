@@ -276,7 +276,7 @@ export class Keyspace<Value, Given = Value> {
         holding: fenceOf(options.holding),
       };
       const { value: succeeded } = await executor.run(write, args, limits(), bytes && [bytes]);
-      // Another instance may have rewritten the key with the expected value.
+      // After a conflict, compare again: another instance may have rewritten the same value.
       if (succeeded || has(change, 'revision') || change.expected === undefined) return succeeded;
     }
   }
@@ -426,7 +426,10 @@ function putOf(key: ByteString, { ttlMs, keepMs }: PutOptions): Changes {
   return { puts: [key], ttlMs: wholeSeconds(ttlMs), keepMs: wholeSeconds(keepMs) };
 }
 
-/** Only the Range call finds records and the holders of fast-path locks. */
+/**
+ * Whether the key must be read with etcd's Range call. A plain `get` misses counters, rate limits,
+ * queue items and recently acquired locks, which a native store keeps outside its keys.
+ */
 function needsRange(key: ByteString): boolean {
   return isRecordKey(key) || key.startsWith(lockPrefix);
 }

@@ -1,4 +1,7 @@
-/** Reads a range in pages of a few megabytes. etcd bounds a page only by count, so each one sizes the next. */
+/**
+ * Reads a range in pages of a few megabytes. etcd limits a page only by its number of keys, so the
+ * sizes in one page set the limit for the next.
+ */
 import type { RangeResponse } from '../../mvcc/request.ts';
 import { hasCode } from '../runtime/failures.ts';
 

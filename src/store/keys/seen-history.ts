@@ -16,10 +16,13 @@ export class SeenHistory {
   #clusterId: bigint | undefined;
   #isOtherCluster = false;
   #revision = 0;
-  /** A recreated cluster can have the same id and a higher revision, but it lacks this write. */
+  /**
+   * The latest put that the watch saw. A recreated cluster can have the same id and a higher
+   * revision, but it lacks this write.
+   */
   #lastPut: KeyValue | undefined;
 
-  /** @param key one that the watcher may read */
+  /** @param key any key that the watcher may read, used to fetch the current revision */
   constructor(client: RetryingClient, key: Uint8Array) {
     this.#client = client;
     this.#key = key;

@@ -139,7 +139,8 @@ export class Setting<Value, Given = Value> {
     const { kvs, revision } = await this.#core.client.range(rangeRequest(this.#key), {
       signal: this.#closed,
     });
-    // A concurrent `set()` is newer. Any other higher revision is from before a restore.
+    // Keep the value of a concurrent `set()`, which is newer than this read. If no `set()` ran, a
+    // higher local revision dates from before a restore, and is replaced.
     if (this.#revision !== before && this.#revision >= revision) return;
     const [bytes, known] = [kvs[0]?.value, this.#bytes];
     const isSame = bytes && known ? compareBytes(bytes, known) === 0 : bytes === known;

@@ -168,7 +168,8 @@ export class WriteBuffer {
     if (this.#messages.length > 0) changes.messages = this.#messages.map(({ message }) => message);
     if (this.#events.length > 0) changes.events = [...this.#events];
     const ttls = [...this.#ttls];
-    // A getter, because a store's first call is built before the cluster's features are known.
+    // Use a getter, so that support for TTLs is checked when the call is sent. A store's first call
+    // is built before the cluster's features are known.
     if (ttls.length > 0)
       Object.defineProperty(changes, 'ttls', {
         enumerable: true,
@@ -228,7 +229,8 @@ export class WriteBuffer {
 
 function sizeOf(value: Encoding | undefined): number {
   if (value === undefined || ArrayBuffer.isView(value)) return value?.length ?? 0;
-  // `encode` reports its rejection and its size; until then nothing awaits it.
+  // The value is still being encoded, so its size is unknown. Suppress an unhandled rejection:
+  // `encode()` awaits the value later, and reports its error.
   value.catch(() => {});
   return 0;
 }

@@ -28,7 +28,9 @@ interface Waiter extends Contender {
   settle(turn: Turn | Promise<never>): void;
 }
 
-/** Ends a watch whose cluster may have been restored. */
+/**
+ * The reason for ending a watch whose cluster may have been restored. The lock is then read again.
+ */
 const readAgain = Symbol('read again');
 
 export class LockWatches {
@@ -78,7 +80,7 @@ export class LockWatches {
 class LockWatch {
   readonly #waiters = new Map<ByteString, Waiter>();
   readonly #stopped = new CancelController();
-  /** As of `#revision`. */
+  /** The lock's holders and waiters as of `#revision`. */
   #contenders = new ContenderQueue();
   #revision = 0;
   #permitsMax = 1;
@@ -155,7 +157,8 @@ class LockWatch {
     for (const { key, createRevision } of oldestFirst)
       this.#contenders.set(latin1(key), createRevision);
     this.#revision = revision;
-    // After a restore, a token can be above the cluster's revision.
+    // A token above the cluster's revision dates from before a restore, so that waiter's key is
+    // gone.
     for (const waiter of joined)
       if (waiter.token > revision && this.#waiters.get(waiter.key) === waiter)
         waiter.settle('gone');

@@ -91,7 +91,8 @@ export function withLock<Result>(
 
 /**
  * Waits for the lock.
- * @param isDrained the caller is a task that a drain waits for, except while others hold the lock
+ * @param isDrained `close()` waits for the caller when it drains, except while the caller waits for
+ * other holders
  * @throws QuorateError `lock-taken`, `timeout`, `aborted`, `closing`
  */
 export async function acquire(
@@ -114,8 +115,8 @@ export async function acquire(
   try {
     for (let failures = 1; ; failures++) {
       if (deadline.over !== undefined) await deadline.fail();
-      // The request completes even if the caller aborts, or its key would be left blocking the
-      // lock.
+      // Let the request finish even if the caller aborts, so that `abandon` can delete the key that
+      // it wrote. Otherwise the key would block the lock.
       const joining = join(core, prefix, permits);
       let turn: Turn = 'gone';
       try {

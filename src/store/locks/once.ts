@@ -44,7 +44,9 @@ interface Done {
   readonly at: string;
 }
 
-/** A handler that blocks the event loop loses its lock every time. */
+/**
+ * Limits the reruns, because a handler that blocks the event loop would lose its lock every time.
+ */
 const runsPerCallMax = 3;
 
 /** Runs `work` unless it has completed before, and returns the result of the run that completed. */

@@ -24,12 +24,15 @@ export class ContentionBackoff {
     this.#prefix = `${ownPrefix}turn/${key.slice(ownPrefix.length)}/`;
   }
 
-  /** Part of every write's success branch. */
+  /** Deletes and returns other processes' yield requests. Part of every write's success branch. */
   get takeRequests(): DeleteRangeRequest {
     return deleteRequest(this.#prefix, { prefix: true, prevKv: true });
   }
 
-  /** Part of the failure branch. Empty on the first conflict, which usually means a stale cache. */
+  /**
+   * Asks the next winner to pause. Part of the transaction's failure branch. Empty on the first
+   * conflict, which usually means only that a cached value was stale.
+   */
   yieldRequest({ lease, id }: Session): readonly TxnOperation[] {
     this.#lease = lease;
     return this.#roundTripMs === 0
@@ -46,7 +49,8 @@ export class ContentionBackoff {
     this.#roundTripMs = 0;
     const others = requests.filter(({ lease }) => lease !== this.#lease);
     const neededMs = Math.max(0, ...others.map(({ value }) => Number(keyText(value)) || 0));
-    // The loser's attempt in flight will fail too; only its next attempt sees this write.
+    // Pause for two round trips: the loser's attempt in flight fails too, and only its next can
+    // win.
     this.#freeAtMs = this.#client.clock.monotonicMs() + 2 * Math.min(neededMs, roundTripMsMax);
   }
 

@@ -9,7 +9,7 @@ export interface LaneSpec {
   readonly name: string;
   /** Keeps a transaction within etcd's 128 operations. */
   readonly callsMax: number;
-  /** The name is the key of a record that other processes contend for. */
+  /** `name` is the key of a counter or rate limit, which other processes contend for. */
   readonly isRecord?: boolean;
 }
 

@@ -109,7 +109,8 @@ export class OptimisticExecutor {
     } catch (error) {
       const open = calls.filter(({ settled }) => !settled);
       if (open.length > 0 && !open.some(({ maybeApplied }) => maybeApplied)) {
-        // Finalizing makes these writes fail. If the check fails too, the first error is the one to report.
+        // The write may have failed because the store was finalized; then send the calls as native
+        // commands. If that check fails too, report the first error.
         if (
           await retry((limits) => cluster.check(limits)).then(
             () => cluster.isNative,
@@ -147,7 +148,8 @@ export class OptimisticExecutor {
   async #transact(all: readonly StoreCall[], lane: Lane | undefined, retry: Retry): Promise<void> {
     const { client, cluster, reroute } = this.#init;
     let snapshot = new Snapshot();
-    // The time is fixed per snapshot, or a rule whose scans depend on it would never find them fetched.
+    // The time is fixed per snapshot. Otherwise a rule that scans by time would need a new range on
+    // every run, and never finish.
     let nowMs = 0;
     for (;;) {
       const calls = all.filter(({ settled }) => !settled);
@@ -170,7 +172,8 @@ export class OptimisticExecutor {
         }
         revision = written.revision;
       } else if (calls[0]!.rule.name !== 'get' && cluster.mayHaveChanged) {
-        // Finalizing moves records away, and only a write would have been rejected for that.
+        // Check whether the store was finalized. That moves counters, limits and queues out of the
+        // keys, which makes a write fail but a read silently find nothing.
         await retry((limits) => cluster.check(limits));
         if (cluster.isNative) continue;
       }

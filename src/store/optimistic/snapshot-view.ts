@@ -39,7 +39,10 @@ export class SnapshotView implements OptimisticView {
   readonly nowMs: number;
   /** Reads to fetch before the rules can finish. */
   readonly wanted = new Map<string, RangeRequest>();
-  /** Reads that were guessed. A compare verifies them, but a result without a write cannot rely on them. */
+  /**
+   * Reads whose result was assumed instead of fetched. The transaction's compares verify them; if
+   * there is nothing to write, they must be fetched after all.
+   */
   readonly guessed = new Map<string, RangeRequest>();
   /** Reads for the failure branch, so that a conflict costs no extra round trip. */
   readonly refetch = new Map<string, RangeRequest>();
@@ -103,7 +106,10 @@ export class SnapshotView implements OptimisticView {
     if (absent.length > 0) throw missing;
   }
 
-  /** Pads the request with a read that only a failed transaction performs. */
+  /**
+   * Adds `bytes` to the request, so that etcd rejects it if a later, larger rewrite would not fit.
+   * The padding is the key of a read in the failure branch.
+   */
   reserve(key: ByteString, bytes: number): void {
     this.refetch.set('padding', rangeRequest(toBytes(key + ' '.repeat(bytes))));
   }

@@ -82,7 +82,8 @@ export class Writer {
       const onlyDeletes = draft.operations.every(({ type }) => type === 'delete-range');
       if (!hasCode(error, 'no-space') || !onlyDeletes || transmission.unsure) throw error;
     }
-    // A full etcd has no space for a receipt, so this cannot be retried after a lost response.
+    // A full etcd rejects the put of a receipt (the key that detects duplicates). Send the deletes
+    // without one; they then cannot be retried after a lost response.
     const request = txnRequest(draft.compare, draft.operations, draft.otherwise());
     return retry(async (limits) => {
       if (transmission.unsure) throw outcomeUnknown('the store is full');
@@ -120,7 +121,7 @@ export class Writer {
       if (earlier === undefined) transmission.mark(false);
       else [written, failure] = [earlier, undefined];
     }
-    // The missing lease is not necessarily the session's.
+    // `lease-not-found` may refer to a key's TTL lease, so check the session's lease.
     const isLeaseGone =
       hasCode(failure, 'lease-not-found') &&
       (await retry((limits) => backend.keepLease(session.lease, limits))) <= 0;
@@ -138,7 +139,7 @@ export class Writer {
     const { backend } = this.#client;
     const { receipts } = session;
     const read = receipts.read(receipt);
-    // Reading first also works when the store is full.
+    // Read first: if the attempt was applied, no write is needed, which a full store would reject.
     let [found] = (await retry((limits) => backend.range(read, limits))).kvs;
     if ((found?.version ?? 0) === receipt.version) {
       const request = txnRequest(

@@ -9,7 +9,10 @@ import { describeError } from '../runtime/failures.ts';
 const linesMax = 20;
 const lineLengthMax = 300;
 
-/** The details follow the stack. They also stand in for an empty message, as `AggregateError` has. */
+/**
+ * Appends the code and inner errors to the stack. They also replace an empty message, which an
+ * `AggregateError` often has.
+ */
 export function describeFailure(thrown: unknown): { error: string; stack: string | undefined } {
   const { error, stack } = describeError(thrown);
   const lines: string[] = [];

@@ -1,4 +1,7 @@
-/** Runs `onFailed` and `onCancelled`, each with a worker of its own on the queue of its notices. */
+/**
+ * Runs `onFailed` and `onCancelled`, each with its own worker on a hidden queue. That queue's
+ * items, called notices, are copies of the failed or cancelled items.
+ */
 import { QuorateError } from '../../base/errors.ts';
 import { subscribeHook } from '../../primitives/queue/hooks.ts';
 import type { Described } from '../../primitives/queue/inspect.ts';
@@ -22,7 +25,10 @@ export interface Hook<Value> {
   isSubscribed?: boolean;
 }
 
-/** Not the queue's policy: `attempts: 1` must not lose a hook to one crash. These last about eight hours. */
+/**
+ * Hooks have their own retry policy, so that a queue's `attempts: 1` cannot lose a hook to one
+ * crash. These retries span about eight hours.
+ */
 const retries = { attempts: 20, retryMs: 1_000 };
 const visibilityMsMin = 30_000;
 const resubscribeMs = 10_000;
@@ -40,7 +46,8 @@ export function hooksOf<Value>(
 }
 
 /**
- * Makes the cluster record notices for the hook. If it cannot yet, the worker must still start.
+ * Makes the cluster record the items that the hook must run for. If the cluster does not support
+ * that yet, it only warns, so that the worker still starts.
  * @throws QuorateError `native-store-required` with `strict`
  */
 export async function subscribe<Value>(
@@ -63,7 +70,7 @@ export async function subscribe<Value>(
   }
 }
 
-/** A hook that starts after an upgrade catches up with the retained items. */
+/** Waits until the cluster supports hooks, then runs this one, also for recently finished items. */
 export async function runHook<Value>(
   context: QueueContext<Value>,
   hook: Hook<Value>,

@@ -81,7 +81,7 @@ export class ItemAttempt implements StepHost {
   /** In a workflow: half of the visibility timeout has passed, and no renewal has been sent. */
   #isHalfway = false;
   #handlerEnded = false;
-  /** Exists once the signal has fired. Fires when the handler ends. */
+  /** Created when the handler's signal aborts, and fired when the handler ends. */
   #stopped: CancelController | undefined;
   #report: Promise<void> | undefined;
 
@@ -284,7 +284,10 @@ export class ItemAttempt implements StepHost {
       : after(core.clock, delayMs, timeOut);
   }
 
-  /** Without this, each retry of an item that hangs would take another slot, until none is left. */
+  /**
+   * Frees the slot of a handler that ignores its abort signal. Otherwise each retry of an item that
+   * hangs would take another slot, until none is left.
+   */
   async #abandonIfStuck(): Promise<void> {
     const { core, name } = this.context;
     const { abandonAfterMs } = this.#owner;
@@ -387,7 +390,7 @@ export class ItemAttempt implements StepHost {
   }
 
   #isPermanent(err: unknown): boolean {
-    // A workflow's step has used its attempts, and would throw the same again.
+    // A workflow step that threw has used all its attempts, so a rerun would replay the same error.
     if (this.context.isWorkflow && this.#steps?.failedStep(err) !== undefined) return true;
     return isPermanent(err) || hasCode(err, 'step-limit');
   }

@@ -8,7 +8,10 @@ export class ItemIds {
   readonly #suffix: string;
   #count = 0;
   #lastMs = 0;
-  /** The start of the current packed ids, and how many of them are used. */
+  /**
+   * Up to 16 consecutive ids share a prefix, so that their items share a record. These fields are
+   * the current prefix and how many of its ids are used.
+   */
   #stem = '';
   #packed = packItems;
 
@@ -20,7 +23,8 @@ export class ItemIds {
   /** @param inOrder the item will start right after the previous one, so they may share a record */
   next(delayMs: number, inOrder: boolean): string {
     const wallMs = Math.floor(this.#backend.clock.wallMs());
-    // A small correction of the clock must not reorder items, and a large one must not delay them.
+    // Ignore a small step back of the clock, which would reorder items. Follow a large one, or new
+    // items would be due in the future.
     if (wallMs > this.#lastMs || wallMs < this.#lastMs - 1_000) {
       this.#lastMs = wallMs;
       this.#packed = packItems;

@@ -10,7 +10,10 @@ import type { Reply } from '../runtime/calls.ts';
 import { recheckMs } from '../runtime/cluster-mode.ts';
 import type { QueueContext } from './queue-context.ts';
 
-/** Scans skip the tombstones of finished items, except for this margin for slow clocks and writes. */
+/**
+ * A scan starts this long before the oldest item of the last scan, to allow for slow clocks and
+ * late writes. Starting there skips the tombstones of finished items.
+ */
 const lookBackMs = 5_000;
 const fullScanEveryMs = 30_000;
 
@@ -42,7 +45,8 @@ export class KeyScan {
 
   /** Resolves when the queue has changed since the claim, an item is due, or the store was finalized. */
   async whenReady({ value, revision }: Reply<Claimed>): Promise<void> {
-    // A claim that wrote has a later revision than its scan, and a watch would miss the gap.
+    // Claim again at once. A claim that wrote has a later revision than its scan, so a watch from
+    // that revision would miss the changes in between.
     if (value.grants.length + value.failed.length > 0) return;
     const { core, queue } = this.#context;
     const { cluster } = core.executor;

@@ -112,7 +112,10 @@ export interface QueueConfig {
   readonly abandonAfterMs: number;
   /** Undefined if the options contain nothing to store. */
   readonly settings: QueueSettings | undefined;
-  /** Whether all settings come from converted values. See {@link isConverted}. */
+  /**
+   * Whether every setting was given in a form that earlier releases ignored: see {@link
+   * isConverted}.
+   */
   readonly areSettingsConverted: boolean;
 }
 
@@ -158,8 +161,9 @@ export function queueConfigOf(
 }
 
 /**
- * Whether an option has a form that earlier releases ignored. A backend that lacks the option must keep
- * ignoring it, or a program that works there would start to throw.
+ * Whether an option has a form that earlier releases ignored, such as a number given as a string. A
+ * backend that lacks the option must keep ignoring it, or a program that works there would start to
+ * throw.
  */
 export function isConverted(name: string, options: object): boolean {
   const given: unknown = Reflect.get(options, name);
@@ -203,7 +207,8 @@ export function lenientReader(queue: string): OptionReader {
       return strictly(name, given, convert);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      // Without the value, which may differ on every push.
+      // Leave the value out of the warning: it may differ on every push, and each text is logged
+      // once.
       const text = `invalid option \`${name}\` of queue ${JSON.stringify(queue)} is ignored: it must be ${expected[name]}`;
       warnOnce(text);
       return undefined;

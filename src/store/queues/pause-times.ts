@@ -5,11 +5,11 @@ import { checkNumber, wireDuration } from '../check-number.ts';
 export function sleepMsOf(durationMs: number): number {
   if (typeof durationMs !== 'number' || Number.isNaN(durationMs))
     throw wrongValue('durationMs', durationMs, 'a number');
-  // "Until a date" is negative when the handler runs again after that date.
+  // A duration computed from a date is negative when the handler is replayed after that date.
   return wireDuration(Math.max(0, durationMs));
 }
 
-/** A step returns a date as a string. */
+/** Accepts strings too, because a date that a step returned comes back from JSON as a string. */
 export function timeMsOf(date: Date | string | number): number {
   const isDate = /^\[object (Date|String|Number)]$/.test(Object.prototype.toString.call(date));
   const timeMs = isDate ? new Date(date).getTime() : Number.NaN;

@@ -1,6 +1,7 @@
 /**
- * The adapter of one namespace. Socket.IO's base class applies an operation locally as soon as it is
- * published. This one waits until it comes back from the bus, which gives one order on all instances.
+ * The adapter of one namespace. Socket.IO's base class applies an operation locally as soon as it
+ * is published. This one applies it when it comes back from the shared topic (the bus), which gives
+ * one order on all instances.
  */
 
 import {
@@ -41,12 +42,17 @@ interface AckRequest {
   deliverLocally(packet: Packet, targets: BroadcastOptions, isPublished: boolean): void;
   counted(clients: number): void;
   acknowledged(response: unknown): void;
-  /** The servers that Socket.IO waits for. An answer from a newer one would upset its count. */
+  /**
+   * The servers that Socket.IO waits for. Answers from servers that joined later are ignored,
+   * because Socket.IO counts the answers.
+   */
   peers?: ReadonlySet<string>;
   cancelExpiry?: () => void;
 }
 
-/** Requests from release 0.3 have no key, and the base class answers them. */
+/**
+ * A `fetchSockets()` request. Those of release 0.3 have no `publicKey`, and go to the base class.
+ */
 interface ListRequest {
   readonly opts: { readonly rooms: string[]; readonly except: string[] };
   readonly requestId: string;
@@ -75,7 +81,10 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
   readonly #collectors = new WeakMap<object, ListCollector>();
   /** The offset of the recoverable event that is being delivered. */
   #delivering: string | undefined;
-  /** While true, a heartbeat announces this server and does not come from the timer. */
+  /**
+   * True while handling a message. A heartbeat sent then is a reply to a peer, so it is never
+   * skipped.
+   */
   #isGreeting = false;
   readonly #recovery: Recovery;
   readonly #acks = new Map<string, AckRequest>();
@@ -110,7 +119,10 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
     });
   }
 
-  /** The constructor does this, because older Socket.IO servers never call it. */
+  /**
+   * Does nothing: the constructor announces the adapter, because older Socket.IO never calls
+   * `init()`.
+   */
   override init(): void {}
 
   /** Resolves when earlier messages and sessions are stored, or have failed and been reported. */
@@ -164,7 +176,8 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
       acknowledged,
       deliverLocally: (sent, targets, isPublished) => {
         request.cancelExpiry = after(this.#core.clock, opts.flags?.timeout ?? 0, forget);
-        // Without this server's count, Socket.IO never reports success.
+        // If the broadcast was not published, withhold this server's client count. Socket.IO then
+        // times out instead of reporting success.
         Adapter.prototype.broadcastWithAck.call(
           this,
           sent,
@@ -207,7 +220,10 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
     return this.#send(MessageType.DISCONNECT_SOCKETS, { opts: targetsOf(opts), close });
   }
 
-  /** An isolated instance must fail instead of concluding that it is the only one. */
+  /**
+   * Syncs with the bus first, so that a disconnected instance fails instead of listing only its own
+   * sockets.
+   */
   override async fetchSockets(opts: BroadcastOptions): Promise<unknown[]> {
     if (opts.flags?.local) return Adapter.prototype.fetchSockets.call(this, opts);
     await this.#router.bus.sync();
@@ -336,7 +352,8 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
   fellBehind(): void {
     this.#recovery.interrupt();
     for (const socket of this.nsp.sockets.values()) {
-      // The connection may close later, when this instance has already skipped the gap.
+      // Forget the socket's position now. The connection may close after this instance has skipped
+      // the gap, and its session must not record the missed events as received.
       this.#router.progress.forget(socket);
       socket.conn.close();
     }
@@ -369,10 +386,11 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
     const done = (): void => {
       if (this.#discovering === discovering) this.#discovering = undefined;
     };
-    // The bus reports a failure, and `resumed()` tries again.
+    // Errors are ignored here: the bus reports them, and `resumed()` announces the adapter again.
     const discovering = bus
       .sync()
-      // Servers that start together are not in each other's history: allow them a round trip.
+      // Servers that start together have not seen each other's messages yet, so wait another round
+      // trip.
       .then(() => bus.sync())
       .then(() => discovery.answered(this.nsp.name))
       .then(done, done);
@@ -383,7 +401,7 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
   #overrideTargets(): void {
     const byRooms: ForEachTarget = Reflect.get(Adapter.prototype, 'apply').bind(this);
     const apply: ForEachTarget = (opts, deliver) => {
-      // Taken once, because a listener for outgoing packets can select sockets itself.
+      // Read and clear the offset, because an outgoing-packet listener can call `apply` again.
       const offset = this.#delivering;
       this.#delivering = undefined;
       const visit = (socket: LocalSocket): void => {
@@ -413,7 +431,7 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
     const targets = { rooms: new Set(opts.rooms), except: new Set(opts.except) };
     const sockets: ListedSocket[] = await Adapter.prototype.fetchSockets.call(this, targets);
     for (const part of partsOf(sockets, (bytes) => this.#boxes.seal(publicKey, bytes))) {
-      // The bus reports a failure, and the request times out.
+      // Stop after a failed send. The bus reports the error, and the requester times out.
       const sent = this.#send(MessageType.FETCH_SOCKETS_RESPONSE, { requestId, ...part });
       if (
         await sent.then(
@@ -447,7 +465,10 @@ export class QuorateAdapter extends ClusterAdapterWithHeartbeat implements Route
     });
   }
 
-  /** `disconnect` listeners still emit after an empty dynamic namespace has closed. */
+  /**
+   * After `close()`, messages are sent anonymously, so that peers do not count this adapter again.
+   * `disconnect` listeners can still emit after an empty dynamic namespace has closed.
+   */
   #send(
     type: MessageType,
     data: object | undefined,

@@ -1,7 +1,8 @@
 /**
- * Carries the messages of all namespaces over one topic. Those of one turn form a batch, and batches are
- * published without waiting for each other. An instance takes its own messages from the topic too, so all
- * clients see one order. A batch that cannot be published is delivered locally.
+ * Carries the messages of all namespaces over one topic. The messages of one event loop turn form a
+ * batch, and batches are published without waiting for each other. An instance takes its own
+ * messages from the topic too, so all clients see one order. A batch that cannot be published is
+ * delivered locally.
  */
 import { MessageType } from 'socket.io-adapter';
 import { CancelController } from '../../../base/cancel-signal.ts';
@@ -131,7 +132,7 @@ export class Bus {
       this.#listener.failed(error);
       return handled(Promise.reject(error));
     }
-    // A message that is too large then fails alone.
+    // Start a new batch, so that a message that is too large fails without the others.
     if (this.#filling !== undefined && this.#filling.size + part.size > batchBytesMax)
       this.#flush();
     const batch = this.#filling ?? this.#startBatch();
@@ -148,7 +149,9 @@ export class Bus {
     return (this.#filling ?? this.#startBatch()).delivered;
   }
 
-  /** Whether this instance is following the topic, and has reached an event and a topic offset. */
+  /**
+   * Whether this instance is reading the topic, and has reached both `event`'s offset and `offset`.
+   */
   hasReached(event: string, offset: number): boolean {
     if (!this.#isReading || this.#outage !== undefined) return false;
     return this.offset >= Math.max(Number.parseInt(event, 10), offset);
@@ -266,7 +269,8 @@ export class Bus {
           resumeAfter = Math.max(start, offset);
           const { header, messages } = this.#decode(value);
           const sentMs = header?.sentMs ?? 0;
-          // Clients may have connected while the store was still fixing the start offset.
+          // A batch sent while the subscription was starting is delivered like a new one, although
+          // it is in the history: clients may have connected in that time.
           if (offset > start || (sentMs > calledMs && sentMs <= readyMs))
             this.#receive(offset, header, messages);
           else {

@@ -1,6 +1,7 @@
 /**
- * Tells a new adapter when its peers have answered its first heartbeat. The topic's history says whom to
- * expect. They only count once they answer, because they may have crashed since.
+ * Tells a new adapter when its peers have answered its first heartbeat. The topic's recent messages
+ * show which peers to expect. A peer counts only once it answers, because it may have crashed
+ * since.
  */
 import { MessageType } from 'socket.io-adapter';
 import type { Clock } from '../../../ports/clock.ts';
@@ -17,7 +18,10 @@ export class Discovery {
   readonly #awaitsServer: () => boolean;
   readonly #expected = new Map<string, { readonly nsp: string; readonly untilMs: number }>();
   readonly #waiters = new Set<() => void>();
-  /** The history of a busy topic is too short to name every peer. */
+  /**
+   * Until this time, unknown peers may exist: the part of the topic that was read may not name them
+   * all.
+   */
   #incompleteUntilMs = 0;
 
   /** @param awaitsServer whether a server that sends no heartbeats has yet to answer */

@@ -29,7 +29,10 @@ interface Broadcast {
 }
 
 export class Outbox {
-  /** True while a room change or disconnect from the bus is applied. It precedes all pending broadcasts. */
+  /**
+   * True while a room change or disconnect from the bus is applied. Such a change is ordered before
+   * all pending broadcasts, so it must affect their recipients.
+   */
   isApplying = false;
   readonly #pending = new Map<number, Broadcast>();
   /** Sockets closed by `io.close()`. Their connections stay open until the adapter has closed. */
@@ -73,7 +76,8 @@ export class Outbox {
   watch(socket: LocalSocket): boolean {
     if (this.#watched.has(socket)) return false;
     this.#watched.add(socket);
-    // Socket.IO has no hook before the disconnect packet, after which the client ignores events.
+    // Wrap `disconnect()` to send pending broadcasts first. The client ignores events after the
+    // disconnect packet, and Socket.IO has no hook before it.
     const { disconnect } = socket;
     socket.disconnect = (close) => {
       if (socket.connected && !this.isApplying) this.#sendEarly(socket);
@@ -86,13 +90,17 @@ export class Outbox {
     return true;
   }
 
-  /** For a broadcast that has arrived. `id` is 0 if it comes from another server. */
+  /**
+   * Ends a broadcast that has come back from the bus, and returns the sockets whose current rooms
+   * do not decide whether they get it. `id` is 0 if it comes from another server.
+   */
   take(id: number, opts: BroadcastOptions, needsAck: boolean): Overrides {
     const own = this.#pending.get(id);
     const overrides: Overrides = new Map();
     for (const [socket, isRecipient] of own?.overrides ?? [])
       if (socket.connected) overrides.set(socket, isRecipient);
-    // They get other servers' events too, or recovery would resume beyond those.
+    // Closing sockets get other servers' events too. Otherwise their last offset would be past
+    // those events, and recovery would skip them.
     for (const [socket, { rooms, lastId }] of this.#draining) {
       if (!needsAck)
         overrides.set(socket, own ? isCertain(own, socket, rooms) : isAddressed(rooms, opts));
@@ -102,7 +110,10 @@ export class Outbox {
     return overrides;
   }
 
-  /** The socket receives nothing afterwards and cannot recover, so the order holds. */
+  /**
+   * Sends a socket its pending broadcasts just before it is disconnected. That cannot break their
+   * order, because the socket receives nothing afterwards and cannot recover its session.
+   */
   #sendEarly(socket: LocalSocket): void {
     for (const broadcast of this.#pending.values()) {
       const { encoded, opts } = broadcast;

@@ -11,7 +11,7 @@ import type { Core } from '../../runtime/core.ts';
 import { hasCode } from '../../runtime/failures.ts';
 
 export interface PresenceListener {
-  /** This server has acquired its key, possibly after the others considered it dead. */
+  /** This server has written its presence key, possibly after the others considered it dead. */
   acquired(): void;
   changed(): void;
 }

@@ -29,7 +29,7 @@ export interface RecoveryInit {
   readonly nsp: string;
 }
 
-/** Sessions saved by release 0.3 have no points. */
+/** `points` says where a replay can start. Sessions saved by release 0.3 lack it. */
 type StoredSession = SavedSession & { readonly points?: ResumePoints | undefined };
 
 interface Connecting {
@@ -105,7 +105,8 @@ export class Recovery {
   connected(socket: Socket): void {
     const { held = [], lastSent, hasGap } = this.#connecting.get(socket.id) ?? {};
     this.forget(socket.id);
-    // Without recorded progress, the next attempt starts at the client's own offset.
+    // Events were missed, so make the client reconnect. No progress is recorded for this socket, so
+    // the next replay starts at the client's own offset.
     if (hasGap) {
       socket.conn.close();
       return;
@@ -119,8 +120,9 @@ export class Recovery {
   }
 
   /**
-   * Only the caller that deletes a session gets it. It syncs only if it has to: a sync is a message,
-   * which every other returning client would have to read.
+   * Reads and deletes a saved session. If several callers race, the one that deletes it gets it.
+   * `bus.sync()`, which catches up with the topic, is called only when needed: it publishes a
+   * message, which lengthens the replay for every other returning client.
    */
   async #take(key: string, from: string): Promise<StoredSession | undefined> {
     const { bus, sessions, timeoutMs } = this.#init;

@@ -15,7 +15,7 @@ export interface ReplayRequest {
   readonly rooms: readonly string[];
   /** The first batch to read. */
   readonly first: number;
-  /** The index of the last message in it that the client has seen, or -1. */
+  /** The index of the last message in the first batch that the client has seen, or -1. */
   readonly seen: number;
   readonly last: number;
   /** Called once for each broadcast that is addressed to one of the rooms, or to all. */

@@ -30,7 +30,10 @@ interface Pings {
 interface Progress {
   lastSent: string | undefined;
   readonly pings: Pings;
-  /** Earlier pings say nothing about the events that were replayed to this socket. */
+  /**
+   * The first ping sent after this socket connected. An answer to an earlier one does not prove
+   * that the client received the events replayed to this socket.
+   */
   readonly firstPing: number;
 }
 

@@ -18,7 +18,7 @@ export interface RoutedAdapter extends BusListener {
 interface Peer {
   readonly nsp: string;
   readonly seenMs: number;
-  /** Its presence id. Servers of release 0.3 have none. */
+  /** The id under which its server holds a presence key. Servers of release 0.3 have none. */
   readonly server: string | undefined;
 }
 
@@ -78,7 +78,7 @@ export class Router implements BusListener {
     return this.#presence?.has(this.#peers.get(uid)?.server) === true;
   }
 
-  /** Heartbeats are needed unless all servers have keys, and so can see each other's. */
+  /** Heartbeats are needed unless every server has a presence key, which shows that it is alive. */
   get needsHeartbeats(): boolean {
     this.#forgetSilentPeers();
     if (this.#presence?.has(this.server) !== true) return true;
@@ -154,7 +154,7 @@ export class Router implements BusListener {
     const isInitial = type === MessageType.INITIAL_HEARTBEAT;
     const isHeartbeat = isInitial || type === MessageType.HEARTBEAT;
     const { server } = isHeartbeat ? Object(Reflect.get(message, 'data')) : (known ?? {});
-    // A new server needs to know all namespaces, since it may create one later.
+    // All namespaces answer a new server, because it may create any of them later.
     if (isInitial && server !== this.server && (server === undefined || !this.#knows(server)))
       this.#forEach((adapter) => adapter.greet());
     this.#peers.set(uid, { nsp, server, seenMs: this.#core.clock.monotonicMs() });
@@ -172,7 +172,8 @@ export class Router implements BusListener {
   }
 
   #newPresence(): Presence {
-    // A key outlives a crashed server by the session's TTL.
+    // A presence key outlives a crashed server by the session's TTL, so use one only if that
+    // detects the crash no later than heartbeats would.
     const holdsKey = this.#core.sessionTtlMs <= this.#heartbeatTimeoutMs;
     return new Presence(this.#core, this.#topic, holdsKey, {
       acquired: () => this.#forEach((adapter) => adapter.greet()),
