@@ -150,7 +150,7 @@ function storedContext(sdk: Sdk, carrier: URLSearchParams): Context {
   return guarded(() => sdk.propagation?.extract(context, carrier, carrierAccess)) ?? context;
 }
 
-/** Samplers and span processors call any method of a parent span. */
+/** A complete no-op span, because samplers and span processors may call any method of a parent. */
 function remoteSpan(ids: SpanContext): Span {
   const ignore = (): Span => span;
   const span: Span = {

@@ -132,7 +132,8 @@ export class Writer {
   }
 
   /**
-   * An earlier attempt may still arrive, so this uses up its receipt.
+   * Stops an earlier attempt from applying late, by writing the receipt key that it is conditional
+   * on.
    * @returns that attempt's write, if it came first
    */
   async #withdraw(session: Session, receipt: Receipt, retry: Retry): Promise<Written | undefined> {

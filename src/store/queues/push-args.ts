@@ -51,7 +51,8 @@ export function describePush(
     ifExists: chosenId === undefined ? undefined : ifExists,
     attemptsMax,
   };
-  // A handler's writes are sent when it returns, and any push may have to wait for the cluster.
+  // Compute the delay when the push is sent, which can be much later: a handler's writes wait until
+  // it returns, and any push may wait for the cluster.
   if (runAtMs !== undefined)
     defineGetter(push, 'delayMs', () => wireDuration(delayNow()) || undefined);
   if (attemptsMax !== undefined && !core.isStrict)

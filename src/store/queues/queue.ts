@@ -215,7 +215,8 @@ export class Queue<Value, Given = Value> {
         };
         await core.client.supervise(task, () =>
           Promise.all([
-            // Hooks come first, because a new retention may remove their items.
+            // Register hooks first, because a new retention setting may remove the items that they
+            // need.
             ...hooks.map((hook) => subscribe(this.#context, hook, { signal: quit })),
             this.#settings.store({ signal: quit }),
           ]),

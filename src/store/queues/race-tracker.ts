@@ -10,19 +10,22 @@
 import { isPlainObject } from '../../base/type-checks.ts';
 import type { StepRef } from '../../primitives/queue/journal.ts';
 
-/** The calls that began with no call returning in between. */
+/** A round: consecutive calls that began before any of them, or any other call, returned. */
 interface Round {
   readonly calls: Contender[];
-  /** Those that have returned, in order. */
+  /** The calls that have returned, in that order. */
   readonly ended: Contender[];
 }
 
 interface Race {
   size: number;
   winner?: Contender;
-  /** The `reject` of its first contender. */
+  /** The `reject` callback passed to its first contender's `then`. */
   readonly reject: unknown;
-  /** Its contenders share that too, as in `Promise.race` and unlike in `Promise.any`. */
+  /**
+   * All contenders got the same `reject`, so a failure ends it: true of `Promise.race`, not of
+   * `any`.
+   */
   endsOnFailure?: boolean;
 }
 
@@ -30,19 +33,19 @@ export interface Contender {
   readonly ref: StepRef;
   readonly tracker: RaceTracker;
   readonly round: Round;
-  /** The call whose `await` had just resumed when this one began, so that no race lies between them. */
+  /** The call whose `await` had just resumed when this one began. No race lies between the two. */
   readonly follows: Contender | undefined;
   race?: Race | undefined;
   /** The `reject` that it shares with the other members of a `Promise.all`. */
   group?: unknown;
-  /** Counted in calls that had returned by then. */
+  /** The tracker's `returned` count when this call was last awaited, and when it returned. */
   awaitedAt?: number;
   returnedAt?: number;
   /** It has a `then` callback. */
   hasCallback?: boolean;
-  /** Such a callback took its value, and did more than wrap it in an object. */
+  /** A `then` callback used its value, other than by wrapping it in an object or array. */
   hasReader?: boolean;
-  /** Something receives its failure. */
+  /** The call is awaited or has a rejection handler, so the handler's code sees its failure. */
   isHandled?: boolean;
 }
 
@@ -116,7 +119,7 @@ function isResolver(callback: (value: unknown) => unknown): boolean {
   return callback.name === '' && /\[native code\]\s*}\s*$/.test(String(callback));
 }
 
-/** Lets the call note how the promise, and those derived from it, are used. */
+/** Makes the promise, and those derived from it, record in `call` how they are used. */
 export function track<Value>(promise: Promise<Value>, call: Contender): Promise<Value> {
   // The application may have replaced the global class since this module was loaded.
   if (Object.getPrototypeOf(promise) !== Object.getPrototypeOf(tracked)) {
@@ -133,7 +136,10 @@ export class RaceTracker {
   #round: Round = { calls: [], ended: [] };
   /** The call that has just returned, while the code that awaits it directly runs. */
   #resumed: Contender | undefined;
-  /** The orders of recorded failures that nothing had received at the last check. */
+  /**
+   * The failed calls that were not yet awaited or caught at the last check, with their `order` in
+   * the journal.
+   */
   readonly #failures = new Map<Contender, number>();
   #caught: number | undefined;
   /** By name: the waits that a later one may supersede. */
@@ -147,7 +153,7 @@ export class RaceTracker {
 
   /**
    * Call it right after settling the call's promise.
-   * @param failedAt the order of its recorded failure
+   * @param failedAt the step's `order` in the journal, if it failed
    */
   end(call: Contender, failedAt?: number): void {
     call.returnedAt = ++this.returned;
@@ -161,7 +167,7 @@ export class RaceTracker {
     });
   }
 
-  /** The order of the latest recorded failure that has reached the handler's code. */
+  /** The journal `order` of the latest recorded failure that has reached the handler's code. */
   get caught(): number | undefined {
     for (const [call, order] of this.#failures) {
       if (!call.isHandled) continue;
@@ -176,7 +182,10 @@ export class RaceTracker {
     return isRacing(call) && this.hasLost(call);
   }
 
-  /** Whether a rival returned while the handler awaited this call, and it has not been awaited since. */
+  /**
+   * Whether a concurrent call returned while the handler awaited this one, and the handler has not
+   * awaited it again.
+   */
   hasLost(call: Contender): boolean {
     return winnerOver(call) !== undefined;
   }
@@ -204,14 +213,14 @@ function supersedes(wait: Contender, earlier: Contender, repeatsEvents: boolean)
   const winner = winnerOver(earlier);
   if (winner === undefined || isAlike(winner.ref, earlier.ref, false)) return false;
   const isRace = isRacing(earlier);
-  // Skipping a wait that is still needed stalls the run permanently, so without a race the evidence
-  // must be clear.
+  // Dropping a wait that is still needed would stall the run forever. So without an observed race,
+  // keep it if the winner was a step, or if the handler simply awaited the winner and then went on.
   if (!isRace && (winner.ref.kind === 'step' || followsDirectly(wait, winner))) return false;
   const isNextRound = wait.round.calls.some(
     (call) => call !== wait && isAlike(call.ref, winner.ref, true),
   );
   if (earlier.returnedAt === undefined) return isRace || isNextRound;
-  // Its event arrived between two rounds.
+  // The earlier wait received its event after losing, before the loop began this wait.
   if (!earlier.hasCallback) return isRace;
   return isRace && isNextRound && (repeatsEvents || !earlier.hasReader);
 }
@@ -226,7 +235,10 @@ function followsDirectly(call: Contender, earlier: Contender): boolean {
   return false;
 }
 
-/** A call that an async function wraps shows no race. Its rivals are then the calls of its round. */
+/**
+ * The call that beat this one, if any. A race is invisible when an async function wraps the call,
+ * so the calls that began together with it then count as its rivals.
+ */
 function winnerOver(call: Contender): Contender | undefined {
   const { race, round, group, awaitedAt } = call;
   const isRival = (other: Contender): boolean =>
@@ -236,7 +248,7 @@ function winnerOver(call: Contender): Contender | undefined {
   return awaitedAt < winner.returnedAt! || winner === race?.winner ? winner : undefined;
 }
 
-/** Loops often number their calls. */
+/** Compares kind and name, optionally without digits, because loops often number their calls. */
 function isAlike(a: StepRef, b: StepRef, ignoresNumbers: boolean): boolean {
   const stem = ({ name }: StepRef): string => (ignoresNumbers ? name.replace(/\d+/g, '') : name);
   return a.kind === b.kind && stem(a) === stem(b);

@@ -1,12 +1,16 @@
-/** Acquires and returns, in batches, the tickets that protect a result from retention. */
+/**
+ * Acquires and releases result tickets in batches. A ticket makes the cluster keep an item's
+ * outcome for a `result()` caller, even if retention removes the item.
+ */
 import type { ByteString } from '../../primitives/byte-string.ts';
 import { awaitItems, stopAwaiting, ticketsPerCall } from '../../primitives/queue/awaiting.ts';
 import { hasCode, isTransient } from '../runtime/failures.ts';
 import type { QueueContext } from './queue-context.ts';
 
 /**
- * Returns the tickets of the first ids, at least one. A ticket is 0 if there is no such item, or if the
- * cluster issues none: the result is then available for as long as it is retained.
+ * Returns tickets (handles that keep an outcome for `result()`) for a prefix of `ids`, at least
+ * one. A ticket is 0 if there is no such item, or if the cluster issues none: the result is then
+ * available for as long as it is retained.
  * @throws QuorateError if a retry can succeed
  */
 export async function takeTickets(
@@ -23,7 +27,7 @@ export async function takeTickets(
   }
 }
 
-/** Collects the tickets of one turn of the event loop. */
+/** Releases tickets that are no longer needed, in one batch per turn of the event loop. */
 export class TicketReturns {
   readonly #context: QueueContext;
   readonly #tickets: number[] = [];
@@ -37,7 +41,10 @@ export class TicketReturns {
       this.#context.core.clock.endOfTurn(() => this.#send());
   }
 
-  /** No retry: returning a ticket twice would take it from another caller, and a lost one expires. */
+  /**
+   * No retry: callers share a ticket, so releasing it twice could drop it for another caller. A
+   * ticket that is never released expires.
+   */
   #send(): void {
     const { core, queue, name } = this.#context;
     while (this.#tickets.length > 0) {

@@ -16,7 +16,10 @@ import { TicketReturns, takeTickets } from './result-tickets.ts';
 
 interface Waiter {
   readonly id: ByteString;
-  /** Undefined until the cluster knows of the waiter; 0 if it waits by id alone. */
+  /**
+   * The number under which the cluster keeps the outcome for this waiter. Undefined until it is
+   * registered; 0 if it has none, and looks the item up by id.
+   */
   ticket?: number;
   isAnswered?: boolean;
   resolve(outcome: Outcome): void;
@@ -24,7 +27,10 @@ interface Waiter {
 }
 
 const idsPerQuery = 250;
-/** Each finish makes all waiters check again. With many, that may take a fifth of the time. */
+/**
+ * Each finished item makes all waiters check again. With many waiters, the watch pauses this many
+ * times as long as a check took, so that checks take at most a fifth of the time.
+ */
 const restFactor = 4;
 const restMsMax = 1_000;
 const watches = new WeakMap<Core, Map<ByteString, ResultWatch>>();
@@ -81,7 +87,7 @@ class ResultWatch {
   readonly #waiters = new Set<Waiter>();
   readonly #stopped = new CancelController();
   readonly #returns: TicketReturns;
-  /** Waiters that have not requested a ticket yet. */
+  /** Waiters that have not been registered with the cluster yet. */
   #arrivals: Waiter[] = [];
   #following = false;
 
@@ -119,7 +125,8 @@ class ResultWatch {
       }
     }
     if (!this.#following) return this.#startFollowing();
-    // Their items may have finished before the running poll began.
+    // Check the new waiters now, because their items may have finished before the running poll
+    // began.
     while ((await this.#check(waiters)) === null);
   }
 
@@ -155,9 +162,10 @@ class ResultWatch {
     while (!this.#stopped.aborted) {
       const waiters = [...this.#waiters].filter(({ ticket }) => ticket !== undefined);
       const startedMs = core.clock.monotonicMs();
-      // -1: a response was cut short, so check again at once.
+      // The total of finished items; -1 if a response was cut short, to check again at once.
       let known = Number.POSITIVE_INFINITY;
-      // Even without waiters, the poll needs the total.
+      // Check at least once, even without waiters: the poll below needs the total of finished
+      // items.
       for (let at = 0; at === 0 || at < waiters.length; at += idsPerQuery) {
         known = Math.min(known, (await this.#check(waiters.slice(at, at + idsPerQuery))) ?? -1);
       }

@@ -39,7 +39,10 @@ export interface StepHost {
   keepClaim(): void;
   /** The claim turned out to be gone. */
   lose(cancelled: boolean): void;
-  /** The handler can do nothing more in this attempt. Without pending steps it was interrupted. */
+  /**
+   * The handler can do nothing more in this attempt. An empty `pending` means that it was
+   * interrupted.
+   */
   suspend(pending: readonly StepRef[]): void;
   /** The handler continued after it was suspended. */
   resume(lingerMs: number): void;
@@ -54,9 +57,12 @@ export interface StepCall {
   readonly contender: Contender;
   readonly subject: Subject;
   readonly locks: readonly LockScope[];
-  /** Whether a step's callback was running, which may be the caller. */
+  /** Whether a step's callback was running when this call began, and so may have made it. */
   readonly mayBeNested: boolean;
-  /** Called again when a parked call is due. */
+  /**
+   * Runs the call. It runs again when a sleep, timeout or backoff that the call waits for has
+   * passed.
+   */
   start(call: StepCall): Promise<Answer | undefined>;
   resolve(result: unknown): void;
   reject(error: unknown): void;
@@ -88,7 +94,10 @@ export class StepCalls {
   readonly #host: StepHost;
   readonly #onCallback: () => void;
   readonly #running = new Set<Callback>();
-  /** Also those of ended steps, which may have opened something that outlives them. */
+  /**
+   * The signals of all steps, including ended ones, which may have opened something that outlives
+   * them.
+   */
   readonly #signals: LazySignal[] = [];
   /** Cluster time minus this process's monotonic time, as of the latest response. */
   #offsetMs = 0;
@@ -156,7 +165,8 @@ export class StepCalls {
 
   /**
    * One attempt of a workflow's step, unless its backoff goes on or a crash has used its last attempt.
-   * @param history what the journal says: whether it has the step, and whether the previous run crashed
+   * @param history what the journal says: whether it has the step (`isKnown`), and whether the
+   * previous run crashed (`isSuspect`)
    */
   async attempt(
     subject: Subject,
@@ -209,7 +219,10 @@ export class StepCalls {
     return this.#change('record a step', () => context.core.executor.run(recordStep, args));
   }
 
-  /** A push that is rejected is a recorded failure too, or a replay could push after the compensation. */
+  /**
+   * Pushes a child. A rejected push is recorded as the step's failure. Otherwise a replay could
+   * push the child after the handler had already handled the error.
+   */
   async invoke(subject: Subject, prepare: () => PreparedPush): Promise<Answer | undefined> {
     const { context, claim } = this.#host;
     const { executor } = context.core;
@@ -225,7 +238,9 @@ export class StepCalls {
     }
   }
 
-  /** Waits until a step has ended after the given order. Its value is null if the poll timed out. */
+  /**
+   * Waits until a step ends with an `order` above `after`. The value is null if the poll timed out.
+   */
   whenEnded(after: number, signal: CancelSignal): Promise<Reply<true | null> | undefined> {
     const { context, claim } = this.#host;
     const args = { queue: context.queue, claim, after };

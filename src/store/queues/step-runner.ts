@@ -28,9 +28,9 @@ import { type StepCall, StepCalls, type StepHost, type StepWork } from './step-c
 
 const nestedGraceMs = 30_000;
 const lingerMarginMs = 50;
-/** A fraction of the visibility timeout. */
+/** The longest that an idle handler keeps its slot, as a fraction of the visibility timeout. */
 const lingerShareMax = 0.8;
-/** Most steps end sooner, and need no concurrent long poll. */
+/** A step runs this long before a long poll for events starts beside it. Most steps end sooner. */
 const listenAfterMs = 20;
 
 export class StepRunner {
@@ -43,19 +43,21 @@ export class StepRunner {
   readonly #named = new Map<string, Contender>();
   /** The calls that have no outcome yet. */
   readonly #open = new Map<Contender, StepCall>();
-  /** Those of them that wait for the store, or were interrupted. */
+  /** The open calls that are parked: waiting for a timer, event or child, or interrupted. */
   readonly #parked = new Set<StepCall>();
   readonly #returning: { readonly step: Step; readonly call: StepCall }[] = [];
   /** What steps have thrown, with their names. */
   readonly #thrown = new Map<unknown, string>();
   readonly #finished = new CancelController();
   #count = 0;
-  /** Calls that have neither returned nor been parked. */
+  /**
+   * Calls that are in progress: they have not returned, and are not parked (waiting for the store).
+   */
   #active = 0;
   #lastOrder = 0;
-  /** All steps that ended up to this order have been read. */
+  /** All ended steps with an `order` up to this one have been read from the journal. */
   #loadedOrder = 0;
-  /** The previous run crashed, and the handler has not got past what it had recorded. */
+  /** The previous run crashed, and this one is still replaying the steps that it had recorded. */
   #followsCrash = false;
   /** Whether other calls were open when the last one returned, as in a race. */
   #overlapped = false;
@@ -162,7 +164,8 @@ export class StepRunner {
    * The loser of a race does not delay a final failure.
    */
   close(outcome: 'returned' | 'threw' | 'failed'): Promise<void> {
-    // Without a race, it was a timeout or a signal around the whole handler that settled it.
+    // If the handler ended after a suspension and a race was open, it was suspended too early: run
+    // it again. Without a race, a timeout or signal around the whole handler ended it.
     if (this.#overlapped) this.#resume();
     this.#closed = true;
     if (outcome === 'returned') this.calls.abandon();
@@ -266,7 +269,7 @@ export class StepRunner {
     });
   }
 
-  /** The call must be counted as active. */
+  /** Starts or continues a call, which the caller must already have counted in `#active`. */
   #advance(call: StepCall): void {
     this.#proceed(call).catch((error: unknown) => {
       if (!this.#open.delete(call.contender)) return;
@@ -281,7 +284,8 @@ export class StepRunner {
     const key = keyOf(call.ref);
     const wasClosed = this.#closed;
     if (call.ref.kind !== 'step') {
-      // What a wait supersedes depends on the calls that begin with it. Sleeps keep their place among them.
+      // Yield first: which earlier waits a wait replaces depends on the calls that begin with it.
+      // Sleeps yield too, so that they keep their order relative to waits.
       await undefined;
       if (call.ref.kind === 'wait') call.supersedes ??= this.#supersede(call);
       if (!this.#open.has(call.contender)) return;
@@ -289,7 +293,8 @@ export class StepRunner {
     const known = this.#recorded.get(key);
     if (known?.order !== undefined && !wasClosed) return this.#deliver(call, known);
     if (known?.superseded) return this.#park(call);
-    // Throwing here would run the handler's compensation code for a mere shutdown.
+    // An interrupted call stays pending. Throwing would run the handler's `catch` blocks for a
+    // shutdown.
     const isInterrupted = wasClosed || this.#host.aborted;
     const pending = call.supersedes?.length ? undefined : this.calls.stillPending(known);
     const step = isInterrupted ? undefined : (pending ?? (await call.start(call)));
@@ -319,8 +324,8 @@ export class StepRunner {
   }
 
   /**
-   * A call that becomes due while the run is active for another reason must not wait for a
-   * suspension.
+   * Sets a call aside until it can continue. Its timer covers the case that it becomes due while
+   * other calls keep the run from suspending.
    */
   #park(call: StepCall, dueInMs?: number): void {
     this.#parked.add(call);
@@ -369,7 +374,7 @@ export class StepRunner {
     );
   }
 
-  /** Returns the calls that have ended in the store. */
+  /** Reads the journal, and settles the open calls that have ended in the store. */
   async #catchUp(): Promise<void> {
     await this.load();
     if (this.#finished.aborted) return;
@@ -414,7 +419,7 @@ export class StepRunner {
     this.#check();
   }
 
-  /** Suspends the run once nothing but parked calls is left. */
+  /** Suspends the run once every remaining call waits for a timer, event or child. */
   #check(): void {
     this.#cancelTimer?.();
     if (this.#active > 0) return this.#host.aborted ? this.#watchNested() : this.#watchLosers();
@@ -451,8 +456,9 @@ export class StepRunner {
   }
 
   /**
-   * A step that awaits a parked call would keep its worker slot forever. It looks like a slow parallel
-   * step, so it gets some time after the signal before the run is abandoned.
+   * A step's callback that awaits a nested sleep or wait would keep its worker slot forever. It
+   * cannot be told from a slow parallel step, so it gets some time after the abort signal before
+   * the run is abandoned.
    */
   #watchNested(): void {
     const { context } = this.#host;

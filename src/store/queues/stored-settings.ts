@@ -21,7 +21,10 @@ export class StoredSettings {
   readonly #context: QueueContext;
   /** Oldest first, each with what it counts towards `pendingBytesMax`. */
   readonly #waiting = new Map<Dependent, number>();
-  /** The calls of the current burst that have the default limits. They share one attempt. */
+  /**
+   * The calls of the current burst that have no signal or timeout. They share one request to store
+   * the settings.
+   */
   #sharing: Dependent[] | undefined;
 
   constructor(context: QueueContext) {
@@ -33,7 +36,10 @@ export class StoredSettings {
     return new Promise((proceed, reject) => this.before({ proceed, reject }, limits, nothing));
   }
 
-  /** The first success releases all waiting calls, so that later ones cannot overtake them. */
+  /**
+   * Lets `dependent` proceed once the settings are stored. The first request that succeeds releases
+   * all waiting calls, so that later ones cannot overtake them.
+   */
   before(dependent: Dependent, limits: Limits, call: Sized): void {
     if (this.areStored) return proceed(dependent);
     const { pendingBytes, clock } = this.#context.core;
@@ -54,7 +60,7 @@ export class StoredSettings {
     try {
       await this.#send(limits);
     } catch (error) {
-      // The calls that wait for this have not been sent.
+      // The waiting calls were never sent, so their error must not say `maybeApplied`.
       const failure = withOutcome(error, false);
       for (const each of dependents) if (this.#release(each)) each.reject(failure);
       return;

@@ -28,7 +28,7 @@ export interface WorkerOptions extends WorkerSignals {
 const claimMax = 256;
 /** How often a busy worker checks whether another one has taken the item that must run alone. */
 const isolationPollMs = 250;
-/** While suspects wait, how often an idle worker checks whether it is its turn. */
+/** How often an idle worker asks whether it may run an item that is retried alone after a crash. */
 const turnPollMs = 2_000;
 const featureCheckMs = 10_000;
 
@@ -45,7 +45,7 @@ export class Worker implements AttemptOwner {
   readonly #scan: KeyScan;
   /** Handlers that have not settled or been abandoned, even if their attempt has timed out. */
   #handlers = 0;
-  /** The isolation of the running item. */
+  /** How strictly the running item must run alone, because it may have caused a crash. */
   #isolation: number = isolations.none;
   /** The isolation that the queue's next item needs. */
   #needed: number = isolations.none;
@@ -94,7 +94,8 @@ export class Worker implements AttemptOwner {
       if (this.#freeSlots() > 0) await core.client.persist(task, () => this.#round());
       else await this.#nextChange();
     }
-    // During an outage the reports continue in the background.
+    // Do not wait for outcomes whose session is lost, as in an outage. They are sent in the
+    // background.
     const isBusy = ({ undecided, session }: ItemAttempt): boolean => undecided || session.alive;
     while ([...this.#attempts].some(isBusy)) await this.#nextChange();
     unregister();
@@ -154,7 +155,10 @@ export class Worker implements AttemptOwner {
     return cluster.isNative && cluster.has('queue-controls');
   }
 
-  /** A new store knows nothing yet, and one that started during an upgrade must learn of its end. */
+  /**
+   * Whether to fetch the cluster's features. A new store does not know them yet, and one that
+   * started during an upgrade must notice when they become active.
+   */
   #mayLackFeatures(): boolean {
     const { clock, executor } = this.context.core;
     if (!executor.cluster.isNative) return executor.cluster.mode === undefined;
@@ -167,7 +171,7 @@ export class Worker implements AttemptOwner {
     this.#featureCheckAtMs = clock.monotonicMs() + featureCheckMs;
   }
 
-  /** Waits until a claim may get something, while suspects are waiting. */
+  /** Waits until a claim may succeed, while items that must run alone after a crash are queued. */
   async #nextTurn(isHeldBack: boolean): Promise<void> {
     const { core, queue } = this.context;
     if (this.#quit.aborted) return;
@@ -192,7 +196,9 @@ export class Worker implements AttemptOwner {
       : isolations.worker;
   }
 
-  /** A claim has no timeout: items granted to a caller that stopped waiting would be stuck. */
+  /**
+   * A claim request has no timeout: items granted after the caller stopped waiting would be stuck.
+   */
   async #claim(session: Session, isolation: number): Promise<Reply<Claimed>> {
     const { core, queue, policy } = this.context;
     const fromMs = this.#scan.fromMs();
@@ -270,7 +276,7 @@ export class Worker implements AttemptOwner {
     return new Promise((resolve) => {
       this.#onChange = () => {
         cancel?.();
-        // Waiting for the end of the turn lets one claim refill all slots that it frees.
+        // Wait for the end of the turn, so that one claim refills all slots freed during it.
         clock.endOfTurn(resolve);
       };
     });

@@ -59,8 +59,9 @@ interface Received {
 type Outcome = Received | { readonly header: undefined; readonly error: unknown };
 
 /**
- * With this many pending calls, or in a closed loop, a store waits for each batch before it sends the
- * next. A batch costs more than the calls in it, so small ones would lower the throughput.
+ * With this many pending calls, or if callers only react to responses, a store waits for each batch
+ * before it sends the next. A batch costs more than the calls in it, so small ones would lower the
+ * throughput.
  */
 export const busyCallsMin = 12;
 const batchBytesMax = 512 * 1024;
@@ -77,7 +78,7 @@ export class Batcher {
   #queue: StoreCall[] = [];
   #taken = 0;
   #running = false;
-  /** The unacknowledged batches, with consecutive sequence numbers. */
+  /** The batches in flight, with consecutive sequence numbers. */
   readonly #window: Batch[] = [];
   #hasFailed = false;
   #isPipeliningDue = false;
@@ -108,7 +109,8 @@ export class Batcher {
       if (window[0]?.attempt === undefined) {
         await new Promise<void>((resolve) => this.#atEndOfTurn(resolve));
         while (this.#writes && client.held !== undefined) await client.held;
-        // The next batch has a higher number, after which these can no longer apply.
+        // Drop batches whose callers have all stopped waiting. Once a batch with a higher sequence
+        // number has applied, they no longer can.
         if (window.every(({ calls }) => calls.every(({ settled }) => settled))) window.length = 0;
         if (window.length === 0 && this.#needsPreparation() && !(await this.#prepare())) {
           await client.rest(client.backoffMs(Math.min(++failures, 4)));
@@ -128,7 +130,8 @@ export class Batcher {
         this.#settle(batch, outcome);
         failures = 0;
       } else if (this.#fail(batch, outcome.error)) {
-        // Its predecessor has just succeeded, so the outage that failed both is probably over.
+        // Retry without backoff: the previous batch has just succeeded, so the outage is probably
+        // over.
         if (followsSuccess) continue;
         // Every call of this store waits behind the retry, so the backoff stays short.
         await client.rest(client.backoffMs(Math.min(++failures, 4)));
@@ -187,12 +190,15 @@ export class Batcher {
     }
     const at = this.#window.indexOf(batch);
     if (at >= 0) this.#hasFailed = true;
-    // Its calls need not wait for the earlier batches to know that they were not applied.
+    // This batch was not applied, so requeue its calls without waiting for the earlier batches.
     if (at > 0 && !batch.isUnsure) this.#takeBack(at);
     return outcome;
   }
 
-  /** Reads that overtook earlier ones are repeated, or the later call could return older data. */
+  /**
+   * Whether a batch of reads was answered before its predecessor. It is then repeated, because a
+   * later read could otherwise return older data than an earlier one.
+   */
   #isEarlyRead(batch: Batch): boolean {
     if (this.#writes) return false;
     return this.#window[this.#window.indexOf(batch) - 1]?.isAnswered === false;
@@ -205,7 +211,7 @@ export class Batcher {
     if (!isUnsure) this.#takeBack(0);
     if (!isUnsure && isTooLarge(error) && calls.length > 1) this.#callsMax = calls.length >> 1;
     else if (isPassing) this.#init.pending.lastFailure = error;
-    // Sent alone, a pipelined batch may succeed: the cluster may not have activated the feature.
+    // A rejected pipelined batch is sent again alone, because the cluster may lack pipelining.
     else if (isUnsure || !isPipelined) this.#reject(batch, error);
     return isPassing;
   }
@@ -232,7 +238,8 @@ export class Batcher {
   /** Whether a batch that failed with this error may have been applied. */
   #leavesDoubt(error: unknown, { calls }: Batch): boolean {
     if (!(error instanceof QuorateError) || mayBeApplied(error)) return true;
-    // Release 0.3 reports a response that is too large like a request that is.
+    // Release 0.3 reports an oversized response, after applying the batch, like an oversized
+    // request.
     return isTooLarge(error) && calls.length > 1 && !this.#init.cluster.has('store-guards');
   }
 
@@ -328,13 +335,16 @@ export class Batcher {
       this.#window.push(batch);
       return batch;
     }
-    // Its number is used up, so no batch can follow the ones in flight.
+    // The rejected batch used up a sequence number, so stop pipelining until nothing is in flight.
     this.#hasFailed = true;
     for (const call of calls) call.reject(tooLarge(request.length, cluster.requestBytesMax));
     return undefined;
   }
 
-  /** Also drops settled calls, which would pile up during an outage. */
+  /**
+   * Returns calls to the front of the queue. Drops settled ones, which would pile up during an
+   * outage.
+   */
   #putBack(calls: readonly StoreCall[]): void {
     this.#queue = calls.concat(this.#queue.slice(this.#taken)).filter(({ settled }) => !settled);
     this.#taken = 0;

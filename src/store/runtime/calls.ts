@@ -27,7 +27,10 @@ export interface Receiver<Value> {
   reject(error: unknown): void;
 }
 
-/** Settles a promise with one field of the reply. A `then` for that would cost a second promise. */
+/**
+ * Settles a promise with one field of the reply. Picking the field with `then` would cost a second
+ * promise.
+ */
 export class FieldReceiver<Value, Field extends keyof Reply<Value>> implements Receiver<Value> {
   readonly promise: Promise<Reply<Value>[Field]>;
   reject!: (error: unknown) => void;
@@ -114,7 +117,7 @@ export class PendingCalls {
   readonly #bytes: PendingBytes;
   readonly #head: { next: StoreCall | undefined } = { next: undefined };
   #isResponding = false;
-  /** The responses since a call was last made in a turn without a response. */
+  /** How many responses have arrived since a call was last made other than in reaction to one. */
   #responses = 0;
   #timerAtMs = Number.POSITIVE_INFINITY;
   #cancelTimer: Cancel = () => {};

@@ -19,7 +19,10 @@ import type { RetryingClient } from './retrying-client.ts';
 /** How often a store on the optimistic path checks again while it is in use. */
 export const recheckMs = 3_000;
 const confirmedForMs = 250;
-/** Leaves a batch most of the time for which the cluster keeps its receipt. */
+/**
+ * How old the known cluster time may be for a new batch. Retries are deduplicated only for a period
+ * that starts at that time, so most of the period must remain.
+ */
 const timeFreshForMs = receiptRetentionMs / 10;
 const nativeOperationsMax = 20_000;
 /** etcd's default `--max-txn-ops`. The store adds at least two operations of its own. */
@@ -64,7 +67,10 @@ export class ClusterMode {
     return this.#features.includes(feature);
   }
 
-  /** A cluster without native commands has to restart before it can be finalized, which takes a while. */
+  /**
+   * Whether the store may have been finalized since the last check. Not if plain etcd was confirmed
+   * just now, because its members would have to restart first.
+   */
   get mayHaveChanged(): boolean {
     return (
       this.mode !== 'etcd' || this.#client.clock.monotonicMs() - this.#confirmedMs > confirmedForMs
@@ -115,7 +121,8 @@ export class ClusterMode {
       try {
         return await this.#request(messageKinds.finalize, attemptLimits);
       } catch (error) {
-        // Members treat the request as a read, so their transient errors do not rule out a change.
+        // Members treat this request as a read, so a transient error lacks `maybeApplied` even if
+        // it applied.
         maybeApplied = before || mayBeApplied(error) || isTransient(error);
         throw error;
       }
@@ -140,7 +147,7 @@ export class ClusterMode {
     this.#confirmedMs = this.#checkedMs;
     this.#features = status?.features ?? [];
     if (status?.mode === 'native') this.requestBytesMax = status.requestBytesMax;
-    // A slow response from before the finalize step must not undo it.
+    // A late response from before the store was finalized must not switch the mode back.
     if (this.isNative) return;
     if (status?.mode === 'finalizable' && this.mode !== 'finalizable') {
       this.#client.backend.logger.warn(
@@ -163,7 +170,10 @@ export class ClusterMode {
     }
   }
 
-  /** etcd does not report its limit, but checks it before permissions. A raised one is left to etcd. */
+  /**
+   * Finds etcd's limit on operations, which it does not report, with a transaction just over the
+   * default. etcd checks the size before permissions. A raised limit is left for etcd to enforce.
+   */
   async #probeOperationsMax(limits: AttemptLimits): Promise<number> {
     const read = rangeRequest(`${ownPrefix}receipt/`);
     try {

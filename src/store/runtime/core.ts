@@ -34,7 +34,10 @@ export class Core {
   readonly tasks: TaskTracker;
   readonly lockWatches: LockWatches;
   readonly itemIds: ItemIds;
-  /** Held by the worker that retries an item which has seen several crashes. */
+  /**
+   * Taken by the worker that retries an item after several crashes, so only one such item runs at
+   * once.
+   */
   readonly quarantine = { taken: false };
   /** Failed attempts of this instance by queue, for the metrics. */
   readonly failedAttempts = new Map<string, number>();

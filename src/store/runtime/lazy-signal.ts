@@ -1,4 +1,7 @@
-/** An AbortSignal that is created only if a handler reads it: creating one costs as much as a lock. */
+/**
+ * An AbortSignal that is created only if a handler reads it, because creating one takes as much CPU
+ * time as acquiring a lock.
+ */
 
 /** Not a private field, which a proxy of the object could not reach. */
 const source = Symbol('signal');

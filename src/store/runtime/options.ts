@@ -25,7 +25,7 @@ export interface WriteOptions extends CallOptions {
   readonly holding?: Fence | undefined;
 }
 
-/** A default for calls that keep their options while they are pending. */
+/** Shared default options, so that a pending call does not retain an empty object of its own. */
 export const noOptions = Object.freeze({});
 
 export const callOptionNames: NamesOf<CallOptions> = { signal: 'signal', timeoutMs: 'number' };

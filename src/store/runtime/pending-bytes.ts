@@ -22,7 +22,7 @@ export const callOverheadBytes = 1_024;
 /** The same for a call that has a value to encode. */
 export const valueCallOverheadBytes = 1_408;
 
-/** Fewer entering calls are not worth a callback to reset their count. */
+/** Once this many calls are still encoding their values, a reset of that count is scheduled. */
 const enteringSoonReset = 4;
 /** A call has encoded its value after this many microtasks, unless its schema does I/O. */
 const enteringMicrotasks = 12;
@@ -30,12 +30,15 @@ const enteringMicrotasks = 12;
 /** Set by the entry point, because this layer cannot import Node's modules. */
 export const pendingBytesDefault = { max: 2 ** 30 };
 
-/** These finish or release work, so rejecting them would add load. Workers and locks bound their number. */
+/**
+ * Calls that are never rejected for overload: they finish or release work, so rejecting them would
+ * add load. Their number is bounded by the running handlers and held locks.
+ */
 const essentialRules: ReadonlySet<unknown> = new Set<unknown>([
   ...[openSession, releaseLock],
   ...[claimItems, claimStatus, completeItem, failItem, releaseItem],
   ...[readSteps, recordStep, suspendItem, resumeItem, startStep, failStep, invokeChild],
-  // Pushes that have been admitted wait for these.
+  // Pushes that were already accepted wait for these two.
   ...[configureQueue, checkWorkflows],
 ]);
 
@@ -51,9 +54,14 @@ export class PendingBytes {
   #bytes = 0;
   /** Calls that have passed {@link PendingBytes.guard}, and are still encoding their values. */
   #entering = 0;
-  /** The size assumed for each of them: the largest that any of them declared. */
+  /**
+   * The size assumed for each call that is still encoding: the largest that any of them declared.
+   */
   #enteringBytes = 0;
-  /** The rejections of one turn share these. An error for each, with its stack, would fill the heap too. */
+  /**
+   * All calls rejected in one turn share this error. One each, with its stack, would fill the heap
+   * too.
+   */
   #overload: { readonly error: QuorateError; rejection?: Promise<never> } | undefined;
 
   constructor(clock: Clock, max: number) {
@@ -106,7 +114,10 @@ export class PendingBytes {
     return overload.rejection;
   }
 
-  /** Invalid calls never arrive, and a loop that awaits them does not end the turn. */
+  /**
+   * Resets `#entering` after a few microtasks. An invalid call throws before `admit` uncounts it,
+   * and a loop that awaits such calls never reaches the end of the turn.
+   */
   async #resetSoon(): Promise<void> {
     for (let left = enteringMicrotasks; left > 0; left--) await undefined;
     this.#entering = 0;

@@ -23,7 +23,7 @@ const attemptMsMax = 7_000;
 const pollMsDefault = 4_000;
 /** Members without `store-waits` need a request for each wait, and serve 256 per client. */
 export const singlePollsMax = 100;
-/** Further waits repeat their queries together, at this interval. */
+/** Waits beyond `singlePollsMax` repeat their queries together, at this interval. */
 export const queryEveryMs = 500;
 
 export class Polls {
@@ -31,7 +31,7 @@ export class Polls {
   readonly #cluster: ClusterMode;
   readonly #runQuery: RunQuery;
   readonly #waitMs: number;
-  /** Its positions are cluster times. */
+  /** Multiplexes the waits over one long poll. It reports progress as cluster times. */
   readonly #waits: WaitMultiplexer<number>;
   #singlePolls = 0;
   #nextQueries: Promise<void> | undefined;
@@ -51,7 +51,10 @@ export class Polls {
     });
   }
 
-  /** The value is null if the wait ended without a result, which the query lacked until `nowMs`. */
+  /**
+   * The value is null if the wait ended early. The query then had no result up to the reply's
+   * `nowMs`.
+   */
   poll(rule: AnyRule, args: unknown, signal: CancelSignal): Promise<Reply<unknown>> {
     if (this.#cluster.has('store-waits')) return this.#multiplexed(rule, args, signal);
     this.#cluster.refreshFeatures();
@@ -99,7 +102,7 @@ export class Polls {
   }
 
   async #queryLater(rule: AnyRule, args: unknown, signal: CancelSignal): Promise<Reply<unknown>> {
-    // A busy subscription must not wait for the interval between its pages.
+    // Query before waiting, so that a subscription with a backlog reads its pages without delay.
     const reply = await this.#runQuery(rule, args, { signal });
     if (reply.value !== null) return reply;
     this.#nextQueries ??= this.#client.rest(queryEveryMs).then(() => {

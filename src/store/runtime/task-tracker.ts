@@ -61,7 +61,9 @@ export class TaskTracker {
     return promise;
   }
 
-  /** For a task that waits for another holder, which may take forever: a drain can end meanwhile. */
+  /**
+   * Excludes a task from the drain while it waits for another lock holder, which may take forever.
+   */
   async whileBlocked<Result>(waiting: Result | Promise<Result>): Promise<Result> {
     this.#finiteEnded();
     try {

@@ -23,17 +23,20 @@ export interface WaitMultiplexerInit {
   readonly closed: CancelSignal;
   /** How long the member may hold a request. */
   readonly waitMs: number;
-  /** Passes each position to every wait. That suits only a member that rarely reports one. */
+  /**
+   * Passes each position (the member's progress report) to every wait. That is only cheap enough if
+   * the member rarely reports one.
+   */
   readonly reportsProgress?: boolean;
   send(request: Uint8Array, limits: AttemptLimits): Promise<Uint8Array>;
 }
 
 /** How a wait ended. Without a result, the caller may wait again at once: the multiplexer backs off. */
 export interface WaitEnd<Position> {
-  /** While this stays the same, so does the member's process. */
+  /** The id of the long-poll session. While it stays the same, the member has not restarted. */
   readonly session: string;
   readonly result?: Uint8Array;
-  /** Up to here, the wait is known to have had no result. */
+  /** The revision or cluster time up to which the wait is known to have had no result. */
   readonly position?: Position | undefined;
   readonly isLost?: boolean;
   readonly error?: unknown;
@@ -63,7 +66,10 @@ class Session<Position> {
     this.id = [0, 1, 2].map(() => random.uint32().toString(36)).join('.');
   }
 
-  /** An earlier response that is still in flight may have results from before the position. */
+  /**
+   * Records the member's progress, but only from the oldest request in flight: the response to an
+   * earlier one could still bring results from before that position.
+   */
   confirm(sequence: number, position: Position | undefined): void {
     if (position !== undefined && this.inFlight[0] === sequence)
       this.#confirmed = { sequence, position };
@@ -151,7 +157,8 @@ export class WaitMultiplexer<Position> {
       if (!session.ended.aborted) this.#lose(session, error);
     }
     session.inFlight.splice(session.inFlight.indexOf(sequence), 1);
-    // After the callers' continuations, so that their next waits join the next request.
+    // Sending at the end of the turn lets the woken callers add their next waits to the same
+    // request.
     this.#schedule();
   }
 

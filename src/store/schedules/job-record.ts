@@ -121,7 +121,10 @@ export class JobRecord {
     }
   }
 
-  /** A write whose guard failed may have been applied by an earlier try. @throws `lock-lost` if not */
+  /**
+   * Called when a conditional write found the record changed. If it holds `value`, an earlier
+   * attempt was applied, and its revision is returned. @throws `lock-lost` otherwise
+   */
   async #revisionOf(value: Uint8Array): Promise<number> {
     const [found] = (await this.#core.client.range(rangeRequest(this.#key))).kvs;
     if (found !== undefined && compareBytes(found.value, value) === 0) return found.modRevision;

@@ -54,7 +54,8 @@ class RequestWatch {
   keys = new Set<string>();
 
   constructor({ client, logger }: Core) {
-    // A role may predate this prefix. Scheduled times must still run.
+    // A user's role may lack access to this prefix, which is newer than jobs. Scheduled runs
+    // continue.
     const isFinal = (error: unknown): boolean => hasCode(error, 'access-denied');
     const task = { action: 'watch for manual runs of jobs', signal: this.stop.signal, isFinal };
     client

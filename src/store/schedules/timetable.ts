@@ -76,7 +76,8 @@ export class Timetable {
         fromMs = bisect(fromMs + 1, horizonMs, (at) => this.#offsetAt(at) !== offset) - 1;
       else if (localMs === undefined) return undefined;
       else if (dueMs === horizonMs) return dueMs;
-      // Nothing matches before then, and no change of the clock is as long as half a day.
+      // Skip ahead: nothing matches before `dueMs`, and no change of the clock is as long as half a
+      // day.
       else fromMs = Math.max(fromMs + dayMs / 2, dueMs - dayMs / 2);
     }
   }

@@ -54,15 +54,15 @@ export class Owner {
     await client.rest(sweepWaitMs, swept);
   }
 
-  /** The other stores end too, because opening the directory again cannot succeed. */
+  /** Ends the other stores too: a removed member's directory cannot be opened again. */
   announceRemoval(error: QuorateError): void {
     for (const channel of this.#clients.values()) channel.notify('ended', error);
   }
 
   /**
-   * Disconnects the other stores, and returns whether any is alive. A store requests to leave only
-   * after it has stopped counting as alive, so each one counted here has its request rejected and
-   * must find the next owner.
+   * Disconnects the other stores, and returns whether any is still open. A closing store marks
+   * itself as gone before it asks to leave. So a store that is counted here cannot have been
+   * allowed to leave, and will take over or find the next owner.
    */
   async dismiss(): Promise<boolean> {
     this.#isClosing = true;
@@ -104,7 +104,7 @@ export class Owner {
         serveBackend(channel, backend);
         this.#serveConsoles(channel, backend);
       },
-      // After `dismiss()`, the channel no longer responds.
+      // Responding is the permission to leave. After `dismiss()`, no response is sent.
       leave: () => {},
     });
     void link.closed.then((err) => {

@@ -24,14 +24,20 @@ export interface SharedBackendInit {
   readonly signal?: CancelSignal | undefined;
   /** How long to wait for a process that cannot share the directory. */
   readonly directoryWaitMs?: number | undefined;
-  /** Whether the backend honors `keepsPlace`. If not, it is not reopened just to be closed. */
+  /**
+   * Whether closing the backend for the last time does more than a handover, such as leaving the
+   * cluster. If not, it is not reopened just to be closed.
+   */
   readonly needsLastClose: boolean;
   readonly serveConsoles: ServeConsoles;
   open(options: { name: string; signal: AbortSignal; directoryWaitMs: number }): Promise<Backend>;
 }
 
 const pollMs = 25;
-/** A dying owner's two locks are not released at the same instant. */
+/**
+ * A dying owner holds the sharing lock and the data directory's lock, and releases them at slightly
+ * different times.
+ */
 const directoryWaitMsMin = 1_000;
 const warnAfterMs = 10_000;
 /** How long `close()` waits for an owner to respond, or for the backend to open. */
@@ -170,7 +176,8 @@ class Participant {
   async #open(ownership: Ownership): Promise<Backend | undefined> {
     const { name, open, directoryWaitMs = 0 } = this.#init;
     const stop = new AbortController();
-    // Only while it opens: afterwards, the signal would close the member.
+    // The caller's signal applies only while the backend opens. Afterwards it would close the
+    // member.
     const signals = [this.#abandoned, this.#left.aborted ? undefined : this.#init.signal];
     const unlisten = whenFired(signals, () => stop.abort());
     try {
@@ -207,7 +214,7 @@ class Participant {
   async #close(): Promise<void> {
     const { directory, ports, needsLastClose } = this.#init;
     this.#unlisten();
-    // A removed store leaves the locks of running handlers held.
+    // After the member's removal, the session stays open, because handlers may still hold locks.
     const isRemoved = hasCode(this.#failure, 'removed-member');
     const cancel = after(ports.clock, lastCloseMsMax, () => {
       if (this.#released === undefined) ports.logger.warn({ waitedMs: lastCloseMsMax }, mayStay);

@@ -80,7 +80,8 @@ export function joinBucket(
 ): BucketOptions | Bucket {
   if (hosted.methods.length > 0) {
     const bucket = proxyBucket(channel);
-    // Only the methods that exist, so that opening it reports the others.
+    // Copy only the methods that the application's bucket has, so that validation reports missing
+    // ones.
     return Object.assign({}, ...hosted.methods.map((name) => ({ [name]: bucket[name] })));
   }
   const config = hosted.clientSettings?.map((name) => [
@@ -96,7 +97,7 @@ export function joinBucket(
 }
 
 function proxyBucket(channel: WorkerChannel): Bucket {
-  // The caller keeps its bytes for a retry, so a copy is moved.
+  // Transfer a copy to the main thread, because the caller keeps its bytes for a retry.
   const copy = (bytes: Uint8Array) => movable(new Uint8Array(bytes));
   return {
     get: (key, options) => until(options, (limits) => channel.call('bucketGet', key, limits)),

@@ -61,7 +61,10 @@ interface WorkerApi {
   close(options: BackendCloseOptions): void;
   /** With `share`, instead of `open`: resolves when the owner's backend is open. */
   attach(input: undefined): void;
-  /** With `share`: resolves if the owner is not closing, and so takes care of the last close. */
+  /**
+   * With `share`: resolves unless the owner is closing. The owner then takes care of the final
+   * shutdown.
+   */
   leave(input: undefined): void;
   native(request: Uint8Array): Uint8Array;
   transact(request: TxnRequest): TxnResponse;

@@ -44,7 +44,7 @@ export class TopicReader {
   }
 
   /**
-   * Records which message the offset refers to.
+   * Fetches the fingerprint of the message at the offset, by which a restore is detected.
    * @throws QuorateError `out-of-range`, `subscriber-behind`
    */
   async anchor(): Promise<void> {
@@ -76,11 +76,14 @@ export class TopicReader {
     this.#mark = value.mark;
   }
 
-  /** A long poll may be served from stale state, so only a linearizable read can end a subscription. */
+  /**
+   * Verifies a poll's error with a linearizable read before it ends the subscription, because a
+   * long poll may be served from stale state.
+   */
   async #confirm(error: unknown): Promise<Page | undefined> {
     const { executor, client } = this.#core;
     const limits = { signal: this.#stop };
-    // A recreated cluster becomes native with its first command.
+    // A recreated cluster supports topics only after its first command, so send one.
     if (hasCode(error, 'native-store-required'))
       await executor.run(lastOffset, this.#topic, limits);
     else if (!hasCode(error, 'out-of-range') && !hasCode(error, 'subscriber-behind')) throw error;
@@ -96,7 +99,8 @@ export class TopicReader {
     polls.set(this.#core, running);
     const seenMs = this.#seenMs;
     let key = `${this.#topic}/${this.offset}/${this.#mark}`;
-    // Without a mark, a poll that started from a later time could hide a removal from this reader.
+    // Without a message fingerprint (`mark`), do not share a poll with a later `seenMs`: it would
+    // miss that the topic was removed since this reader last saw it.
     if (this.#mark === undefined && (running.get(key)?.seenMs ?? -1) > (seenMs ?? -1))
       key += `/${seenMs}`;
     const unused = running.get(key)?.unused ?? new CancelController();

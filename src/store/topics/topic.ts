@@ -145,7 +145,8 @@ export class Topic<Value, Given = Value> {
 
   async #start(after: number | undefined, signal: CancelController): Promise<Start> {
     const core = this.#core;
-    // Without a timeout the request stays ahead of this store's later messages, also during an outage.
+    // No timeout: a retry could be ordered after this store's later publishes, which it would then
+    // miss.
     const limits = { signal, timeoutMs: Number.POSITIVE_INFINITY };
     const { value: last, nowMs } = await this.#supervise(signal, () =>
       core.executor.run(lastOffset, this.#topic, limits),
@@ -182,7 +183,8 @@ export class Topic<Value, Given = Value> {
         } catch (error) {
           if (!isHistory || !hasCode(error, 'subscriber-behind')) throw error;
           const oldest = Number((error as QuorateError).details?.oldestOffset);
-          // A full topic keeps dropping its oldest messages, so a second attempt skips further.
+          // A full topic keeps dropping its oldest messages, so a retry skips half of the remaining
+          // history.
           const isRetry = after > Math.max(0, start - history);
           reader.skipTo(Math.min(start, isRetry ? Math.ceil((oldest + start) / 2) : oldest - 1));
         }
