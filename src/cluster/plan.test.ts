@@ -33,24 +33,27 @@ test.each([
   ['V V V V V?', 5, false, [1, 2, 3, 4, 5]],
   ['V@a V@a V@b s@a s@c', 3, true, [1, 3, 5]],
   ['V@/x V@/x V@/y s@/z', 3, true, [1, 3, 4]],
-])('%s, wanting %i voters (may shrink: %s), gives %j', (text, voters, mayShrink, expected) => {
-  const chosen = chooseVoters(members(text), { voters, mayShrink });
-  expect(chosen).toEqual(expected);
-  const after = members(text).map((each) => ({
-    ...each,
-    isVoter: chosen?.includes(each.id) ?? false,
-  }));
-  expect(chooseVoters(after, { voters, mayShrink })).toEqual(expected);
-});
+])(
+  'from the members "%s", with a target of %i voters (may shrink: %s), chooses the voters %j',
+  (text, voters, mayShrink, expected) => {
+    const chosen = chooseVoters(members(text), { voters, mayShrink });
+    expect(chosen).toEqual(expected);
+    const after = members(text).map((each) => ({
+      ...each,
+      isVoter: chosen?.includes(each.id) ?? false,
+    }));
+    expect(chooseVoters(after, { voters, mayShrink })).toEqual(expected);
+  },
+);
 
 const limits = { voters: 3, standbys: 1 };
 
-test('the newest and least useful standbys are surplus', () => {
+test('when there are too many standbys, keeps one in a new zone, or else the oldest ready one', () => {
   expect(surplusMembers(members('V V V s. s s s?'), limits)).toEqual([4, 6]);
   expect(surplusMembers(members('V@a V@a V@a s@a s.@b s@a'), limits)).toEqual([4, 6]);
 });
 
-test('a replica is needed for a free seat, or for a new zone', () => {
+test('a replica should become a member if the cluster is below its target size or lacks its zone', () => {
   const place = (zone: string) => ({ zone, host: 'new' });
   expect(isNeeded(place('a'), members('V@a V@a V@a s?@a'), limits)).toBe(true);
   expect(isNeeded(place('a'), members('V@a V@a V@a s.@a'), limits)).toBe(false);

@@ -42,7 +42,7 @@ async function rewrite(world: ArchiveWorld, key: string, change: (bytes: Uint8Ar
   await world.bucket.put(key, bytes);
 }
 
-test('restores an earlier time, also within a segment and before a later snapshot', async (world) => {
+test('restores to a point in time, even one inside a log segment or before the newest snapshot', async (world) => {
   const a = await world.single();
   const { clock, crypto } = a.ports;
   const beforeMs = clock.wallMs() - 1;
@@ -123,7 +123,7 @@ test('replaces a damaged archive with a new snapshot', async (world) => {
   expect(await world.restoredEffects()).toHaveLength(6);
 });
 
-test('never takes a failing bucket for an empty one', async (world) => {
+test('reports bucket errors instead of an empty archive, and rejects a truncated snapshot upload', async (world) => {
   const a = await filled(world);
   for (const failing of ['list', 'get']) {
     world.fault = ({ method }) => (method === failing ? 'refuse' : undefined);
@@ -145,7 +145,7 @@ test('never takes a failing bucket for an empty one', async (world) => {
   await expect(readArchive({ ...a.archive, id: '../x' })).rejects.toThrow('the archive id');
 });
 
-test('turns encryption on, rotates keys, and names a wrong key', async (world) => {
+test('supports enabling encryption and rotating keys, and reports a missing or wrong key', async (world) => {
   const a = await filled(world);
   const using = (...keys: string[]): Archive => ({ ...a.archive, keys });
   const plain = new Set(world.keys(''));

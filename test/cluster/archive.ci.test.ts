@@ -10,7 +10,7 @@ import { Ledger } from '../member-world/ledger.ts';
 import { seedsOr } from '../member-world/run.ts';
 import { ArchiveWorld, type Fault, never, test, utf8 } from './archive-world.ts';
 
-test('continues one snapshot across leaders and restored clusters', async (world) => {
+test('keeps appending to the log of one snapshot across uploader changes and cluster restores', async (world) => {
   let effects: unknown[] = [];
   for (let life = 0; life < 3; life++) {
     const hosts = await world.trio(life > 0);
@@ -31,7 +31,7 @@ test('continues one snapshot across leaders and restored clusters', async (world
   expect(world.keys('snapshots/')).toHaveLength(1);
 });
 
-test('keeps the log current while a snapshot uploads', async (world) => {
+test('keeps uploading log segments while a slow snapshot upload is in progress', async (world) => {
   const a = await world.single();
   const archiver = world.archiver(a);
   await archiver.flush(never);
@@ -60,7 +60,7 @@ for (const [fault, keptBytes, snapshots] of [
   ['refuse', 2 ** 20, 1],
   ['hang', 2000, 2],
 ] as const) {
-  test(`recovers from an outage (${fault}) with ${keptBytes} bytes of log kept`, async (world) => {
+  test(`catches up after a bucket outage (${fault}) when the member retains ${keptBytes} bytes of log`, async (world) => {
     world.engine = { snapshotAfterBytes: 4096, keptEntries: 5, keptBytes };
     const a = await world.single();
     const archiver = world.archiver(a);
@@ -113,7 +113,7 @@ test('keeps the retention period restorable, and deletes the rest', async (world
   expect(await world.restoredEffects()).toHaveLength(8);
 });
 
-test('notices that another uploader has deleted the segments after its head', async (world) => {
+test('a delayed uploader keeps the archive restorable after another has deleted expired segments', async (world) => {
   const a = await world.single();
   const away = world.archiver({ ...a, archive: { ...a.archive } }, 0);
   await away.flush(never);
@@ -156,7 +156,7 @@ test('splits a large state into parts and a long log into segments', async (worl
   expect(await world.restoredEffects()).toEqual(a.ledger.machine.effects);
 });
 
-test('lists little of a day of segments', async (world) => {
+test('finds the end of the log and expires segments without listing all 86,400 of them', async (world) => {
   const { archive, ports } = await world.host();
   const put = (key: string) => world.bucket.put(`archive/x/${key}`, new Uint8Array(0));
   for (let sequence = 1; sequence <= 86_400; sequence++) await put(segmentKey(sequence));

@@ -19,7 +19,7 @@ async function openStore(world: ArchiveWorld, host: Host) {
   return { ...host, member: backend.served!.member, store: await storeOn(backend, options) };
 }
 
-test('restores a custom machine with its sessions, within an interval', async (world) => {
+test('uploads writes within about a second, and restores a custom machine with its client sessions', async (world) => {
   const a = await world.single();
   expect(await readArchive(a.archive)).toBeUndefined();
   const archiver = world.archiver(a);
@@ -38,7 +38,7 @@ test('restores a custom machine with its sessions, within an interval', async (w
   expect(b.found.timeMs).toBe(stateOf(a).timeMs);
 });
 
-test('restores typed machines, and follows the set of groups', async (world) => {
+test('restores typed state machines, and tracks groups that are created and deleted', async (world) => {
   const counts = (on: 'memory' | 'disk') =>
     machine({
       state: { values: map<string, number>(on === 'disk' ? { on } : {}) },
@@ -80,7 +80,7 @@ test('restores typed machines, and follows the set of groups', async (world) => 
   expect(world.keys('snapshots/')).toEqual(snapshots);
 });
 
-test('uploads nothing for an idle store, and restores it with and without bumps', async (world) => {
+test('uploads nothing for an idle store, and restores it with or without raising revision and term', async (world) => {
   const a = await openStore(world, await world.host());
   const archiver = world.archiver(a);
   await archiver.flush(never);
@@ -115,7 +115,7 @@ test('uploads nothing for an idle store, and restores it with and without bumps'
   }
 });
 
-test('replaces a tail that a former cluster uploads late, and then excludes it', async (world) => {
+test('supersedes late uploads from an older cluster, and rejects its further uploads', async (world) => {
   await world.archiver(await world.single()).flush(never);
   // Both have the same terms at the same indexes.
   const [old, next] = [await world.restored(), await world.restored()];
@@ -132,7 +132,7 @@ test('replaces a tail that a former cluster uploads late, and then excludes it',
   expect(await world.restoredEffects()).toEqual(next.ledger.machine.effects);
 });
 
-test('stops at once, and can flush or start afterwards', async (world) => {
+test('stopping the uploader aborts a hanging flush, and it can flush or start again afterwards', async (world) => {
   const a = await world.single();
   const archiver = world.archiver(a);
   world.fault = () => 'hang';
@@ -154,7 +154,7 @@ test('stops at once, and can flush or start afterwards', async (world) => {
 });
 
 for (const kind of ['running', 'stopped'] as const) {
-  test(`is seeded with the backup of a ${kind} member`, async (world) => {
+  test(`an archive can be initialized from the backup of a ${kind} member`, async (world) => {
     const a = await world.single();
     await world.write(a, 3);
     const { appliedIndex: index } = a.member.engine.replica(a.ledger.id)!;

@@ -49,7 +49,7 @@ const racer = `
       writeSync(1, ++seen + '\\n');
   }`;
 
-it('never has two winners among processes that are killed and paused', async (context) => {
+it('a directory bucket never lets two compare-and-swaps win while processes are killed and paused', async (context) => {
   context.skip(process.platform === 'win32', 'Windows has no SIGSTOP');
   const cwd = await directory();
   const input = fromRoot('src/platform/bucket/open-bucket.ts');
@@ -85,50 +85,57 @@ it('never has two winners among processes that are killed and paused', async (co
   expect(await bucket.list('')).toEqual(['counter']);
 });
 
-it.each(['./bucket', 's3://test/shop'])('opens %s on the worker, and exits', async (bucket) => {
-  const [cwd, mock] = [await directory(), await mockS3()];
-  const entry = new URL('../../dist/src/store.js', import.meta.url).href;
-  const main = `
+it.each(['./bucket', 's3://test/shop'])(
+  'a store on a worker thread backs up to the bucket %s, and its process exits after close()',
+  async (bucket) => {
+    const [cwd, mock] = [await directory(), await mockS3()];
+    const entry = new URL('../../dist/src/store.js', import.meta.url).href;
+    const main = `
     import { openStore } from ${JSON.stringify(entry)};
     const cluster = { bucket: ${JSON.stringify(bucket)} };
     const options = { secret: 'a dummy secret for tests', listen: '127.0.0.1:0', cluster };
     const store = await openStore({ dataDir: 'data', ...options });
     await store.put('k', 'v');
     await store.close();`;
-  writeFileSync(join(cwd, 'main.mjs'), main);
-  const program = start(cwd, {
-    AWS_ENDPOINT_URL_S3: mock.endpoint,
-    AWS_ACCESS_KEY_ID: credentials.accessKeyId,
-    AWS_SECRET_ACCESS_KEY: credentials.secretAccessKey,
-    AWS_SESSION_TOKEN: '',
-  });
-  expect(await program.ended(), program.log).toBe(0);
-  const keys = bucket.startsWith('s3:')
-    ? [...mock.objects.keys()]
-    : await (await openBucket(join(cwd, bucket))).bucket.list('');
-  expect(keys).toContainEqual(expect.stringContaining('archive/'));
-});
-
-it.each(['a Bucket', 'a client', 'a function'])('restores a store through %s', async (kind) => {
-  const { endpoint } = await mockS3();
-  const provider = async () => credentials;
-  const config = { credentials: provider, region: async () => 'eu-west-1', endpoint };
-  const given = kind === 'a client' ? { client: { config } } : { credentials: provider, endpoint };
-  const bucket = kind === 'a Bucket' ? new MemoryBucket() : { url: 's3://test/shop', ...given };
-  const options = { secret: 'a dummy secret for tests', listen: '127.0.0.1:0', thread: true };
-  for (const before of [undefined, 'v']) {
-    const dataDir = await directory();
-    const store = await openStore({
-      ...options,
-      dataDir,
-      logger: silentLogger,
-      cluster: { bucket },
+    writeFileSync(join(cwd, 'main.mjs'), main);
+    const program = start(cwd, {
+      AWS_ENDPOINT_URL_S3: mock.endpoint,
+      AWS_ACCESS_KEY_ID: credentials.accessKeyId,
+      AWS_SECRET_ACCESS_KEY: credentials.secretAccessKey,
+      AWS_SESSION_TOKEN: '',
     });
-    try {
-      expect(await store.get('k')).toBe(before);
-      await store.put('k', 'v');
-    } finally {
-      await store.close();
+    expect(await program.ended(), program.log).toBe(0);
+    const keys = bucket.startsWith('s3:')
+      ? [...mock.objects.keys()]
+      : await (await openBucket(join(cwd, bucket))).bucket.list('');
+    expect(keys).toContainEqual(expect.stringContaining('archive/'));
+  },
+);
+
+it.each(['a Bucket', 'a client', 'a function'])(
+  'restores a store from a bucket that is configured with %s',
+  async (kind) => {
+    const { endpoint } = await mockS3();
+    const provider = async () => credentials;
+    const config = { credentials: provider, region: async () => 'eu-west-1', endpoint };
+    const given =
+      kind === 'a client' ? { client: { config } } : { credentials: provider, endpoint };
+    const bucket = kind === 'a Bucket' ? new MemoryBucket() : { url: 's3://test/shop', ...given };
+    const options = { secret: 'a dummy secret for tests', listen: '127.0.0.1:0', thread: true };
+    for (const before of [undefined, 'v']) {
+      const dataDir = await directory();
+      const store = await openStore({
+        ...options,
+        dataDir,
+        logger: silentLogger,
+        cluster: { bucket },
+      });
+      try {
+        expect(await store.get('k')).toBe(before);
+        await store.put('k', 'v');
+      } finally {
+        await store.close();
+      }
     }
-  }
-});
+  },
+);

@@ -24,7 +24,7 @@ export async function race(bucket: Bucket, key: string, expected: string | undef
 
 /** @param open resolves to an empty bucket */
 export function bucketSuite(name: string, open: () => Promise<Bucket>): void {
-  describe(name, () => {
+  describe(`a bucket ${name}`, () => {
     plainObjects(open);
     conditionalWrites(open);
   });
@@ -51,7 +51,7 @@ function plainObjects(open: () => Promise<Bucket>): void {
     expect(await bucket.list('')).toEqual([]);
   });
 
-  it.each([0, 1, 16 << 20])('stores %i bytes from part of a buffer', async (length) => {
+  it.each([0, 1, 16 << 20])('stores a %i-byte view of a larger buffer', async (length) => {
     const bucket = await open();
     const bytes = Buffer.alloc(length + 2, 'abcdefg').subarray(1, length + 1);
     await bucket.put('object', bytes);

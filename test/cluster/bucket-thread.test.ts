@@ -29,7 +29,7 @@ async function acrossThreads(spec: Bucket | BucketOptions, moves: number[] = [])
 
 bucketSuite('on the main thread', () => acrossThreads(new MemoryBucket()));
 
-it("moves copies of an object, and leaves each side's bytes intact", async () => {
+it('transfers copies of an object between threads, and leaves the original buffers usable', async () => {
   const bytes = new Uint8Array(3 << 20);
   const own = Object.assign(new MemoryBucket(), { get: async () => ({ bytes, version: '1' }) });
   const moves: number[] = [];
@@ -39,7 +39,7 @@ it("moves copies of an object, and leaves each side's bytes intact", async () =>
   expect([bytes.length, ...moves]).toEqual([3 << 20, 3 << 20, 3 << 20]);
 });
 
-it('passes on errors, and an abort that the bucket ignores', async () => {
+it('forwards bucket errors across threads, and rejects on abort even if the bucket ignores it', async () => {
   const get = vi.fn<Bucket['get']>();
   const bucket = await acrossThreads(Object.assign(new MemoryBucket(), { get }));
   get.mockRejectedValueOnce(new QuorateError('bucket-rejected', 'denied'));
@@ -67,19 +67,23 @@ it('reports missing methods and an invalid client', async () => {
   await expect(acrossThreads({ url: 's3://test', client: {} })).rejects.toThrow('S3Client');
 });
 
-it.each(['client', 'credentials'])('signs with the current keys of `%s`', async (option) => {
-  const mock = await startMockS3();
-  onTestFinished(() => mock.close());
-  let calls = 0;
-  const credentials = async () => ({ accessKeyId: `id${++calls}`, secretAccessKey: 'dummy' });
-  const region = 'eu-west-1';
-  const endpoint = async () => new URL(mock.endpoint);
-  const client = { config: { credentials, endpoint, region: async () => region } };
-  const given = option === 'client' ? { client } : { credentials, region, endpoint: mock.endpoint };
-  const bucket = await acrossThreads({ url: 's3://test', ...given });
-  for (const key of ['a', 'b']) await bucket.put(key, bytesOf(key));
-  expect(mock.requests.map(({ headers }) => headers.authorization)).toEqual([
-    expect.stringMatching(/=id1\/\d+\/eu-west-1\//),
-    expect.stringMatching(/=id2\/\d+\/eu-west-1\//),
-  ]);
-});
+it.each(['client', 'credentials'])(
+  'signs each request with fresh credentials from the `%s` option',
+  async (option) => {
+    const mock = await startMockS3();
+    onTestFinished(() => mock.close());
+    let calls = 0;
+    const credentials = async () => ({ accessKeyId: `id${++calls}`, secretAccessKey: 'dummy' });
+    const region = 'eu-west-1';
+    const endpoint = async () => new URL(mock.endpoint);
+    const client = { config: { credentials, endpoint, region: async () => region } };
+    const given =
+      option === 'client' ? { client } : { credentials, region, endpoint: mock.endpoint };
+    const bucket = await acrossThreads({ url: 's3://test', ...given });
+    for (const key of ['a', 'b']) await bucket.put(key, bytesOf(key));
+    expect(mock.requests.map(({ headers }) => headers.authorization)).toEqual([
+      expect.stringMatching(/=id1\/\d+\/eu-west-1\//),
+      expect.stringMatching(/=id2\/\d+\/eu-west-1\//),
+    ]);
+  },
+);

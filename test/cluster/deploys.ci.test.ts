@@ -18,7 +18,7 @@ async function expectExact(cluster: ClusterWorld, audit: Audit): Promise<void> {
   expect(cluster.lines.filter((line) => line.startsWith('error'))).toEqual([]);
 }
 
-test('scales through 1, 3, 8, 2, 0 and 3 replicas without a failed call', async () => {
+test('scales to 1, 3, 8, 2, 0 and 3 replicas in turn without a failed call', async () => {
   const cluster = new ClusterWorld();
   const audit = new Audit(cluster);
   await cluster.scaleUp(1);
@@ -46,33 +46,39 @@ test('scales through 1, 3, 8, 2, 0 and 3 replicas without a failed call', async 
   expect(cluster.lines.filter((line) => line.startsWith('warn'))).toEqual([]);
 });
 
-test.each([1, 2, 3])('replaces %i replicas one by one, and then all at once', async (count) => {
-  const cluster = new ClusterWorld(count);
-  const audit = new Audit(cluster);
-  for (const old of await cluster.scaleUp(count)) {
-    await cluster.scaleUp(1);
-    await stopAll(cluster, [old]);
-  }
-  const { running } = cluster;
-  await cluster.scaleUp(count);
-  await stopAll(cluster, running);
-  await cluster.pass(2_000);
-  expect(await cluster.roles()).toBe(`${count}+0+0`);
-  expect(cluster.voters[0]!.member!.members()).toHaveLength(count);
-  expect(cluster.record!.epoch).toBe(1);
-  expect(cluster.record!.members).toHaveLength(count);
-  expect(audit.longestCallMs).toBeLessThan(250);
-  await expectExact(cluster, audit);
-});
+test.each([1, 2, 3])(
+  'replaces %i replicas one by one, and then all together, without a failed call',
+  async (count) => {
+    const cluster = new ClusterWorld(count);
+    const audit = new Audit(cluster);
+    for (const old of await cluster.scaleUp(count)) {
+      await cluster.scaleUp(1);
+      await stopAll(cluster, [old]);
+    }
+    const { running } = cluster;
+    await cluster.scaleUp(count);
+    await stopAll(cluster, running);
+    await cluster.pass(2_000);
+    expect(await cluster.roles()).toBe(`${count}+0+0`);
+    expect(cluster.voters[0]!.member!.members()).toHaveLength(count);
+    expect(cluster.record!.epoch).toBe(1);
+    expect(cluster.record!.members).toHaveLength(count);
+    expect(audit.longestCallMs).toBeLessThan(250);
+    await expectExact(cluster, audit);
+  },
+);
 
-test.each([1, 2, 3, 7])('replaces %i replicas that are killed without grace', async (count) => {
-  const cluster = new ClusterWorld(count);
-  const audit = new Audit(cluster);
-  for (const old of await cluster.scaleUp(count)) {
-    await cluster.scaleUp(1);
-    cluster.kill(old, count === 3 ? 'lost' : 'kept');
-  }
-  await cluster.pass(8_000);
-  expect(await cluster.roles()).toBe(count === 7 ? '3+2+2' : `${count}+0+0`);
-  await expectExact(cluster, audit);
-});
+test.each([1, 2, 3, 7])(
+  'replaces %i replicas that are killed without a graceful shutdown',
+  async (count) => {
+    const cluster = new ClusterWorld(count);
+    const audit = new Audit(cluster);
+    for (const old of await cluster.scaleUp(count)) {
+      await cluster.scaleUp(1);
+      cluster.kill(old, count === 3 ? 'lost' : 'kept');
+    }
+    await cluster.pass(8_000);
+    expect(await cluster.roles()).toBe(count === 7 ? '3+2+2' : `${count}+0+0`);
+    await expectExact(cluster, audit);
+  },
+);

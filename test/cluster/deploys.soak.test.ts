@@ -20,11 +20,11 @@ async function serviceOnS3(context: TestContext): Promise<Service> {
   return service;
 }
 
-test('scaling, deploys and crashes fail no call and lose nothing', async (context) => {
+test('scaling, deploys and crashes with an S3 bucket cause no failed call and lose no write', async (context) => {
   await playLifecycle(await serviceOnS3(context));
 });
 
-test('deploys in a row keep every call short, with 200 MiB stored', async (context) => {
+test('no call takes over 250 ms during consecutive deploys with 200 MiB stored', async (context) => {
   const service = await serviceOnS3(context);
   await service.add(1, { fillBytes: storedBytes });
   await service.add(2);

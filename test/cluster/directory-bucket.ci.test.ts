@@ -59,27 +59,30 @@ async function pausedAt<Value>(step: number, work: () => Promise<Value>) {
 bucketSuite('in memory', async () => new MemoryBucket());
 bucketSuite('in a directory', async () => (await open()).bucket);
 
-it.each(['create', 'replace'])('has one winner wherever a %s pauses', async (kind) => {
-  const { bucket } = await open();
-  const winners = new Set<string>();
-  for (let step = 0; ; step++) {
-    const key = `${step}/k`;
-    const from = kind === 'create' ? undefined : await bucket.swap(key, bytesOf('0'), undefined);
-    const resume = await pausedAt(step, () => bucket.swap(key, bytesOf('slow'), from));
-    if (resume === undefined) break;
-    const fast = await bucket.swap(key, bytesOf('fast'), from);
-    winners.add((await textAt(bucket, key))!);
-    expect(await textAt(bucket, key)).toBe(fast ? 'fast' : 'slow');
-    // The paused writer must not block, undo or clean up later versions.
-    for (const text of ['later', 'last'])
-      await bucket.swap(key, bytesOf(text), (await bucket.get(key))!.version);
-    expect((await resume()) === undefined).toBe(fast !== undefined);
-    expect(await textAt(bucket, key)).toBe('last');
-  }
-  expect(winners).toEqual(new Set(['fast', 'slow']));
-});
+it.each(['create', 'replace'])(
+  'exactly one of two racing swaps wins, at whichever file operation the %s is paused',
+  async (kind) => {
+    const { bucket } = await open();
+    const winners = new Set<string>();
+    for (let step = 0; ; step++) {
+      const key = `${step}/k`;
+      const from = kind === 'create' ? undefined : await bucket.swap(key, bytesOf('0'), undefined);
+      const resume = await pausedAt(step, () => bucket.swap(key, bytesOf('slow'), from));
+      if (resume === undefined) break;
+      const fast = await bucket.swap(key, bytesOf('fast'), from);
+      winners.add((await textAt(bucket, key))!);
+      expect(await textAt(bucket, key)).toBe(fast ? 'fast' : 'slow');
+      // The paused writer must not block, undo or clean up later versions.
+      for (const text of ['later', 'last'])
+        await bucket.swap(key, bytesOf(text), (await bucket.get(key))!.version);
+      expect((await resume()) === undefined).toBe(fast !== undefined);
+      expect(await textAt(bucket, key)).toBe('last');
+    }
+    expect(winners).toEqual(new Set(['fast', 'slow']));
+  },
+);
 
-it('keeps a new object, wherever a swap of its deleted predecessor pauses', async () => {
+it('a paused swap of a deleted object never overwrites a new object with the same key', async () => {
   const { bucket } = await open();
   for (let step = 0; ; step++) {
     const key = `k${step}`;
@@ -94,7 +97,7 @@ it('keeps a new object, wherever a swap of its deleted predecessor pauses', asyn
   }
 });
 
-it('can create an object as soon as a paused delete has removed it, and keeps it', async () => {
+it('a paused delete never removes an object that was created again in the meantime', async () => {
   const { bucket } = await open();
   let created = 0;
   for (let step = 0; ; step++) {
@@ -123,7 +126,7 @@ it('never reads an object as missing while it is replaced', async () => {
   expect(await textAt(bucket, 'k')).toBe('v');
 });
 
-it('completes a put whose folder a delete removes', async () => {
+it('completes a put even if a concurrent delete removes its folder', async () => {
   const { bucket } = await open();
   for (let step = 0; ; step++) {
     await bucket.put(`${step}/d/old`, bytesOf('old'));
@@ -194,7 +197,7 @@ it('reports denied access, invalid keys and an aborted signal', async () => {
   await expect(bucket.list('')).rejects.toThrow('the user who owns');
 });
 
-it('opens a path or a file URL, but not a file or a folder of the member', async () => {
+it("opens a path or file URL, but rejects a regular file and a path in the member's log folder", async () => {
   const dataDir = await directory();
   const { openBucket: openOwn } = nodePorts({ dataDir });
   const location = join(dataDir, 'my bucket');

@@ -14,12 +14,12 @@ function newService(): Service {
   return service;
 }
 
-test('scaling, deploys and crashes fail no call and lose nothing', async (context) => {
+test('scaling, deploys and crashes of real processes cause no failed call and lose no write', async (context) => {
   skipOnWindows(context, 'signals');
   await playLifecycle(newService());
 });
 
-test('after a total loss, replicas wait for `quorate restore --bucket`', async (context) => {
+test('after all replicas crash and lose their disks, a new one waits for `quorate restore --bucket`', async (context) => {
   skipOnWindows(context, 'signals');
   const service = newService();
   const bucket = ['--bucket', join(service.folder, 'bucket')];

@@ -34,7 +34,7 @@ bucketSuite('in S3', async () => {
   return bucket;
 });
 
-it('reads the environment, and keeps to its prefix', async () => {
+it('takes its settings from AWS environment variables, and lists only keys under its prefix', async () => {
   const { mock } = await open();
   vi.stubEnv('AWS_ENDPOINT_URL', `${mock.endpoint}/`);
   vi.stubEnv('AWS_ACCESS_KEY_ID', 'dummy-id\r\n');
@@ -74,7 +74,7 @@ it.each<[Partial<BucketOptions>, Record<string, string>, string]>([
     {},
     'https://shop.s3-fips.dualstack.eu-west-1.amazonaws.com',
   ],
-])('addresses %j with %j as %s', async (options, env, base) => {
+])('resolves the options %j and the environment %j to the URL %s', async (options, env, base) => {
   expect(await s3Settings({ url: 's3://shop', credentials, ...options }, env)).toMatchObject({
     base,
   });
@@ -104,7 +104,7 @@ it.each<[unknown, string]>([
   [{ url: 's3://b', client: {} }, 'S3Client'],
   [{ url: 's3://b', client: client({ region: () => Promise.reject('unset') }) }, 'unset'],
   [{ get() {}, put() {} }, 'swap, list, delete'],
-])('rejects %j', async (spec, text) => {
+])('rejects the bucket configuration %j without revealing secrets', async (spec, text) => {
   const opening = openBucket(spec as string);
   await expect(opening).rejects.toThrow(text);
   const message = expect.not.stringContaining('dummy-secret');
@@ -154,30 +154,36 @@ it.each<[string, string, Fault]>([
   ['bucket-failed', 'clock', s3Error(403, 'RequestTimeTooSkewed')],
   ['bucket-failed', 'socket hang up', (response) => response.destroy()],
   ['bucket-failed', 'cut off', cutOff],
-])('fails every method with %s and "%s", after one request', async (code, text, fault) => {
-  const { mock, bucket } = await open();
-  const requests = [
-    () => bucket.get('k'),
-    () => bucket.list(''),
-    () => bucket.delete('k'),
-    () => bucket.put('k', x),
-    () => bucket.swap('k', x, '"1"'),
-  ];
-  for (const request of requests) {
-    mock.faults.push(fault);
-    await expect(request()).rejects.toMatchObject({ code, message: expect.stringContaining(text) });
-  }
-  expect(mock.requests).toHaveLength(5);
-});
+])(
+  'every method fails with code %s and a message containing "%s", without retrying',
+  async (code, text, fault) => {
+    const { mock, bucket } = await open();
+    const requests = [
+      () => bucket.get('k'),
+      () => bucket.list(''),
+      () => bucket.delete('k'),
+      () => bucket.put('k', x),
+      () => bucket.swap('k', x, '"1"'),
+    ];
+    for (const request of requests) {
+      mock.faults.push(fault);
+      await expect(request()).rejects.toMatchObject({
+        code,
+        message: expect.stringContaining(text),
+      });
+    }
+    expect(mock.requests).toHaveLength(5);
+  },
+);
 
-it("takes a proxy's 404 for an outage once the store has responded", async () => {
+it("treats a proxy's 404 page as an outage if S3 has responded before", async () => {
   const { mock, bucket } = await open();
   expect(await bucket.get('k')).toBeUndefined();
   mock.faults.push(plain(404, '404 page not found'));
   await expect(bucket.get('k')).rejects.toMatchObject({ code: 'bucket-failed' });
 });
 
-it('repeats a swap after a conflict, and never reports one as a failed condition', async () => {
+it('retries a swap after HTTP 409, and reports a lasting 409 as an error, not as a version mismatch', async () => {
   const { mock, bucket } = await open();
   const conflict = s3Error(409, 'ConditionalRequestConflict');
   mock.faults.push(conflict);
@@ -195,7 +201,7 @@ it.each([
   ['has no token for the rest', page(more)],
   ['repeats a token', page(`${more}<NextContinuationToken>t</NextContinuationToken>`)],
   ['has a foreign key', page('<IsTruncated>false</IsTruncated><Contents><Key>q</Key></Contents>')],
-])('rejects a list that %s', async (_, body) => {
+])('rejects a list response that %s', async (_, body) => {
   const { mock, bucket } = await open();
   mock.faults.push(plain(200, body), plain(200, body));
   await expect(bucket.list('')).rejects.toThrow('without a valid S3 response');

@@ -23,7 +23,7 @@ async function open(options: Partial<BucketOptions> = {}) {
 
 bucketSuite('in SeaweedFS', open);
 
-it('has one winner in each of many eight-way races', async () => {
+it('exactly one of eight concurrent swaps wins, in each of many rounds', async () => {
   const bucket = await open();
   for (let round = 0; round < 12; round++) {
     const key = `race/${round}`;
@@ -39,7 +39,7 @@ it('lists more than one page', async () => {
   expect(await bucket.list('log/')).toEqual(keys);
 });
 
-it('rejects a wrong key and a missing bucket', async () => {
+it('rejects a wrong secret access key and a missing bucket', async () => {
   const credentials = { ...seaweed!.credentials, secretAccessKey: 'wrong' };
   for (const options of [{ credentials }, { url: 's3://missing/p' }]) {
     const bucket = await open(options);

@@ -4,21 +4,24 @@ import { runRandomDeploys } from './random-deploys.ts';
 
 const seeds = Array.from({ length: 24 }, (_, at) => at + 1);
 
-test.each(seeds)('seed %i keeps the guarantees', async (seed) => {
-  expect((await runRandomDeploys(seed)).acknowledged).toBeGreaterThan(0);
-});
+test.each(seeds)(
+  'the cluster keeps its guarantees under random deploys and faults, seed %i',
+  async (seed) => {
+    expect((await runRandomDeploys(seed)).acknowledged).toBeGreaterThan(0);
+  },
+);
 
 test.each([
   [145, 'volumes'],
   [192, 'orderly'],
 ] as const)(
-  'seed %i on the %s platform, which once found a bug, passes',
+  'the regression seed %i passes on the simulated "%s" hosting platform',
   async (seed, platform) => {
     expect((await runRandomDeploys(seed, platform)).acknowledged).toBeGreaterThan(0);
   },
 );
 
-test('a seed repeats exactly', async () => {
+test('two simulations with the same seed are identical', async () => {
   const digest = async () => (await runRandomDeploys(10, 'hostile')).digest;
   expect(await digest()).toBe(await digest());
 });

@@ -15,7 +15,7 @@ const add = (cluster: ClusterWorld, { store }: Replica) => cluster.run(store!.co
 const allReady = (cluster: ClusterWorld) =>
   cluster.run(Promise.all(cluster.running.map(({ opened }) => opened)));
 
-describe('with DNS alone', () => {
+describe('with DNS discovery and no bucket', () => {
   async function bootstrapped(): Promise<ClusterWorld> {
     const cluster = new ClusterWorld(1, { hasBucket: false });
     const replicas = [cluster.start(), cluster.start(), cluster.start()];
@@ -29,7 +29,7 @@ describe('with DNS alone', () => {
     return cluster;
   }
 
-  test('replicas wait for a bootstrap, which works once and never beside a cluster', async () => {
+  test('replicas wait for a bootstrap request, which works only once and is ignored if a cluster exists', async () => {
     const cluster = await bootstrapped();
     const [first] = cluster.running as [Replica];
     await expect(cluster.run(requestBootstrap(first.ports!))).rejects.toMatchObject({
@@ -43,7 +43,7 @@ describe('with DNS alone', () => {
     expect(node.volume.files()).not.toContain('cluster/bootstrap');
   });
 
-  test('absence from DNS removes nobody, and a silent voter keeps its seat', async () => {
+  test('members missing from DNS are not removed, and a crashed voter stays a voter', async () => {
     const cluster = await bootstrapped();
     cluster.dns = () => [];
     cluster.kill(cluster.running[0]!);
@@ -53,7 +53,7 @@ describe('with DNS alone', () => {
     expect([failuresTolerated, backupAgeMs]).toEqual([0, undefined]);
   });
 
-  test('all replicas stop together, and return at new addresses', async () => {
+  test('all replicas can stop together and restart at new addresses with their data', async () => {
     const cluster = await bootstrapped();
     const old = cluster.running;
     await add(cluster, old[0]!);
@@ -67,7 +67,7 @@ describe('with DNS alone', () => {
   });
 });
 
-test('a cluster with fixed peers adopts `cluster` in a rolling deploy', async () => {
+test('a cluster with fixed peers switches to the `cluster` option in a rolling deploy', async () => {
   const cluster = new ClusterWorld();
   const peers = ['r1', 'r2', 'r3'].map((name) => ({ name, address: `${name}:7000` }));
   const fixed = peers.map(({ name }) => cluster.start({ name, peers, cluster: undefined }));
@@ -98,7 +98,7 @@ test('a cluster with fixed peers adopts `cluster` in a rolling deploy', async ()
   expect(await cluster.run(cluster.running[0]!.member!.clusterStatus())).toBeUndefined();
 });
 
-test('members with typed machines survive a deploy, a takeover and scaling to zero', async () => {
+test('typed state machines survive a deploy, the crash of one of two members, and scaling to zero', async () => {
   const cluster = new ClusterWorld();
   const counter = machine({
     state: { count: 0 },
@@ -136,7 +136,7 @@ test.each<[ReplicaOptions, string, RegExp]>([
   [{ cluster: { dns: 'http://web' } }, 'invalid-config', /invalid address/],
   [{ secret: '' }, 'invalid-config', /must not be empty/],
   [{ secret: undefined as never }, 'insecure-listener', /needs the same `secret`/],
-])('rejects %j', async (options, code, message) => {
+])('rejects the options %j', async (options, code, message) => {
   const cluster = new ClusterWorld();
   const error = await cluster.run(cluster.start(options).opened).catch((thrown) => thrown);
   expect(error).toMatchObject({ code, message: expect.stringMatching(message) });

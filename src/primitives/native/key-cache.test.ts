@@ -33,7 +33,7 @@ it('caches small and absent keys until they may have changed', () => {
   expect(misses(...keys)).toEqual(keys);
 });
 
-it('empties itself at 16 MiB', () => {
+it('clears the cache when it reaches 16 MiB', () => {
   const { misses } = setUp();
   const keys = Array.from({ length: 3_800 }, (_, at) => `4096/${at}`);
   misses('1', ...keys.slice(0, 3_600));

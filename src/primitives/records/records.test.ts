@@ -47,7 +47,7 @@ it('behaves like a map through evictions and restarts, also with keys too long f
   }
 });
 
-it('writes changes back once they are large, and never a short-lived record', () => {
+it('writes changed records to storage at the dirty-bytes limit, but not one already deleted again', () => {
   const { store, records, stored } = open(2_000, 1e6);
   const [put, remove] = [vi.spyOn(store, 'put'), vi.spyOn(store, 'remove')];
   records.create('brief', 1);
@@ -77,7 +77,7 @@ it('keeps the records in use cached, and evicts the others', () => {
   expect(records.get('cold')).toEqual(cold);
 });
 
-it('encodes long text, and decodes lines that are not JSON', () => {
+it('round-trips a long text, and decodes a record whose JSON line is empty', () => {
   const value = '€'.repeat(11_000);
   expect(decodeRecord(encodeRecord(value))).toEqual({ value });
   expect(decodeRecord(Uint8Array.of(10, 1))).toEqual({ value: '', body: Uint8Array.of(1) });
@@ -86,22 +86,25 @@ it('encodes long text, and decodes lines that are not JSON', () => {
 it.each([
   ['changes', 400_000, 1e9],
   ['a full cache', 800_000, 400_000],
-])('writes back %s in slices that outpace new changes', (_, dirtyBytes, generationBytes) => {
-  const { store, records } = open(dirtyBytes, generationBytes);
-  const put = vi.spyOn(store, 'put');
-  let most = 0;
-  for (let round = 0; round < 1_000; round++) {
-    for (let at = 0; at < 10; at++) records.set(`${round}/${at}`, round);
-    records.increment('hot');
-    const before = put.mock.calls.length;
-    records.trim();
-    most = Math.max(most, put.mock.calls.length - before);
-  }
-  expect(most).toBeLessThan(100);
-  expect(put.mock.calls.length).toBeGreaterThan(7_000);
-  expect(put.mock.calls.length).toBeLessThan(10_050);
-  while (records.saveSome());
-  records.reset();
-  for (let round = 0; round < 1_000; round++) expect(records.get(`${round}/9`)).toBe(round);
-  expect(records.get('hot')).toBe(1_000);
-});
+])(
+  'writes records to storage in small batches that keep up with new writes (trigger: %s)',
+  (_, dirtyBytes, generationBytes) => {
+    const { store, records } = open(dirtyBytes, generationBytes);
+    const put = vi.spyOn(store, 'put');
+    let most = 0;
+    for (let round = 0; round < 1_000; round++) {
+      for (let at = 0; at < 10; at++) records.set(`${round}/${at}`, round);
+      records.increment('hot');
+      const before = put.mock.calls.length;
+      records.trim();
+      most = Math.max(most, put.mock.calls.length - before);
+    }
+    expect(most).toBeLessThan(100);
+    expect(put.mock.calls.length).toBeGreaterThan(7_000);
+    expect(put.mock.calls.length).toBeLessThan(10_050);
+    while (records.saveSome());
+    records.reset();
+    for (let round = 0; round < 1_000; round++) expect(records.get(`${round}/9`)).toBe(round);
+    expect(records.get('hot')).toBe(1_000);
+  },
+);
