@@ -64,7 +64,8 @@ function voterStep(
   if (!assigned.includes(self)) {
     const target = bestSuccessor(status, { isUp: (id) => assigned.includes(id) && links.isUp(id) });
     if (target !== undefined) return { type: 'transfer', target };
-    // Only a voter can take over, so the leader keeps a seat until its successors vote.
+    // Leadership can only pass to a voter, so the leader stays a voter until an assigned one can
+    // take over.
     next = [self, ...(assigned.length < 3 ? assigned : assigned.slice(1))];
   }
   const added = next.filter((id) => !configuration.voters.includes(id));

@@ -150,7 +150,7 @@ export class Cluster {
     return records;
   }
 
-  /** Whether a member is in the configuration of any locally open group. */
+  /** Whether a member is in the configuration of any group that is open on this member. */
   takesPart(member: MemberId): boolean {
     for (const { configuration } of this.#context.replicas.values()) {
       const { voters, votersOutgoing, learners } = configuration;
@@ -201,7 +201,7 @@ export class Cluster {
     const { configuration } = replica;
     const bytesAt = (index: number): number => log.group(replica.id)?.bytesAt(index) ?? 0;
     const { roles } = this.system;
-    // While it replays the log, this member would act on an assignment that has been replaced.
+    // Wait until the system group has applied its log, or this member could act on outdated voters.
     if (system.appliedIndex < system.raft.core.log.committed) return undefined;
     if (roles?.voters === undefined) {
       if (allVote(configuration, wanted)) return undefined;

@@ -21,7 +21,10 @@ import type { Context } from '../context.ts';
 import type { Replica } from '../group/replica.ts';
 import type { GroupId } from '../ids.ts';
 
-/** Per peer and election timeout. A dying process may still accept a connection, and then reset it. */
+/**
+ * The most redials per peer and election timeout. One is not enough, because a dying process may
+ * still accept a connection and then reset it.
+ */
 const REDIALS_MAX = 4;
 /** How long to wait for every connected voter's pre-vote, and the interval between campaigns. */
 const ROUND_TICKS = 2;
@@ -50,7 +53,8 @@ export class Failover {
   linkBroke(peer: MemberId, { code }: QuorateError): void {
     const { replicas, peers, state } = this.#context;
     if (state !== 'running') return;
-    // A member that cannot campaign keeps its leader: nothing would remind it of a quiesced one.
+    // A member that cannot campaign does not forget its leader: an idle (quiesced) leader sends no
+    // heartbeats, so the member would not learn of it again.
     const led = [...replicas.values()].filter(
       ({ leader, isHeld, raft }) => leader === peer && !isHeld && raft.core.promotable,
     );
@@ -74,7 +78,8 @@ export class Failover {
   takes(replica: Replica, request: Vote): boolean {
     const election = this.#electionOf(replica);
     if (election === undefined || request.term !== election.term + 1) return false;
-    // The sender may have ignored this member's request, because it had not been refused yet.
+    // Resend this member's pre-vote. The sender may have ignored it while it still believed in the
+    // leader.
     if (!election.requests.has(request.from)) replica.step({ type: 'campaign' });
     election.requests.set(request.from, request);
     this.#respondToBest(replica, election);
@@ -86,7 +91,8 @@ export class Failover {
     if (++this.#ticks % settings.electionTicks === 0) this.#redials.clear();
     for (const [group, election] of this.#elections) {
       const replica = replicas.get(group);
-      // The best candidate may be unable to win, so ordinary elections must not be filtered.
+      // Stop filtering pre-votes after half an election timeout, because the best candidate may be
+      // unable to win.
       const isLate = ++election.ticks > settings.electionTicks / 2;
       if (isLate || replica === undefined || this.#electionOf(replica) === undefined) {
         this.#elections.delete(group);

@@ -24,7 +24,9 @@ export class FeatureSwitch {
   readonly #context: Context;
   readonly #cluster: Cluster;
   readonly #slab = new ByteSlab();
-  /** The last proposal for each group, including its term, to avoid repeating it. */
+  /**
+   * For each group, a key of the last features proposal and its term, so that it is not repeated.
+   */
   readonly #offered = new WeakMap<Replica, string>();
 
   constructor(context: Context, cluster: Cluster) {

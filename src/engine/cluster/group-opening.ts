@@ -133,7 +133,8 @@ export class GroupOpening {
     const { quarantine } = this.#parts;
     const { id: group } = record;
     const { kept } = request.machine;
-    // A store without state means that a repair was interrupted, so there is nothing to lose.
+    // Repair without being asked if the store is empty: a repair was interrupted, and nothing can
+    // be lost.
     const mayBegin = repair || (kept !== undefined && kept.mark() === undefined);
     const isDue = mayBegin && quarantine.index(group) !== undefined && !replicas.has(group);
     if (isDue && !this.#isAlone) this.#startOver(record, request);
@@ -181,7 +182,7 @@ export class GroupOpening {
       if (voters.includes(self) && isEmpty && !quarantine.isRepairing(id))
         return answer(ticket, { ok: false, error: unfinishedError(id) });
     } else if (voters.includes(self) || group.lastIndex() > 0) {
-      // A member that joined later may also have a log that starts at the origin.
+      // A member that joined later may also have replicated the log from its very first entry.
       beginAtOrigin(log, group, voters);
     }
     const target = { machine, state: new GroupState() };

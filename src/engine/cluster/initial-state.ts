@@ -48,8 +48,8 @@ export function hasOtherToken(token: string, beginning: SystemState | undefined)
   if (token === '' || beginning === undefined) return false;
   const { members, clusterId } = beginning;
   const hasIncarnations = members.every(({ incarnation }) => incarnation !== undefined);
-  // A single member that bootstraps again after losing its disk gets the same cluster id, so that
-  // members that know its previous incarnation reject it for that reason.
+  // A single member's id omits the incarnation. If it bootstraps again after losing its disk, it
+  // gets the same cluster id, and former peers reject it with the more precise incarnation error.
   const idOf = members.length === 1 ? clusterIdFrom : clusterIdOfIncarnations;
   return hasIncarnations && idOf(token, members) !== clusterId;
 }

@@ -152,7 +152,10 @@ export class Joining implements PeerHandler {
     }
   }
 
-  /** Another process may have taken the name again. Retry, to replace it once it is gone. */
+  /**
+   * Whether to retry after `name-taken`: another process may have taken the name, and can be
+   * replaced once it is gone.
+   */
   #isReplacing({ code }: QuorateError): boolean {
     return this.#init.replaces && code === 'name-taken';
   }

@@ -29,7 +29,9 @@ export interface LostDisksInit {
   readonly beginning: SystemState | undefined;
   /** Whether only an operator can add and remove members. */
   readonly isOperated: boolean;
-  /** Whether a process may join from this address. No member is removed for one that may not. */
+  /**
+   * Whether a process may join from this address. If not, no member is removed to make room for it.
+   */
   readonly admits: (address: string) => boolean;
   readonly hasSecret: boolean;
 }

@@ -25,7 +25,7 @@ export const restoredOrigin: Position = { term: origin.term, index: origin.index
 /** The starting state for the initial members of a restored cluster. */
 export interface RestoredCluster {
   readonly state: SystemState;
-  /** The mark to write to the machine's store. */
+  /** The log position and engine state to record in the machine's store. */
   readonly mark: KeptMark;
 }
 

@@ -8,14 +8,19 @@ export interface Roles {
   readonly revision: number;
   /** Ascending. If absent, every member votes, as in a cluster that does not manage itself. */
   readonly voters?: readonly MemberId[];
-  /** The store id in the bucket that must record every change from two voters. */
+  /**
+   * The id of the store's record in the bucket. Leaving a two-voter configuration must be recorded
+   * there.
+   */
   readonly store?: string;
 }
 
 /** Both commands are rejected unless the current revision is `after`. */
 export type RolesCommand =
   | ({ readonly type: 'assign-voters'; readonly after: number } & Omit<Roles, 'revision'> & {
-        /** A voter that a takeover has evicted. It is removed in the same step. */
+        /**
+         * A voter that the other of two voters has taken over from. It is removed in the same step.
+         */
         readonly evicted?: MemberId;
       })
   | { readonly type: 'remove-standby'; readonly after: number; readonly id: MemberId };
@@ -27,8 +32,8 @@ export function checkRevision(roles: Roles | undefined, { after }: RolesCommand)
 }
 
 /**
- * Either of two voters may take over from the other, so they must agree on everything, and only the
- * coordinator may end that, through the bucket.
+ * Rejects an action while the cluster has exactly two voters. Either may take over from the other,
+ * so both must have all data, and only the coordinator may change that, through the bucket.
  * @throws QuorateError `unsafe-change`
  */
 export function checkUnpaired(roles: Roles | undefined, action: string): void {

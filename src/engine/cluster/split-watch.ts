@@ -20,7 +20,10 @@ const PROBE_MS_MIN = 250;
 const PROBE_FOREIGN_MS = 1_000;
 const PROBE_MS_MAX = 10_000;
 const RESPONSE_MS_MAX = 2_000;
-/** Longer than two redials of a member, which alternate between its two addresses. */
+/**
+ * How long a sighting of another cluster counts. Longer than two redials of a member, which
+ * alternate between its two addresses.
+ */
 const EVIDENCE_MS = 6_000;
 const LOG_EVERY_MS = 60_000;
 const TICKS_PER_CHECK = 2;
@@ -31,7 +34,10 @@ interface Target {
   probedMs: number;
   waitMs: number;
   isProbing: boolean;
-  /** The other cluster, when it last responded here, and when it last dialed this member. */
+  /**
+   * The other cluster: its id, when it last responded at this address, and when it last dialed this
+   * member.
+   */
   foreign: { readonly clusterId: number; seenMs: number; dialedMs: number } | undefined;
 }
 
@@ -62,7 +68,7 @@ export class SplitWatch {
       const isBack = member !== undefined && peers.isUp(member.id);
       if (isBack || nowMs - (target.foreign?.seenMs ?? nowMs) > EVIDENCE_MS)
         target.foreign = undefined;
-      // Members are dialed anyway.
+      // No probe is needed for a member's address: the ordinary dials reveal another cluster too.
       if (member !== undefined || target.isProbing) continue;
       if (
         members.some(
@@ -78,7 +84,7 @@ export class SplitWatch {
   /** Called for every rejected connection. */
   rejected(error: QuorateError, { dialed, address }: RejectionOrigin): void {
     const { nowMs, clusterId: own } = this.#context;
-    // Single instances that had the same name have the same cluster id.
+    // Two one-member clusters whose members had the same name have the same cluster id.
     const clusterId = isOwnIdClaimed(error) ? own : clustersIn(error).find((id) => id !== own);
     if (clusterId === undefined || clusterId === 0) return;
     if (dialed) {
@@ -96,7 +102,10 @@ export class SplitWatch {
     }
   }
 
-  /** A lone member that is configured to join may have run as a single instance before. */
+  /**
+   * Probes the `join` addresses while this member is alone: it may have started its own cluster
+   * before.
+   */
   #trackJoinAddresses(isAlone: boolean): void {
     const addresses = isAlone ? this.#hints.addresses() : [];
     for (const [address, { name }] of this.#targets) {
@@ -141,7 +150,8 @@ export class SplitWatch {
     const foreign = [...this.#targets].filter(([, target]) => target.foreign !== undefined);
     if (foreign.length === 0) return [];
     const { named } = this.#hints;
-    // Replacing members and scaling in leave stale entries, so former members count too.
+    // Count former members too: after replacements or scaling in, the configured peers are out of
+    // date.
     const { members, removed } = this.#cluster.system.state;
     const isMajority = 2 * (members.length + removed.length) > Math.max(named.size, 2);
     const { nowMs } = this.#context;

@@ -1,7 +1,8 @@
 /**
- * Responds in place of a voter that a takeover has evicted. The member's own messages are dropped,
- * so it can neither commit nor confirm a read again. The stand-in grants every vote and accepts
- * every entry, which lets ordinary Raft elect the survivor and remove the evicted member.
+ * Responds in place of a voter that was evicted when the other of two voters took over. The
+ * member's own messages are dropped, so it can neither commit nor confirm a read again. The
+ * stand-in grants every vote and accepts every entry, which lets ordinary Raft elect the survivor
+ * and remove the evicted member.
  *
  * This is safe only if the survivor has every committed entry, and the evicted member can never do
  * the same. src/cluster/takeover.ts has the argument.
@@ -13,7 +14,9 @@ import type { Replica } from '../group/replica.ts';
 
 export class StandIn {
   readonly #context: Context;
-  /** Never cleared: leaders here have recorded entries that the real member lacks. */
+  /**
+   * Never cleared: leaders on this member believe that these members have entries which they lack.
+   */
   readonly #evicted = new Set<MemberId>();
   #replies: { readonly replica: Replica; readonly reply: Message }[] = [];
 

@@ -28,7 +28,10 @@ export class VoterBarriers {
     this.#system = system;
   }
 
-  /** The groups led here that are proven for this assignment. Starts the proof for the others. */
+  /**
+   * The groups led by this member that have provably moved to the voters of this assignment. Starts
+   * the proof for its other groups.
+   */
   confirm(revision: number): GroupId[] {
     const { roles } = this.#system;
     const { members } = this.#system.state;

@@ -23,8 +23,8 @@ import type { GroupEnd, RestorePlan } from './restore-plan.ts';
 export function archiveSource(objects: Objects, plan: RestorePlan): BackupSource {
   const { snapshot, ends, sequence } = plan;
   const groups = snapshot.groups.map(({ head }, at) => extendedHead(head, ends[at]!));
-  // The restored cluster's id derives from this. Every cluster that continues the archive adds a
-  // segment, so the id of a former cluster never returns.
+  // The restored cluster's id derives from this. It includes the segment number, which every
+  // cluster that writes to the archive raises, so the id of a former cluster is never reused.
   const identity = encodeJson([snapshot.key, snapshot.sha256, sequence, ends]);
   const sha256 = hexOf(objects.archive.ports.crypto.sha256(identity));
   const frames = () => extendedFrames(objects, plan, groups);
@@ -33,7 +33,10 @@ export function archiveSource(objects: Objects, plan: RestorePlan): BackupSource
   return source;
 }
 
-/** Whether it is a running machine's empty state, which a restore would move to a later index. */
+/**
+ * Whether the snapshot holds a machine that has applied nothing. A restore moves such a state to a
+ * later log index, where the archived entries would not follow it.
+ */
 function isInitial(head: BackupGroupHead): boolean {
   return head.source === 'machine' && isBeginning(head);
 }

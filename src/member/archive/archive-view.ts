@@ -1,4 +1,6 @@
-/** What an uploader knows about the archive: its head and its newest snapshot. */
+/**
+ * What an uploader knows about the archive: its newest log segment (the head) and newest snapshot.
+ */
 import { QuorateError } from '../../base/errors.ts';
 import type { Logger } from '../../ports/logger.ts';
 import { segmentKey, snapshotName } from './archive.ts';
@@ -27,7 +29,7 @@ export async function readView(objects: Objects, logger: Logger): Promise<Archiv
   const listed = (await listSnapshots(objects)).at(-1);
   const { last, gap } = await findLogEnd(objects, listed);
   const segment = last === 0 ? undefined : await readSegment(objects, last).catch(report);
-  // The entries are not kept.
+  // Keep only the segment's metadata, not its entries.
   const { runs: _, ...head } = segment ?? { ...emptyHead, sequence: last, runs: [] };
   const name = head.snapshot > (listed?.key ?? '') ? snapshotName(head.snapshot) : listed;
   let snapshot = name && (await readManifest(objects, name).catch(report));

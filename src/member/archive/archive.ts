@@ -44,7 +44,7 @@ export const snapshotsPrefix = 'snapshots/';
 
 const sequenceDigits = 12;
 const timeDigits = 15;
-/** The trailing digits that vary within one listing of segments. */
+/** Segments are listed in blocks whose keys differ only in this many trailing digits. */
 export const blockDigits = 3;
 
 function padded(value: number, digits: number): string {

@@ -210,7 +210,7 @@ class ArchiverRun {
     this.#schedule(this.#isWoken ? 0 : Math.max(0, startedMs + pauseMs - member.nowMs()));
   }
 
-  /** Keeps each log whole until the uploader knows which entries it needs. */
+  /** Blocks the compaction of each group's log until the uploader knows which entries it needs. */
   #holdLogs(): void {
     const { log: all, system } = this.#init.member.engine;
     for (const log of this.#held) if (all.group(log.id) !== log) this.#held.delete(log);
@@ -226,7 +226,7 @@ class ArchiverRun {
     log.neededAfter = index;
   }
 
-  /** Has its own timer, because a round may wait for the bucket for minutes. */
+  /** Warns when the backup lags. It has its own timer, because an upload may hang for minutes. */
   #watch(): void {
     const { member, logger, intervalMs } = this.#init;
     this.#cancelWatch = member.after(Math.min(intervalMs, warnAfterMs), () => {

@@ -1,7 +1,7 @@
 /**
- * Tracks which applied changes are not restorable yet, and since when. It samples the log, so it adds
- * nothing to the path of a call. Entries that an idle cluster logs by itself are not changes: they are
- * uploaded with the next one.
+ * Tracks which applied changes are not restorable yet, and since when. It samples the log, so it
+ * adds nothing to the path of a call. Entries that an idle cluster logs by itself, such as clock
+ * ticks, do not count as changes, and are uploaded with the next real change.
  */
 import { unwrap } from '../../engine/group/envelope.ts';
 import type { GroupId } from '../../engine/ids.ts';
@@ -23,14 +23,16 @@ interface GroupBacklog {
 }
 
 const samplesMax = 64;
-/** Idle entries are uploaded at this count, while the logs of all members still have them. */
+/**
+ * Housekeeping entries are uploaded once this many are pending, before any member compacts them.
+ */
 const idleEntriesMax = 4096;
 
 export class Backlog {
   readonly #member: Member;
   readonly #groups = new Map<GroupId, GroupBacklog>();
   #groupsVersion = -1;
-  /** Since when the archive may lack a group, or have a deleted one. */
+  /** Since when the archive's list of groups may be out of date. */
   #groupsSinceMs: number | undefined;
   #sampledMs: number;
 
@@ -85,14 +87,15 @@ export class Backlog {
       if (entry === undefined) return this.#sampledMs;
       if (isIdle(group, entry)) continue;
       const timeMs = entry.data.length === 0 ? 0 : unwrap(entry.data).timeMs;
-      // The time is from another member's clock, so it only refines the sampling interval.
+      // The entry's time is from another member's clock, so it is only trusted back to the last
+      // sample.
       const ageMs = Math.max(0, this.#member.wallMs() - timeMs);
       return Math.max(this.#sampledMs, this.#member.nowMs() - ageMs);
     }
     return undefined;
   }
 
-  /** Whether a track that ends at `index` needs an upload. */
+  /** Whether a group whose archived log ends at `index` needs an upload. */
   isDue(id: GroupId, index: number): boolean {
     const backlog = this.#groups.get(id);
     if (backlog === undefined) return true;
@@ -113,7 +116,10 @@ export class Backlog {
   }
 }
 
-/** A new leader's empty entry is a change, because its term is a fencing token. */
+/**
+ * Whether an entry is housekeeping that need not be uploaded promptly. A new leader's empty entry
+ * does not count, because its term is a fencing token.
+ */
 function isIdle({ replica: { machine } }: LocalGroup, { type, data }: Entry): boolean {
   if (type === 'configuration') return true;
   if (data.length === 0) return false;

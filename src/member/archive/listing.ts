@@ -36,10 +36,10 @@ export async function findLogEnd(
   const blockSize = 10 ** blockDigits;
   const list = (sequence: number) =>
     listSegments(objects, segmentKey(sequence).slice(0, -blockDigits));
-  // The segment before a snapshot's first exists, because the snapshot was started after it.
+  // Segment `from - 1` is known to exist: it was the newest when the snapshot was started.
   let last = newest.from - 1;
   let gap: number | undefined;
-  // Looking two blocks beyond the end also exposes the loss of an entire block.
+  // List two blocks of segment numbers beyond the end, so that a wholly lost block shows as a gap.
   for (let start = last; ; start += 3 * blockSize) {
     const blocks = await Promise.all([0, 1, 2].map((ahead) => list(start + ahead * blockSize)));
     for (const sequence of blocks.flat()) {

@@ -1,4 +1,7 @@
-/** Reads a member's applied entries, and decides whether they continue a track. */
+/**
+ * Reads a member's applied entries, and decides whether they continue a track: the gapless part of
+ * a group's log that the archive holds.
+ */
 import { QuorateError } from '../../base/errors.ts';
 import type { GroupRecord } from '../../engine/cluster/system-machine.ts';
 import { isBeginning } from '../../engine/group/origin.ts';
@@ -91,12 +94,14 @@ export async function continuity(
     // A leader has every committed entry of its own and earlier terms.
     if (lacksEntry && replica.role === 'leader' && term >= track.term) return 'broken';
     if (isOwn) return 'behind';
-    // An entry of the current term comes after everything that this cluster was restored with.
+    // Once an entry of the current term is applied, all restored entries are in the log, so a
+    // missing one will never arrive.
     return lacksEntry && replica.appliedTerm === term ? 'broken' : 'undecided';
   }
   const { base } = log;
   if (base.index > track.index || log.term(track.index) !== track.term) return 'broken';
-  // A restored cluster repeats the terms of a tail that its predecessor uploaded too late.
+  // Equal terms do not prove equal entries: a restored cluster can reuse the terms of entries that
+  // its predecessor uploaded after the restore. So compare the track's last command too.
   const { commandIndex } = track;
   const hasCommand = track.commandSum !== 0 && commandIndex > base.index;
   const after = hasCommand ? commandIndex - 1 : Math.max(commandIndex, base.index);

@@ -9,7 +9,10 @@ import type { SegmentHead, Track } from './segment.ts';
 
 export interface SnapshotGroup {
   readonly head: BackupGroupHead;
-  /** The segment in which the track began that continues this state. */
+  /**
+   * Identifies the track (gapless log range) that follows this state, by the segment in which it
+   * began.
+   */
   readonly since: number;
   /** The latest time of a command in this state, or 0. */
   readonly changedMs: number;
@@ -20,7 +23,7 @@ export interface Manifest {
   readonly sizeBytes: number;
   /** The checksum of the backup stream. */
   readonly sha256: string;
-  /** The log's `totalCost` before the snapshot's first segment. */
+  /** The log's `totalCost` (estimated restore effort) before the snapshot's first segment. */
   readonly totalCost: number;
   readonly groups: readonly SnapshotGroup[];
 }
@@ -53,7 +56,7 @@ export async function uploadParts(
   let sizeBytes = 0;
   const send = (): void => {
     const sending = objects.put(partKey(upload, parts++), buffer.subarray(0, length));
-    // It is awaited in its turn, unless an earlier failure ends the upload.
+    // Suppress an unhandled rejection: the promise is awaited later, unless an earlier part fails.
     sending.catch(() => {});
     pending.push(sending);
   };
@@ -93,7 +96,10 @@ export function readManifest(objects: Objects, name: SnapshotName): Promise<Snap
   });
 }
 
-/** For each group of the snapshot, its track in a segment, or undefined if that has ended. */
+/**
+ * For each group of the snapshot, the track (gapless log range) in this segment that continues it,
+ * or undefined if the group's log has been interrupted since.
+ */
 export function tracksOf(
   { groups }: Pick<Manifest, 'groups'>,
   { tracks }: SegmentHead,
@@ -105,7 +111,10 @@ export function tracksOf(
   });
 }
 
-/** Whether the snapshot has exactly the segment's tracks, so that all of them are restorable. */
+/**
+ * Whether every group in the segment continues from this snapshot, and no other, so all are
+ * restorable.
+ */
 export function covers(snapshot: Pick<Manifest, 'groups'>, head: SegmentHead): boolean {
   const isSameSize = snapshot.groups.length === head.tracks.length;
   return isSameSize && !tracksOf(snapshot, head).includes(undefined);

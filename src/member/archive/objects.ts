@@ -181,7 +181,8 @@ export async function* prefetched<Item, Value extends { readonly sizeBytes: numb
         const next = source.next();
         if (next.done === true) break;
         const loading = load(objects, next.value);
-        // It is awaited in its turn, unless an earlier failure ends the iteration.
+        // Suppress an unhandled rejection: the promise is awaited later, unless an earlier load
+        // fails.
         loading.catch(() => {});
         pending.push(loading);
       }

@@ -25,7 +25,7 @@ export interface RestorePlan {
 }
 
 const cacheBytesMax = 64 * 2 ** 20;
-/** How long after its time a command may still be applied by the uploader. */
+/** The longest expected delay between a command's timestamp and its application on the uploader. */
 const applyDelayMsMax = 10_000;
 
 /** The segments after a snapshot. Each group of a restore needs a pass, so they are cached. */
@@ -94,7 +94,7 @@ export async function planRestore(
   const listed = await listSnapshots(objects);
   const { last, gap } = await findLogEnd(objects, listed.at(-1));
   if (last === 0) return undefined;
-  // An earlier time does not depend on the head, so it can be restored if the head is damaged.
+  // A point-in-time restore does not read the newest segment, so it works even if that is damaged.
   if (atMs !== undefined && listed.length > 0) return planAt(objects, listed, { last, atMs });
   const head = await readSegment(objects, last);
   const name = head.snapshot > (listed.at(-1)?.key ?? '') ? snapshotName(head.snapshot) : undefined;
@@ -137,7 +137,10 @@ function snapshotEnds({ groups }: Snapshot): GroupEnd[] {
   return groups.map(({ head: { index, term }, changedMs }) => ({ index, term, changedMs }));
 }
 
-/** Follows each group's track until it ends, or until its first command after `atMs`. */
+/**
+ * Follows each group's archived log until it is interrupted, or until its first command after
+ * `atMs`.
+ */
 async function scan(
   objects: Objects,
   { snapshot, log }: Pick<RestorePlan, 'snapshot' | 'log'>,

@@ -35,11 +35,15 @@ export async function deleteExpired(
   return base.key;
 }
 
-/** Keeps the segment before the base's first, which may be the head. */
+/**
+ * Deletes the segments that precede a snapshot, except the last, which may be the newest of the
+ * log.
+ */
 async function deleteSegmentsBefore(objects: Objects, { from }: SnapshotName): Promise<void> {
   const kept = segmentKey(from - 1);
   const block = kept.slice(0, -blockDigits);
-  // Every lower key first differs at some digit, so these prefixes list no retained segment.
+  // A lower key has a smaller digit at its first difference from `kept`. List each such prefix, so
+  // that retained segments are not listed.
   const prefixes: string[] = [];
   for (let at = logPrefix.length; at < block.length; at++) {
     for (let digit = 0; digit < Number(block[at]); digit++)

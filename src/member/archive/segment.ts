@@ -6,7 +6,7 @@ import type { Entry } from '../../raft/entry.ts';
 import { segmentKey } from './archive.ts';
 import type { Objects } from './objects.ts';
 
-/** The end of a gapless range of one group's log. */
+/** A track is a gapless range of one group's log in the archive. This describes its current end. */
 export interface Track {
   readonly name: string;
   /** The segment in which the track began. */
@@ -18,7 +18,7 @@ export interface Track {
   readonly term: number;
   /**
    * The last command, which tells two histories apart where their terms are equal. If the track has
-   * none, this is where it began, and `commandSum` is 0.
+   * no command, this is the index at which it began, and `commandSum` is 0.
    */
   readonly commandIndex: number;
   readonly commandSum: number;
@@ -32,11 +32,16 @@ export interface SegmentHead {
   readonly clusterId: number;
   /** Clusters that wrote earlier segments and must not write again, newest last. */
   readonly formerClusters: readonly number[];
-  /** Grows whenever the cluster adds or deletes a group. It exposes an uploader that lags. */
+  /**
+   * Grows whenever the cluster adds or deletes a group, so an uploader with an old list can be
+   * detected.
+   */
   readonly groupsVersion: number;
-  /** The key of the newest manifest, or an empty string. It exposes a lost manifest. */
+  /** The key of the newest manifest, by which its loss is detected, or an empty string. */
   readonly snapshot: string;
-  /** The cost of restoring all segments so far, in bytes. */
+  /**
+   * The estimated effort of restoring all segments so far: their bytes, plus a charge per request.
+   */
   readonly totalCost: number;
   /** Everything that the uploader had applied by this wall time is in the log. */
   readonly completeMs: number;

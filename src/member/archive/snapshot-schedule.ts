@@ -14,7 +14,9 @@ import {
 import type { Objects } from './objects.ts';
 import type { SegmentHead } from './segment.ts';
 
-/** A log may always cost this much, so that a small state is not uploaded all the time. */
+/**
+ * No snapshot is taken for less log than this, so that a small state is not uploaded all the time.
+ */
 const logCostMin = 16 * 2 ** 20;
 
 /** A snapshot whose parts are stored, but whose manifest is not. */
@@ -31,14 +33,18 @@ export function isSnapshotDue(
   if (snapshot === undefined || !covers(snapshot, head)) return true;
   if (head.totalCost - snapshot.totalCost > Math.max(logCostMin, snapshot.sizeBytes / 2))
     return true;
-  // A later program may drop the code that replays the commands of an earlier machine version.
+  // Take a snapshot after a machine's version rises: a later program may no longer be able to
+  // replay the commands of the earlier version.
   return snapshot.groups.some(({ head: { name, machine } }) => {
     const version = groups.get(name)?.replica.machine.facts?.().version ?? 0;
     return version > Math.max(1, machine?.version ?? 0);
   });
 }
 
-/** @param head a segment with a track for every group, none of which is ahead of this member */
+/**
+ * @param head the newest segment; it must list every group, none further than this member has
+ * applied
+ */
 export async function uploadSnapshot(
   member: Member,
   objects: Objects,

@@ -1,4 +1,7 @@
-/** Adds a snapshot from an ordinary backup stream to an archive, with a new track for each group. */
+/**
+ * Adds a snapshot from an ordinary backup stream to an archive, and starts a new track (gapless log
+ * range) for each group.
+ */
 import { ByteReader } from '../../base/binary.ts';
 import type { BackupGroupHead } from '../../engine/backup/backup-format.ts';
 import { type BackupFrame, BackupReader } from '../../engine/backup/backup-reader.ts';
@@ -67,7 +70,8 @@ export async function importSnapshot(
   backup: AsyncIterable<Uint8Array>,
 ): Promise<readonly ArchivedGroup[]> {
   const { clock, crypto } = objects.archive.ports;
-  // An empty segment reserves a place after all existing snapshots, and an identity for the tracks.
+  // Write an empty segment first. Its number sorts this snapshot after all others, and names its
+  // tracks.
   let head = await append(objects, await readHead(objects), (last) =>
     successor(last, last.clusterId),
   );

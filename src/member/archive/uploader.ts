@@ -49,24 +49,24 @@ export interface UploaderHost {
   wake(): void;
 }
 
-/** One round's comparison of the member with the head. */
+/** One upload round's comparison of the member's logs with the archive's newest segment. */
 interface Round {
   readonly startedMs: number;
   readonly version: number;
-  /** The tracks of the next segment, by name. */
+  /** Where each group's archived log (its track) will end in the next segment, by group name. */
   readonly tracks: Map<string, Track>;
   /** The groups whose log continues their track, with the index to upload up to. */
   readonly continued: Map<string, LocalGroup & { readonly upTo: number }>;
-  /** The groups whose track is known to hold their log. */
+  /** The groups whose archived log is known to have the same history as the local one. */
   readonly matched: Map<string, GroupId>;
-  /** Why some group is not matched. */
+  /** Why some group is missing from `matched`. */
   obstacle: QuorateError | undefined;
   isDue: boolean;
 }
 
 /** A segment ends with the batch that reaches this size. An entry has at most 8 MiB. */
 const segmentBytes = 4 * 2 ** 20;
-/** How often a writing uploader checks for the snapshots of others. */
+/** How often an uploader that is writing checks whether another one has added a snapshot. */
 const trustHeadMs = 30_000;
 const snapshotRetryMs = { min: 250, max: 30_000 };
 
@@ -74,7 +74,9 @@ export class Uploader {
   readonly #host: UploaderHost;
   #view: ArchiveView | undefined;
   #viewedMs = 0;
-  /** The groups that were found to continue their tracks since the head was read. */
+  /**
+   * The groups whose log was found to continue the archived one since the archive was last read.
+   */
   readonly #verified = new Set<GroupId>();
   #uploading: { readonly head: SegmentHead; end(): void } | undefined;
   #uploaded: UploadedSnapshot | undefined;
@@ -85,7 +87,7 @@ export class Uploader {
   }
 
   /**
-   * @param isFlush whether to upload idle entries too
+   * @param isFlush whether to upload even if only housekeeping entries are new
    * @returns what is restorable, or undefined if some group needs a snapshot or another round first
    */
   async round(isFlush: boolean): Promise<readonly ArchivedGroup[] | undefined> {
@@ -115,12 +117,15 @@ export class Uploader {
     return readView(objects, logger);
   }
 
-  /** Retention deletes the segment after the head only once there is a newer snapshot. */
+  /**
+   * Whether another uploader has moved on, judging by the snapshots. Retention deletes segments
+   * only after a newer snapshot exists, so without one the known newest segment can be trusted.
+   */
   async #isOutdated({ newestKey, snapshot }: ArchiveView): Promise<boolean> {
     const { member, objects } = this.#host;
     this.#viewedMs = member.nowMs();
     const listed = (await listSnapshots(objects)).at(-1)?.key ?? '';
-    // Without a usable snapshot, the loss of its manifest is no news.
+    // If the known snapshot is unusable anyway, only a newer one matters, not its disappearance.
     return snapshot === undefined ? listed > newestKey : listed !== newestKey;
   }
 
@@ -145,7 +150,7 @@ export class Uploader {
       continued: new Map(),
       matched: new Map(),
       obstacle: undefined,
-      // A new cluster writes at once, which excludes its predecessor.
+      // A new cluster writes a segment at once, which stops the previous cluster from writing more.
       isDue: !isOwn || head.groupsVersion < version || head.snapshot < newestKey,
     };
     const known = new Map(head.tracks.map((track) => [track.name, track]));
@@ -237,7 +242,8 @@ export class Uploader {
     const { member, objects, retentionMs } = this.#host;
     const head = { ...next, snapshot: view.newestKey };
     if (!(await createSegment(objects, head, runs))) return false;
-    // The creation also succeeds if another uploader got far ahead and deleted this segment as expired.
+    // A successful create does not prove that this is the newest segment: another uploader may be
+    // far ahead and have deleted this number as expired. So recheck unless the view is recent.
     const isTrusted = member.nowMs() - this.#viewedMs < Math.min(trustHeadMs, retentionMs / 2);
     if (!isTrusted && (await this.#isOutdated(view))) return false;
     view.head = head;
@@ -267,7 +273,8 @@ export class Uploader {
   #scheduleSnapshot({ head, snapshot, needsOldKey }: ArchiveView, round: Round): void {
     const { member, objects: parent, failed, wake } = this.#host;
     if (this.#uploading !== undefined) {
-      // A snapshot can never be completed once one of its tracks has ended.
+      // Abandon the snapshot if a group's archived log was restarted, since no restore could
+      // continue it.
       const { head: started, end } = this.#uploading;
       if (started.tracks.every(({ name, since }) => round.tracks.get(name)?.since === since))
         return;

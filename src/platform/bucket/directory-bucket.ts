@@ -79,7 +79,7 @@ export class DirectoryBucket implements Bucket {
       await this.#refresh(key);
       const object = await readVersioned(at + versioned);
       if (object !== undefined) {
-        // Its writer may not have synced yet, and what has been read must survive a power loss.
+        // Sync it first: its writer may not have yet, and what was read must survive a power loss.
         if (object.version !== this.#synced) await this.#syncParents(`${key}${versioned}/`);
         this.#synced = object.version;
         return { bytes: plainBytes(object.bytes), version: object.version };
@@ -173,13 +173,16 @@ export class DirectoryBucket implements Bucket {
     return names.map((_, depth) => path.join(this.#root, ...names.slice(0, depth)));
   }
 
-  /** NFS clients remember that a name is missing, until its directory is opened again. */
+  /** Reopens a key's directories, because NFS clients cache that a name is missing until then. */
   async #refresh(key: string): Promise<void> {
     for (const parent of this.#parentsOf(key))
       await (await unless(missingCodes, fs.opendir(parent)))?.close();
   }
 
-  /** Syncs all of them, because the process that created one may have died before it did. */
+  /**
+   * Syncs every parent directory, because the process that created one may have died before syncing
+   * it.
+   */
   async #syncParents(key: string): Promise<void> {
     for (const parent of this.#parentsOf(key).reverse()) await syncDirectory(parent);
   }

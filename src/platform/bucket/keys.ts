@@ -1,7 +1,9 @@
 /** The keys that the built-in buckets accept. */
 import { QuorateError } from '../../base/errors.ts';
 
-/** A leading dot is excluded: it marks `..`, and the files that NFS and desktops leave behind. */
+/**
+ * A leading dot is rejected, which excludes `..` and the files that NFS and desktops leave behind.
+ */
 export function isKeySegment(name: string): boolean {
   return /^[\w-][\w.-]*$/.test(name);
 }

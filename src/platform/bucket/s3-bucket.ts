@@ -23,7 +23,10 @@ interface Reply extends S3Response {
 export class S3Bucket implements Bucket {
   readonly #settings: S3Settings;
   readonly #http: S3Http;
-  /** Once the endpoint has responded as S3, a foreign response comes from a proxy in trouble. */
+  /**
+   * Whether the endpoint has ever responded as S3. A later non-S3 response then comes from a
+   * failing proxy, not a wrong endpoint, and is worth a retry.
+   */
   #isS3 = false;
 
   constructor(settings: S3Settings) {
@@ -48,7 +51,8 @@ export class S3Bucket implements Bucket {
     expected: string | undefined,
     options?: BucketRequestOptions,
   ): Promise<string | undefined> {
-    // Stores take an empty condition for none, and `*` for any version.
+    // These are never valid versions. S3 would read an empty condition as none, and `*` as any
+    // version.
     if (expected === '' || expected === '*') return undefined;
     const headers = expected === undefined ? { 'if-none-match': '*' } : { 'if-match': expected };
     const request = { method: 'PUT', target: this.#pathOf(key), signal: options?.signal } as const;
@@ -79,7 +83,7 @@ export class S3Bucket implements Bucket {
       tokens.add(page.next);
       after = `&continuation-token=${encode(page.next)}`;
     }
-    // Consoles add empty objects that stand for folders.
+    // Drop the empty objects that S3 web consoles create to stand for folders.
     return [...keys].filter((key) => key.split('/').every(isKeySegment)).sort();
   }
 
@@ -158,7 +162,9 @@ function encode(text: string): string {
   return encodeURIComponent(text).replace(/[!'()*]/g, escaped);
 }
 
-/** A failure to connect to several addresses has a code, but no message. */
+/**
+ * Falls back to the error code, because a failure to connect to several addresses has no message.
+ */
 function reasonOf(cause: unknown): string {
   return Object(cause).message || systemCode(cause) || String(cause);
 }

@@ -24,7 +24,7 @@ export interface S3Response {
 
 /** Twice the largest object. */
 const responseBytesMax = 32 << 20;
-/** Ends a request that has no signal. */
+/** The longest silence on a connection. It ends a request even if the caller passed no signal. */
 const silenceMsMax = 60_000;
 /** Shorter than servers keep a connection, so that a request rarely meets one that is closing. */
 const idleMsMax = 4000;
@@ -57,7 +57,7 @@ export class S3Http {
         outgoing.on('response', (incoming) => readResponse(incoming).then(resolve, reject));
         outgoing.end(body);
       });
-      // A store may reject an upload without reading it.
+      // The store may have responded without reading the whole upload, so stop sending it.
       if (!outgoing.writableFinished) outgoing.destroy();
       return response;
     } catch (error) {
@@ -80,7 +80,8 @@ export class S3Http {
       region: this.#settings.region,
       headers: { ...request.headers, 'x-amz-content-sha256': hash.toString('hex') },
     }).sign();
-    // A proxy that compresses also weakens the ETag, which then never matches.
+    // Ask for no compression: a proxy that compresses makes the ETag weak, and `If-Match` then
+    // fails.
     const headers: Record<string, string> = { 'accept-encoding': 'identity' };
     for (const [name, value] of signed.headers) headers[name] = value;
     if (body === undefined) return headers;

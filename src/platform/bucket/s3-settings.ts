@@ -112,7 +112,8 @@ async function baseOf(
   const ofClient = endpoint === undefined ? await clientEndpoint(config) : undefined;
   const custom = endpoint ?? ofClient ?? firstText(env.AWS_ENDPOINT_URL_S3, env.AWS_ENDPOINT_URL);
   const url = parseEndpoint(custom ?? (await awsEndpoint(region, config)));
-  // A name with dots would not match the wildcard certificate.
+  // Put the bucket in the host name where possible. A name with dots would not match the TLS
+  // certificate.
   const isVirtual =
     (custom === undefined || ofClient !== undefined) &&
     /^[a-z0-9][a-z0-9-]{1,61}[a-z0-9]$/.test(name) &&
@@ -125,7 +126,8 @@ async function baseOf(
 
 async function clientEndpoint(config: ClientConfig | undefined): Promise<string | undefined> {
   const endpoint = await setting(config, 'endpoint');
-  // The SDK reads this one from its own variables and files.
+  // `serviceConfiguredEndpoint` is what the SDK found in its environment variables and config
+  // files.
   if (!endpoint) return firstText(await setting(config, 'serviceConfiguredEndpoint'));
   if (typeof endpoint === 'string') return endpoint;
   const { protocol, hostname, port, path, pathname } = Object(endpoint);
@@ -185,7 +187,7 @@ function checked(given: unknown, source: string): BucketCredentials {
     const missing = accessKeyId === undefined ? 'accessKeyId' : 'secretAccessKey';
     throw invalidBucket(`\`${missing}\` is missing from ${source}: set it, or use \`client\``);
   }
-  // The error for an invalid header would quote the value.
+  // Check here, because the error for an invalid HTTP header would quote the credential.
   if (/[^ -~]/.test(accessKeyId + (sessionToken ?? '')))
     throw invalidBucket(`the key id or session token in ${source} is not one line of ASCII text`);
   return { accessKeyId, secretAccessKey, sessionToken };
